@@ -956,6 +956,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.usercode.moments:is_moment": "gostore.usercode.capture.clock_readings:is_clock_reading",
     "gostore.usercode.moments:moment_of": "gostore.usercode.capture.clock_readings:find_clock_reading",
     "gostore.usercode.names:used_at_once": "gostore.usercode.free_names:definition_time_names",
+    "gostore.usercode.packing:imported_in": "gostore.usercode.imported_code:imported_in",
     "gostore.usercode.parcel:Parcel": "gostore.usercode.capture.pickled_function:PickledFunction",
     "gostore.usercode.parcel:pickled": "gostore.usercode.capture.pickled_function:pickle_by_value",
     "gostore.usercode.places:Places": "gostore.usercode.capture.shared_references:AliasTable",
@@ -1106,6 +1107,7 @@ EXPORTS: Final[dict[str, str]] = {
     "gostore.sim.protocol_cluster:InFlightSimRequest": "gostore.sim.client_requests:InFlightSimRequest",
     "gostore.sim.protocol_process:SimProtocolMessage": "gostore.sim.protocol_packets:SimProtocolMessage",
     "gostore.testbed.protocol_cluster:PRINTED_MAX": "gostore.testbed.run_records:PRINTED_MAX",
+    "gostore.usercode.capture.module_collection:imported_in": "gostore.usercode.imported_code:imported_in",
     "gostore.viz.cluster.svg:text_at": "gostore.viz.cluster.svg_text:text_at",
     "gostore.viz.cluster.view_model:plural": "gostore.core.plural:plural",
 }

@@ -9,10 +9,8 @@ from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Final
 
+from gostore.usercode.protocol_code import CALLBACKS
 from gostore.usercode.syntax_trees import parse
-
-CALLBACKS: Final = {"on_start": 0, "on_message": 2, "on_timer": 1, "on_request": 1, "on_call": 2}
-"""Maps the name of each callback to its number of arguments, not counting ``self``."""
 
 NETWORK_CALLBACKS: Final = {"on_round": "self, inbox", "on_link": "self, peer, is_up"}
 """The callbacks for synchronous channels and for graphs, with their parameters. Elsewhere, they may be helpers."""
@@ -23,22 +21,22 @@ _BY_TEXT: Final = ("getattr", "vars", "dir", "eval", "attrgetter", "methodcaller
 """Functions that can look up a method by a name computed at run time, which static analysis cannot follow."""
 
 
-def checked_callbacks(source: str) -> list[str]:
-    """Return the callbacks whose names and signatures are validated in a class with this source.
+def checked_callbacks(texts: tuple[str, ...]) -> list[str]:
+    """Return the callbacks whose names and signatures are validated in a class with these source ``texts``.
 
     A class that makes no calls may be older than ``on_call``, and use that name or a similar one for a helper method.
     """
-    makes_calls = re.search(r"\bme\.(call|quorum)\b", source) is not None
+    makes_calls = any(re.search(r"\bme\.(call|quorum)\b", text) for text in texts)
     return [name for name in CALLBACKS if makes_calls or name != "on_call"]
 
 
-def misspelled(cls: type, source: str, callbacks: Iterable[str]) -> tuple[str, str] | None:
+def misspelled(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]) -> tuple[str, str] | None:
     """Find a method whose name resembles one of ``callbacks`` that the class lacks: ``(method, callback)`` or None.
 
-    Helper methods may have any name, so a method that the class may call itself is not reported. ``source`` is the
-    source code of ``cls``.
+    Helper methods may have any name, so a method that the class may call itself is not reported. ``texts`` are the
+    source code of ``cls`` and of the modules that it imports.
     """
-    tree = _parsed(source)
+    tree = _parsed(texts)
     missing = [name.removeprefix(_PREFIX) for name in callbacks if not callable(getattr(cls, name, None))]
     for name in _methods(tree, cls):
         if name in CALLBACKS or name in NETWORK_CALLBACKS or not name.startswith(_PREFIX):
@@ -49,14 +47,14 @@ def misspelled(cls: type, source: str, callbacks: Iterable[str]) -> tuple[str, s
     return None
 
 
-def is_never_called(name: str, cls: type, source: str) -> bool:
+def is_never_called(name: str, cls: type, texts: tuple[str, ...]) -> bool:
     """Return whether a class has the method ``name``, but its own code certainly does not call it."""
-    return name in _methods(_parsed(source), cls) and not _may_be_used(name, _parsed(source))
+    return name in _methods(_parsed(texts), cls) and not _may_be_used(name, _parsed(texts))
 
 
 @functools.lru_cache(maxsize=64)
-def _parsed(source: str) -> ast.Module:
-    return parse(source)
+def _parsed(texts: tuple[str, ...]) -> ast.Module:
+    return ast.Module([statement for text in texts for statement in parse(text).body], [])
 
 
 def _methods(tree: ast.Module, cls: type) -> list[str]:

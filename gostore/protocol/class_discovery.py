@@ -9,19 +9,18 @@ from typing import Any
 
 from gostore.protocol.value_classes import is_standard
 from gostore.protocol.value_headers import code_of
-from gostore.usercode.module_origin import is_own
+from gostore.usercode.protocol_code import is_protocol_code
 
 
 def value_classes_in(definitions: Iterable[Any], modules: Iterable[types.ModuleType]) -> list[type]:
     """Return the classes of typed values in a protocol's code, nested ones included.
 
-    ``definitions`` are the values of the global names in the protocol's source, and ``modules`` the user's own modules
-    that it imports. A protocol may also be installed as a package, so an installed module from which the source imports
-    something contributes the classes at its top level. Classes of the standard library and of GoStore never count.
+    ``definitions`` are the values of the global names in the protocol's source, and ``modules`` the protocol code
+    that it imports. Messages may also be installed as a package, so an installed module from which this code imports
+    something contributes the classes at its top level. Classes of Python and of GoStore's engines never count.
     """
-    definitions = list(definitions)
-    installed = dict.fromkeys(filter(None, map(_installed_module, definitions)))
     waiting = [*definitions, *(value for module in modules for value in list(vars(module).values()))]
+    installed = dict.fromkeys(filter(None, map(_installed_module, waiting)))
     waiting += [cls for module in installed for cls in _classes(vars(module).values()) if code_of(cls)]
     found = dict.fromkeys(_classes(waiting))
     unvisited = list(found)
@@ -47,5 +46,5 @@ def _installed_module(value: Any) -> types.ModuleType | None:
     else:
         return None
     module = sys.modules.get(name)
-    is_installed = name != "__main__" and hasattr(module, "__file__") and not is_own(name) and not is_standard(name)
-    return module if is_installed else None
+    is_installed = name != "__main__" and hasattr(module, "__file__") and not is_standard(name)
+    return module if is_installed and not is_protocol_code(name) else None

@@ -18,13 +18,16 @@ from typing import Any, Final, Protocol, Self, TypedDict, Unpack, cast
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
-from gostore.protocol.callback_names import CALLBACKS, NETWORK_CALLBACKS, checked_callbacks, is_never_called, misspelled
+from gostore.protocol.callback_names import NETWORK_CALLBACKS, checked_callbacks, is_never_called, misspelled
 from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.node import Core
 from gostore.protocol.suspending_core import InputHistory, SuspendingCore, may_suspend
 from gostore.protocol.value_classes import NodeClasses, SharedCodecs
 from gostore.protocol.values import pack, unpack
 from gostore.usercode import module_bundle
+from gostore.usercode.imported_code import imported_code
+from gostore.usercode.module_origin import is_own
+from gostore.usercode.protocol_code import CALLBACKS, LIBRARY
 from gostore.usercode.runtime.class_contract import check_callback, check_constructor, has_constructor
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import describe_failure
@@ -86,7 +89,11 @@ class Program:
         self.source = source
         self.name = source.name
         self._code = Code(source)
-        self._may_suspend = may_suspend(source.source)
+        self._imported = imported_code(source.source)
+        """The text of each module of protocol code that the source imports, by name."""
+        self._texts = (source.source, *self._imported.values())
+        self._libraries = [name for name in self._imported if name.startswith(f"{LIBRARY}.")]
+        self._may_suspend = any(map(may_suspend, self._texts))
         self._definitions: Mapping[str, object] = {}
         """The objects of the user's program from which the source was captured, by name."""
         self._originals: Mapping[str, object] = {}
@@ -139,20 +146,21 @@ class Program:
         return self._originals
 
     def user_classes(self) -> list[type]:
-        """Return the classes of typed values as the user's program has them; none if only a source was given."""
-        bundled = module_bundle.read(self.source.source) if self._definitions else ()
-        modules = [sys.modules[module.name] for module in bundled if module.name in sys.modules]
+        """Return the classes of typed values as the user's program has them; only imported ones for a source."""
+        names = self._imported if self._definitions else self._libraries
+        modules = [sys.modules[name] for name in names if name in sys.modules]
         return value_classes_in(self._definitions.values(), modules)
 
     @cached_property
     def _codecs(self) -> SharedCodecs:
-        return SharedCodecs(self._originals.values())
+        in_modules = (cls for template in self._code.modules.values() for cls in template.reusable.values())
+        return SharedCodecs([*self._originals.values(), *in_modules])
 
     def _node_classes(self, names: dict[str, Any], modules: IsolatedModules, loads_modules: bool) -> list[type]:
         """Return the classes of typed values in one node's copy of the source and of the user's modules."""
-        for module in module_bundle.read(self.source.source) if loads_modules else ():
+        for name in self._imported if loads_modules else ():
             with contextlib.suppress(ImportError):  # the protocol may never get to its own import
-                modules.find(module.name, fromlist=["*"])
+                modules.find(name, fromlist=["*"])
         return value_classes_in(names.values(), list(modules.loaded.values()))
 
     def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
@@ -164,13 +172,15 @@ class Program:
         history, clock = InputHistory() if self._may_suspend else None, Clock.of(start["clock"])
         outside = ProtocolEnvironment(rng, start["note"], clock if history is None else history.clock(clock))
         if life > 1:  # the user may have edited the imported modules since the previous start
-            self._code.modules.clear()
+            for module in list(filter(is_own, self._code.modules)):
+                del self._code.modules[module]
         core = (Core if history is None else SuspendingCore)(
             self.load(outside), outside.steps, name, peers, life=life, rng=rng, clock=outside.clock.wall_s, saved=saved
         )
         if history is not None:
             cast(SuspendingCore, core).history = history
         outside.note, core.routing = core.note, ROUTING
+        core.modules = outside.modules
         names = self._code.latest
         core.classes = NodeClasses(partial(self._node_classes, names, outside.modules), self._codecs)
         if BYZANTINE in names:
@@ -192,6 +202,9 @@ class Program:
             around[ORIGINALS] = self._originals
             with NodeOutput(outside.note).captured():
                 cls = self._code.load(_KIND, around)
+                # If methods loaded these on first use, nodes could disagree on which class names need their module.
+                for module in self._libraries:
+                    outside.modules.find(module, fromlist=["*"])
         finally:
             outside.is_loading = False
         for name, original in self._copied.items():
@@ -213,7 +226,7 @@ class Program:
         if not isinstance(cls, type):
             raise PolicyError(f"{self.name} is not a class")
         self._checked_class = cls
-        self._check_spelling(cls, checked_callbacks(self.source.source))
+        self._check_spelling(cls, checked_callbacks(self._texts))
         callbacks = [name for name in (*CALLBACKS, *NETWORK_CALLBACKS) if callable(getattr(cls, name, None))]
         if not callbacks:
             raise PolicyError(f"{self.name} has no callback; define at least one of {', '.join(CALLBACKS)}")
@@ -222,7 +235,7 @@ class Program:
             _check_parameters(self.name, cls, parameters)
         hint = f"; pass other arguments with gs.role({self.name}, name=value)"
         check_constructor(self.name, cls, "me", parameters, hint)
-        for name in checked_callbacks(self.source.source):
+        for name in checked_callbacks(self._texts):
             if name in callbacks:
                 _check_callback(self.name, name, getattr(cls, name))
 
@@ -235,12 +248,12 @@ class Program:
             if callable(function := getattr(cls, name, None)):
                 _check_callback(self.name, name, function)
         has_unused_round = "on_round" not in callbacks and hasattr(cls, "on_round")
-        if has_unused_round and is_never_called("on_round", cls, self.source.source):
+        if has_unused_round and is_never_called("on_round", cls, self._texts):
             text = f'{self.name}.on_round is never called with these channels; pass channels="synchronous"'
             warnings.warn(text, RuntimeWarning, stacklevel=2)
 
     def _check_spelling(self, cls: type, callbacks: list[str]) -> None:
-        if callbacks and (wrong := misspelled(cls, self.source.source, callbacks)):
+        if callbacks and (wrong := misspelled(cls, self._texts, callbacks)):
             raise PolicyError(
                 f"{self.name}.{wrong[0]} would never be called: did you mean {wrong[1]}? "
                 f"The callbacks are {', '.join(dict.fromkeys([*CALLBACKS, *callbacks]))}"

@@ -24,7 +24,7 @@ import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
 from itertools import takewhile
-from typing import Any, Final, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.core.env_interfaces import Rng
 from gostore.protocol.call_messages import PREFIXES
@@ -45,6 +45,9 @@ from gostore.usercode.runtime.class_contract import instantiate
 from gostore.usercode.runtime.error_reports import raised_at
 from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS, OutputRouting, runs_callbacks
 from gostore.usercode.runtime.step_limit import StepBudget
+
+if TYPE_CHECKING:
+    from gostore.usercode.runtime.module_isolation import IsolatedModules
 
 ACTIONS_MAX: Final = 20_000
 """The maximum number of actions in one callback. A node that exceeds it is flooding its cluster and is terminated."""
@@ -370,6 +373,9 @@ class Core:
 
     classes: ClassTable = NO_CLASSES
     """The classes of the typed values that this node sends and receives."""
+
+    modules: IsolatedModules | None = None
+    """The node's private copies of the modules that its class imports."""
 
     routing: OutputRouting | None = None
     """Leads what the callbacks write to the standard streams to :meth:`write_output`."""

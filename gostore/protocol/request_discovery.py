@@ -6,6 +6,7 @@ import ast
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from gostore.usercode.imported_code import texts_of
 from gostore.usercode.syntax_trees import parse
 
 PAIRS: Final = {"enter": "leave", "acquire": "release", "lock": "unlock"}
@@ -13,12 +14,12 @@ ROUNDS: Final = 3
 
 
 def find_request_kinds(source: str) -> list[str]:
-    """Return the strings with which ``source`` compares ``request.kind``.
+    """Return the strings with which ``source``, or the protocol code that it imports, compares ``request.kind``.
 
     If one half of a pair such as "enter" and "leave" occurs, both halves are returned first.
     """
     kinds: dict[str, None] = {}
-    for node in ast.walk(parse(source)):
+    for node in (node for text in texts_of(source) for node in ast.walk(parse(text))):
         match node:
             case ast.Compare(left=ast.Attribute(attr="kind"), comparators=compared):
                 kinds |= dict.fromkeys(_texts_in(compared))

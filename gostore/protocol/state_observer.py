@@ -25,6 +25,7 @@ from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer, Write
 from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import fields_of
 from gostore.protocol.values import short, unpack
+from gostore.usercode.protocol_code import is_protocol_library
 
 T = TypeVar("T")
 
@@ -371,7 +372,7 @@ def _is_hashed_by_identity(value: Any) -> bool:
 
 
 def _is_opaque(kind: type) -> bool:
-    return str(kind.__module__).partition(".")[0] in _OPAQUE
+    return str(kind.__module__).partition(".")[0] in _OPAQUE and not is_protocol_library(kind.__module__)
 
 
 class _Layout(NamedTuple):

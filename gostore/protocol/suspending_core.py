@@ -19,7 +19,6 @@ from typing import Any, Final
 
 from gostore.protocol.node import ABSENT, Action, Core
 from gostore.protocol.values import pack
-from gostore.usercode import module_bundle
 from gostore.usercode.runtime.virtual_time import Clock
 from gostore.usercode.syntax_trees import parse
 
@@ -39,13 +38,9 @@ _WARNING_HOOK: Final = "_warn_unawaited_coroutine"
 """The function of ``warnings`` that CPython calls when it discards a coroutine that has not started."""
 
 
-@functools.lru_cache(maxsize=64)
+@functools.lru_cache(maxsize=256)
 def may_suspend(source: str) -> bool:
-    """Return whether a class with this source may hold a coroutine or generator between two callbacks."""
-    return any(map(_has_suspending_code, [source, *(module.text for module in module_bundle.read(source))]))
-
-
-def _has_suspending_code(source: str) -> bool:
+    """Return whether code with this source may hold a coroutine or generator between two callbacks."""
     consumed: set[ast.AST] = set()
     for part in ast.walk(parse(source)):  # parents come before their children
         match part:

@@ -42,6 +42,7 @@ from gostore.protocol.value_headers import (
     parse_header,
 )
 from gostore.usercode.module_origin import is_own
+from gostore.usercode.protocol_code import is_protocol_library
 
 Encoded = tuple[int, list[Any]]
 """A typed value as its extension code and a list of its header and field values."""
@@ -296,9 +297,11 @@ class ClientClasses(NodeClasses):
 
 
 def is_standard(module: object) -> bool:
-    """Return whether ``module`` names a part of Python's standard library or of GoStore."""
+    """Return whether ``module`` names a part of Python's standard library or of GoStore, other than an algorithm."""
     top = str(module).partition(".")[0]
-    return top == "gostore" or (top in sys.stdlib_module_names and not is_own(top))
+    if top == "gostore":
+        return not is_protocol_library(module)
+    return top in sys.stdlib_module_names and not is_own(top)
 
 
 def _module_of(cls: type) -> str:

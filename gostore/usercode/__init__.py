@@ -31,8 +31,8 @@ is pickled with the source of its classes (:mod:`gostore.usercode.capture.pickle
 *Loading.* :mod:`gostore.usercode.runtime.loader` compiles a source once and executes it in a fresh module each time a
 node starts. :mod:`gostore.usercode.runtime.environment` provides the environment of that code: the node's clocks
 (:mod:`gostore.usercode.runtime.virtual_time`), its random generators (:mod:`gostore.usercode.runtime.virtual_random`),
-private copies of the user's modules (:mod:`gostore.usercode.runtime.module_isolation`), and errors for files, sockets
-and threads.
+private copies of the modules that are protocol code (:mod:`gostore.usercode.protocol_code`,
+:mod:`gostore.usercode.runtime.module_isolation`), and errors for files, sockets and threads.
 
 *Limits.* :mod:`gostore.usercode.runtime.step_limit` counts loop iterations, calls and caught exceptions, so an infinite
 loop in a callback is stopped at the same step on every machine. :mod:`gostore.usercode.runtime.bounded_iterators` does

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from gostore.usercode.module_origin import is_own
+from gostore.usercode.protocol_code import is_protocol_code
 from gostore.usercode.syntax_trees import parse
 
 _READING_METHODS: Final = frozenset({"get", "items", "keys", "values", "index", "count", "copy"})
@@ -40,10 +40,10 @@ def assigned_in_source(source: str) -> AssignedNames:
 
 
 def assigned_in_module(name: object) -> AssignedNames:
-    """Return what the functions of the module ``name`` assign, in any version of its file, if it is the user's."""
+    """Return what the functions of the module ``name`` assign, in any version of its file, if it is protocol code."""
     from gostore.usercode.capture.source_lookup import texts_of_file
 
-    file = getattr(sys.modules[name], "__file__", None) if isinstance(name, str) and is_own(name) else None
+    file = getattr(sys.modules[name], "__file__", None) if isinstance(name, str) and is_protocol_code(name) else None
     texts = texts_of_file(file) if file else ()
     return functools.reduce(AssignedNames.__or__, map(_assigned_in_functions, texts), AssignedNames())
 

@@ -20,7 +20,7 @@ from weakref import WeakKeyDictionary
 from gostore.core.errors import ConfigError
 from gostore.usercode.free_names import codes_in
 from gostore.usercode.literals import ATOMS, NOTHING
-from gostore.usercode.module_origin import is_library
+from gostore.usercode.protocol_code import is_foreign
 from gostore.usercode.runtime.module_isolation import modules_of
 from gostore.usercode.runtime.original_classes import compares_with
 from gostore.usercode.shared_classes import with_nested
@@ -80,7 +80,7 @@ def _representatives(nodes: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _copied_name(function: Callable[..., object], cls: type) -> str:
-    if is_library(cls.__module__):  # The function gets a reply, not the node's object.
+    if is_foreign(cls.__module__):  # The function gets a reply, not the node's object.
         return ""
     uses = _Uses(function)
     named = [(name, value, original) for value, name in uses.values if (original := _origin_of(value)) is not None]
@@ -96,7 +96,7 @@ def _copied_name(function: Callable[..., object], cls: type) -> str:
 def _identity_of_copies(function: Callable[..., object], node: Any, nodes: Iterable[Any]) -> tuple[str, str] | None:
     """Return an attribute whose identity ``function`` tests, and a copied enum that it may hold."""
     other = next((other for other in nodes if other is not node), None)
-    if is_library(type(node).__module__) or other is None or not (attributes := _Uses(function).identical_attributes):
+    if is_foreign(type(node).__module__) or other is None or not (attributes := _Uses(function).identical_attributes):
         return None
     theirs = dict(definitions_seen_by(type(other)))
     for path, cls in definitions_seen_by(type(node)):
@@ -110,8 +110,8 @@ def _identity_of_copies(function: Callable[..., object], node: Any, nodes: Itera
 
 def _classes_of_copies(function: Callable[..., object], node: Any, nodes: Iterable[Any]) -> tuple[str, str] | None:
     """Return an expression of ``function`` whose value may be a copied class, and the name of such a class."""
-    others = [other for other in nodes if other is not node and not is_library(type(other).__module__)]
-    if is_library(type(node).__module__) or not others:
+    others = [other for other in nodes if other is not node and not is_foreign(type(other).__module__)]
+    if is_foreign(type(node).__module__) or not others:
         return None
     uses, methods = _Uses(function), _functions_used_by(type(node))
     names = {type(node).__name__, *(name for method in methods for name in _names_in(method))}
@@ -145,7 +145,7 @@ def _functions_used_by(cls: type) -> list[types.FunctionType]:
             modules = [one for name in names if isinstance(one := value.__globals__.get(name), types.ModuleType)]
             parts = [scope.get(name) for scope in (value.__globals__, *map(vars, modules)) for name in names]
         for part in parts:
-            if isinstance(part, type | types.FunctionType) and not is_library(part.__module__) and part not in found:
+            if isinstance(part, type | types.FunctionType) and not is_foreign(part.__module__) and part not in found:
                 found.append(part)
     return [value for value in found if isinstance(value, types.FunctionType)]
 
@@ -168,7 +168,7 @@ def _is_assigned(cls: type, attribute: str, methods: Iterable[types.FunctionType
 def _origin_of(value: object) -> object:
     """Return the user's class or sentinel on which comparisons with ``value`` depend, or None."""
     cls = value if isinstance(value, type) else type(value)
-    return value if type(value) is object else None if is_library(cls.__module__) else cls
+    return value if type(value) is object else None if is_foreign(cls.__module__) else cls
 
 
 def _is_copy(path: str, other: object, name: str, original: object) -> bool:
@@ -181,12 +181,12 @@ def _is_copy(path: str, other: object, name: str, original: object) -> bool:
 def definitions_seen_by(cls: type) -> Iterator[tuple[str, Any]]:
     """Yield the user's classes and sentinels that the methods of ``cls`` can name, by dotted path."""
     methods = [value for base in cls.__mro__ for value in vars(base).values() if isinstance(value, types.FunctionType)]
-    scopes = [method.__globals__ for method in methods if not is_library(method.__globals__.get("__name__"))]
+    scopes = [method.__globals__ for method in methods if not is_foreign(method.__globals__.get("__name__"))]
     scopes += map(vars, modules.loaded.values()) if (modules := modules_of(cls)) else ()
     members = [(base.__name__, base) for base in cls.__mro__]
     for scope in {id(scope): scope for scope in scopes}.values():
         members += scope.items()
-    return with_nested(pair for pair in members if not is_library(getattr(pair[1], "__module__", None)))
+    return with_nested(pair for pair in members if not is_foreign(getattr(pair[1], "__module__", None)))
 
 
 class _Uses:
@@ -237,7 +237,7 @@ class _Uses:
     def _named_by(self, function: types.FunctionType) -> Iterator[tuple[Any, str]]:
         cells = zip(function.__code__.co_freevars, function.__closure__ or (), strict=True)
         closure = {name: cell.cell_contents for name, cell in cells if cell != types.CellType()}
-        if is_library(function.__globals__.get("__name__")):  # It may wrap or combine the user's functions.
+        if is_foreign(function.__globals__.get("__name__")):  # It may wrap or combine the user's functions.
             yield from ((value, name) for name, value in closure.items() if _is_function(value))
             return
         for value in (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()):
@@ -298,7 +298,7 @@ def _is_function(value: object) -> bool:
 
 def _attributes_of(owner: object) -> list[tuple[Any, str]]:
     """Return the attributes of a callable object. Of a library's wrapper, only the functions can be the user's."""
-    is_wrapper = is_library(type(owner).__module__)
+    is_wrapper = is_foreign(type(owner).__module__)
     attributes = getattr(owner, "__dict__", {}).items()
     return [(part, _name_of(part, name)) for name, part in attributes if not is_wrapper or _is_function(part)]
 

@@ -23,7 +23,8 @@ from typing import Any, Final
 from gostore.usercode.assigned_names import AssignedNames, assigned_in_module, assigned_in_source
 from gostore.usercode.free_names import codes_in, names_in
 from gostore.usercode.literals import ATOMS, is_fixed
-from gostore.usercode.module_origin import home_of, is_library, is_own, is_replaced_on_node
+from gostore.usercode.module_origin import home_of, is_replaced_on_node
+from gostore.usercode.protocol_code import is_foreign, is_protocol_class, is_protocol_code
 from gostore.usercode.runtime.original_classes import share_sentinel
 
 _REPLACED_BUILTINS: Final = frozenset(
@@ -62,8 +63,40 @@ def shared_in_source(definitions: Mapping[str, object], protocol: type, source: 
 
 
 def is_shared_in_module(cls: type) -> bool:
-    """Return whether nodes share a class that one of the user's modules defines."""
-    return _needed_classes(cls, AssignedNames(), ()) is not None
+    """Return whether nodes share a class that a module of protocol code defines.
+
+    The methods of a shared class run without the step limit, and the model checker does not see their sets. So no
+    protocol class is shared, and no helper class that creates a set.
+    """
+    needed = _needed_classes(cls, AssignedNames(), ())
+    if needed is None or any(map(is_protocol_class, needed)):
+        return False
+    return _is_class_of_values(cls) or not any(map(_creates_sets, needed))
+
+
+def _creates_sets(cls: type) -> bool:
+    methods = [getattr(value, "__func__", getattr(value, "fget", value)) for value in vars(cls).values()]
+    codes = [code for method in methods if type(method) is types.FunctionType for code in codes_in(method.__code__)]
+    if any(not {"set", "frozenset"}.isdisjoint(code.co_names) for code in codes):
+        return True
+    instructions = (instruction for code in codes for instruction in dis.get_instructions(code))
+    return any(instruction.opname == "BUILD_SET" for instruction in instructions)
+
+
+def reusable_classes(module: types.ModuleType) -> dict[str, object]:
+    """Return the shared classes of values in ``module`` whose definition a node can skip, by their dotted path."""
+    return {
+        path: cls
+        for path, cls in with_nested(vars(module).items())
+        if isinstance(cls, type) and (cls.__module__, cls.__qualname__) == (module.__name__, path)
+        if _is_class_of_values(cls) and _is_defined_without_hooks(cls) and is_shared_in_module(cls)
+    }
+
+
+def _is_defined_without_hooks(cls: type) -> bool:
+    """Return whether no metaclass or base of the user's can register ``cls`` somewhere while it is defined."""
+    hooked = (base for base in cls.__mro__ if "__init_subclass__" in vars(base))
+    return all(is_foreign(owner.__module__) for owner in (type(cls), *hooked))
 
 
 def is_constant_table(scope: Mapping[str, Any], name: str, assigned: AssignedNames | None = None) -> bool:
@@ -124,14 +157,14 @@ class _Traversal:
         kind = type(value)
         if kind in ATOMS:
             return
-        if isinstance(value, type) and not is_library(value.__module__):
+        if isinstance(value, type) and not is_foreign(value.__module__):
             self._class(value)
         elif isinstance(value, types.FunctionType):
             self._function(value, of_enum=of_enum)
         elif isinstance(value, type | types.ModuleType | types.BuiltinFunctionType | types.WrapperDescriptorType):
             owner = getattr(value, "__self__", None)
             home = home_of(owner if isinstance(owner, type) else value)
-            if not is_library(home) or is_replaced_on_node(home.lstrip("_"), {*names, value.__name__}):
+            if not is_foreign(home) or is_replaced_on_node(home.lstrip("_"), {*names, value.__name__}):
                 raise _NotShareable
         elif kind.__module__ in ("builtins", "enum", "functools") and hasattr(kind, "__get__") and kind is not _CACHE:
             for part in _WRAPPED:
@@ -159,7 +192,7 @@ class _Traversal:
         self.visited.add(cls)
         is_enum, is_in_source = issubclass(cls, enum.Enum), cls in self._in_source
         owners = self._assigned.owners if is_in_source else assigned_in_module(cls.__module__).owners - {""}
-        is_known = is_in_source or (is_own(cls.__module__) and "<locals>" not in cls.__qualname__)
+        is_known = is_in_source or (is_protocol_code(cls.__module__) and "<locals>" not in cls.__qualname__)
         if not is_known or cls.__name__ in owners or ("" in owners and not is_enum):
             raise _NotShareable
         self.value((*cls.__bases__, type(cls)))
@@ -184,7 +217,7 @@ class _Traversal:
             return
         self.visited.add(function)
         code, scope = function.__code__, function.__globals__
-        if code.co_filename == "<string>" or is_library(scope.get("__name__")):
+        if code.co_filename == "<string>" or is_foreign(scope.get("__name__")):
             if is_replaced_on_node(home_of(function), (function.__name__,)):
                 raise _NotShareable
             # Python has generated it, or a library's decorator has wrapped the user's function.

@@ -100,8 +100,9 @@ class StateMerger:
     def _valuation(self, number: int) -> Valuation:
         if number not in self._valuations:
             state = self.exact.states[number]
-            held = getattr(self._runner.live(state.object_id).core.app, "__dict__", {})
-            uses = unordered_dicts(self.exact.source_of(state.node).source)
+            instance = self._runner.live(state.object_id)
+            held = getattr(instance.core.app, "__dict__", {})
+            uses = unordered_dicts(*self._runner.texts_of(instance))
             valuation = {name: _value_key(value, uses.get(name)) for name, value in held.items()}
             self._valuations[number] = {**valuation, SURROUNDINGS: self.exact.surroundings(number)}
         return self._valuations[number]
@@ -119,13 +120,14 @@ class StateMerger:
 
     def _identity(self, number: int, unknown: Unknown) -> tuple[Unknown, Hashable]:
         state = self.exact.states[number]
-        instance, source = self._runner.live(state.object_id), self.exact.source_of(state.node).source
-        if instance.must_reload or not self.watcher.watch(type(instance.core.app), source):
+        instance = self._runner.live(state.object_id)
+        texts = self._runner.texts_of(instance)
+        if instance.must_reload or not self.watcher.watch(type(instance.core.app), texts):
             return unknown, number
         # A deleted attribute is known again, since deleting it once more would fail.
-        unknown = (unknown | self._dead_in(instance, unordered_dicts(source))).intersection(vars(instance.core.app))
+        unknown = (unknown | self._dead_in(instance, unordered_dicts(*texts))).intersection(vars(instance.core.app))
         if (state.object_id, unknown) not in self._projections:
-            key = self._projection(instance, unknown, source)
+            key = self._projection(instance, unknown, texts)
             key = state.object_id if key is None else (instance.constant_values, instance.calls, key)
             numbers = self._projection_numbers
             self._projections[state.object_id, unknown] = numbers.setdefault(key, len(numbers))
@@ -141,12 +143,12 @@ class StateMerger:
             if not (instance.has_recipes and _has_frames(held[name]))  # dropping a generator runs its code
         }
 
-    def _projection(self, instance: NodeInstance, unknown: Unknown, source: str) -> Hashable | None:
+    def _projection(self, instance: NodeInstance, unknown: Unknown, texts: tuple[str, ...]) -> Hashable | None:
         """Return the key of the live state without the attributes ``unknown`` and without unobservable orders."""
         node_object = instance.core.app
         known = {name: value for name, value in vars(node_object).items() if name not in unknown}
         uses = (
-            {} if is_dataclass(node_object) else unordered_dicts(source)
+            {} if is_dataclass(node_object) else unordered_dicts(*texts)
         )  # its generated methods are not in the source
         replaced: list[Any] = []
         sorted_dicts = {

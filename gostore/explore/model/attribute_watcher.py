@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from gostore.explore.model.copying.state_copy import defines_slots, uses_default_pickling
 from gostore.protocol.class_loading import is_node_module
-from gostore.usercode import module_bundle
+from gostore.usercode.protocol_code import is_protocol_code
 
 EVERYTHING: Final = frozenset({"__dict__", "__reduce_ex__", "__reduce__", "__getstate__", "__getattribute__"})
 """Code that reads one of these names, as ``vars`` and ``copy`` do, may use every attribute in any way."""
@@ -42,11 +42,11 @@ class AttributeWatcher:
         self._runs: list[Accesses] = []
         self._classes: set[type] = set()
 
-    def watch(self, cls: Any, source: str) -> bool:
-        """Begin to watch the instances of ``cls``. Return False if its ``source`` could access them unnoticed."""
+    def watch(self, cls: Any, texts: tuple[str, ...]) -> bool:
+        """Begin to watch the instances of ``cls``. Return False if the source ``texts`` could access them unnoticed."""
         if cls in self._classes:
             return True
-        if not _is_watchable(cls, source) or _may_bypass(source):
+        if not _is_watchable(cls) or any(map(_may_bypass, texts)):
             return False
         get, assign = object.__getattribute__, object.__setattr__
 
@@ -85,11 +85,11 @@ class AttributeWatcher:
         finally:
             self._read, self._runs = outer
 
-    def callback(self, node_object: Any, source: str, run: Callable[..., T], *args: Any) -> T:
+    def callback(self, node_object: Any, texts: tuple[str, ...], run: Callable[..., T], *args: Any) -> T:
         """Return the result of ``run``, which runs one callback of the protocol object ``node_object``."""
         outer = self._read
         self._read, self._assigned, self._node_object = (
-            set(() if self.watch(type(node_object), source) else EVERYTHING),
+            set(() if self.watch(type(node_object), texts) else EVERYTHING),
             set(),
             node_object,
         )
@@ -109,21 +109,16 @@ def combined(runs: list[Accesses]) -> Accesses:
     return Accesses(frozenset.union(*reads), frozenset.intersection(*assignments))
 
 
-def _is_watchable(cls: Any, source: str) -> bool:
-    """Return whether this search has loaded ``cls``, ``source`` has its bases, and they store attributes as usual."""
+def _is_watchable(cls: Any) -> bool:
+    """Return whether this search has loaded ``cls`` and its bases, and they store attributes as usual."""
     return (
         is_node_module(cls.__module__)
-        and all(is_node_module(base.__module__) or base.__module__ in _bundled(source) for base in cls.__mro__[1:-1])
+        and all(is_node_module(base.__module__) or is_protocol_code(base.__module__) for base in cls.__mro__[1:-1])
         and cls.__getattribute__ is object.__getattribute__
         and cls.__setattr__ is object.__setattr__
         and uses_default_pickling(cls)
         and not defines_slots(cls)
     )
-
-
-@functools.lru_cache(maxsize=100)
-def _bundled(source: str) -> frozenset[str]:
-    return frozenset(module.name for module in module_bundle.read(source))
 
 
 @functools.lru_cache(maxsize=100)

@@ -7,12 +7,13 @@ import functools
 from typing import Final, Self
 
 from gostore.explore.model.copying.set_uses import REFLECTION
+from gostore.usercode.imported_code import imported_code
 from gostore.usercode.syntax_trees import parse
 
 _DRAWS: Final = ("random", "uniform", "randint", "randrange")
 _MODULES_WITHOUT_DRAWS: Final = frozenset({
     "__future__", "collections", "collections.abc", "contextlib", "dataclasses", "enum", "functools", "itertools",
-    "math", "typing",
+    "gostore", "math", "typing",
 })  # fmt: skip
 
 
@@ -47,21 +48,27 @@ def draws_only_durations(source: str) -> bool:
     Such code cannot tell a symbol from a number, so :mod:`gostore.explore.model.random_branches` need not repeat its
     callbacks with plain numbers. This analysis only saves time: in doubt, they are repeated.
     """
+    modules = imported_code(source)
+    without_draws = _MODULES_WITHOUT_DRAWS.union(modules)
+    return all(_draws_only_durations(text, without_draws) for text in (source, *modules.values()))
+
+
+def _draws_only_durations(text: str, without_draws: frozenset[str]) -> bool:
     in_durations: set[ast.AST] = set()
-    for node in ast.walk(parse(source)):  # parents come before their children
+    for node in ast.walk(parse(text)):  # parents come before their children
         match node:
             case ast.Call(ast.Attribute(ast.Name("me") | ast.Attribute(attr="me"), "timer"), [_, duration]):
                 in_durations.update(ast.walk(duration) if _is_formula(duration) else ())
             case ast.Name(id=name) | ast.Attribute(attr=name):
-                if name in REFLECTION or (name == "random" and node not in in_durations):
+                if name in REFLECTION or name == "algorithms" or (name == "random" and node not in in_durations):
                     return False
             case ast.Import([ast.alias("random", None)]):
                 pass
-            case ast.Import(aliases) if not _MODULES_WITHOUT_DRAWS.issuperset(alias.name for alias in aliases):
+            case ast.Import(aliases) if not without_draws.issuperset(alias.name for alias in aliases):
                 return False
             case ast.FunctionDef(name="timer"):
                 return False
-            case ast.ImportFrom(module) if module not in _MODULES_WITHOUT_DRAWS:
+            case ast.ImportFrom(module) if module not in without_draws:
                 return False
     return True
 

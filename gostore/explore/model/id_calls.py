@@ -12,7 +12,8 @@ from typing import Any, Final
 
 from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.node import Me
-from gostore.usercode.module_origin import home_of, is_library
+from gostore.usercode.module_origin import home_of
+from gostore.usercode.protocol_code import is_foreign
 
 
 class CallKind(Enum):
@@ -103,4 +104,4 @@ def kind_of_call(function: Any) -> CallKind:
 
 @functools.lru_cache(maxsize=1_000)
 def is_user_module(module: str) -> bool:
-    return is_node_module(module) or not is_library(module)
+    return is_node_module(module) or not is_foreign(module)

@@ -24,7 +24,6 @@ from gostore.explore.model.fixed_random import FixedRandom
 from gostore.protocol.node import Core
 from gostore.protocol.tasks import Wait
 from gostore.usercode.literals import is_plain
-from gostore.usercode.runtime.module_isolation import modules_of
 
 CLOCK: Final = ("me", "now")
 LIFE: Final = ("me", "life")
@@ -79,12 +78,14 @@ class NodeInstance:
         self.must_reload = False
         """Whether a variable holds a generator, which only loading the class again can reset."""
         self.names = answers.names
-        self._modules = modules_of(cls)
+        self._modules = core.modules
         self._loaded: Mapping[str, types.ModuleType] = {} if self._modules is None else self._modules.loaded
         for kind, name in sorted(changing):
             if kind == IMPORT and self._modules is not None:
                 self._modules.find(name, fromlist=["*"])
         self._loaded_count = len(self._loaded)
+        self.module_texts = () if self._modules is None else self._modules.texts()
+        """The source code of the node's modules. The search restarts if a callback imports another one."""
         reachable = ReachableVariables(cls, self._loaded.values(), changing)
         self._definitions = reachable.definitions
         self._labels = {id(definition): label for label, definition in self._definitions.items()}
@@ -219,7 +220,7 @@ class NodeInstance:
     def watched_by(self, probe: OrderProbe) -> Iterator[None]:
         """Replace the sets of the live state by those that ``probe`` watches, and the constant ones within a block."""
         self.begin_callback()
-        with probe.applied(self.core.cls):
+        with probe.applied(self.core.cls, self._loaded.values()):
             self.core.app = self._install(probe.watch(self.state()))
             try:
                 for namespace, name, value in self.constant_sets:

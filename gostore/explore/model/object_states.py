@@ -316,7 +316,7 @@ class LocalCallbacks:
         """Return whether the latest callback may have used the order of a set that is constant, new or received."""
         if not (NEW_SETS.was_created or instance.constant_sets):
             return NEW_SETS.was_received
-        uses = set_uses(self._programs[instance.node].source.source)
+        uses = set_uses(*self.texts_of(instance))
         has_constant = any(name not in uses.variables for _, name, _ in instance.constant_sets)
         return has_constant or NEW_SETS.was_received or (NEW_SETS.was_created and uses.orders_new_sets)
 
@@ -340,6 +340,10 @@ class LocalCallbacks:
         branches = [functools.partial(run, branch.draws) for branch in (result, *result.others)]
         found = order_dependence(callback, branches, state_key, _rank_of)
         return result._replace(approximations=(*result.approximations, found)) if found else result
+
+    def texts_of(self, instance: NodeInstance) -> tuple[str, ...]:
+        """Return all source code that a node runs: that of its class, and that of its modules."""
+        return self._programs[instance.node].source.source, *instance.module_texts
 
     def live(self, object_id: int) -> NodeInstance:
         """Return the node of the stored state ``object_id``, which stays in that state until the next call."""
@@ -385,8 +389,7 @@ class LocalCallbacks:
     def _apply_watched(self, instance: NodeInstance, step: NodeInput, draws: Probe | Draws) -> Batches:
         if self.watcher is None:
             return self._apply(instance, step, draws)
-        source = self._programs[instance.node].source.source
-        return self.watcher.callback(instance.core.app, source, self._apply, instance, step, draws)
+        return self.watcher.callback(instance.core.app, self.texts_of(instance), self._apply, instance, step, draws)
 
     def _batches(self, core: Core, callback: str, *args: Any) -> Batches:
         batches = [_checked(getattr(core, callback)(*args))]
@@ -524,7 +527,7 @@ class LocalCallbacks:
         number = self._renumbered.setdefault((shape, instance.calls), new)
         if number == new:
             self._states.append((instance, stored))
-            if instance.has_sets_outside(set_uses(self._programs[instance.node].source.source).attributes):
+            if instance.has_sets_outside(set_uses(*self.texts_of(instance)).attributes):
                 self._with_sets.add(number)
             self._facts.append(StateFacts(-1 if tasks is not None and tasks.has_open_calls() else shape, unidentified))
         return number

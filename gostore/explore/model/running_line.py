@@ -10,7 +10,7 @@ from types import FrameType
 from typing import NamedTuple
 
 from gostore.core.policy_slots import PolicySource
-from gostore.usercode.module_origin import is_library
+from gostore.usercode.protocol_code import is_foreign
 
 
 class RunningLine(NamedTuple):
@@ -46,7 +46,7 @@ class LineFinder:
             is_logging |= module == "logging"
             source = self._sources.get(code.co_filename)
             # The generated methods of a dataclass are in the file "<string>".
-            if source is not None or not (is_library(module) or code.co_filename == "<string>"):
+            if source is not None or not (is_foreign(module) or code.co_filename == "<string>"):
                 return RunningLine(line, source, code.co_filename, code.co_name, is_logging)
             if module == "gostore.explore.model.object_states" and code.co_name == "_batches":
                 break

@@ -19,6 +19,7 @@ from typing import Any, Final
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.transitions import NodeTransitions
 from gostore.explore.symmetry.shapes import shape_of
+from gostore.usercode.protocol_code import is_protocol_library
 from gostore.usercode.runtime.error_reports import line_below
 
 LINES_MAX: Final = 20_000
@@ -55,6 +56,10 @@ def asymmetric_line(
     return line_below(source.place(line), source.source.splitlines()[line - 1].strip()) if line else ""
 
 
+def _is_engine(module: object) -> bool:
+    return str(module).startswith("gostore.") and not is_protocol_library(module)
+
+
 def asymmetric_function(runs: Sequence[Callable[[], object]], names: frozenset[str]) -> tuple[str, str]:
     """Return the name of the user's function that two ``runs`` call, and the line that makes them differ.
 
@@ -63,7 +68,7 @@ def asymmetric_function(runs: Sequence[Callable[[], object]], names: frozenset[s
     codes: list[CodeType] = []
 
     def look(frame: FrameType, event: str, _: Any) -> None:
-        if not codes and not str(frame.f_globals.get("__name__")).startswith("gostore."):
+        if not codes and not _is_engine(frame.f_globals.get("__name__")):
             codes.append(frame.f_code)
 
     _run_traced(runs[0], look)

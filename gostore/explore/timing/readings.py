@@ -20,6 +20,7 @@ plain number. It gets an arbitrary one, and is recorded as unmodelled with its l
 from __future__ import annotations
 
 import datetime
+import linecache
 import math
 import operator
 import re
@@ -47,7 +48,7 @@ from gostore.explore.timing.constraints import (
     between,
 )
 from gostore.explore.timing.print_statements import printing_lines
-from gostore.usercode.module_origin import is_library
+from gostore.usercode.protocol_code import is_foreign
 from gostore.usercode.runtime.virtual_time import EPOCH_S, SymbolicTime
 
 COMPARISONS_MAX: Final = 64
@@ -219,7 +220,8 @@ class ClockRun:
     def only_prints(self) -> bool:
         """Return whether the running line of the user's code has no other effect than its output."""
         line = self._find_line()
-        return line.is_logging or (line.source is not None and line.number in printing_lines(line.source.source))
+        text = "".join(linecache.getlines(line.file)) if line.source is None else line.source.source
+        return line.is_logging or line.number in printing_lines(text)
 
     def note_refusal(self, error: Exception) -> None:
         """Note a use that is not modelled if a library has raised ``error`` because a reading is no plain number."""
@@ -237,7 +239,7 @@ def _refusing_frames(error: Exception) -> list[tuple[FrameType, int]]:
         return []
     frames = [*traceback.walk_tb(error.__traceback__)][::-1]
     innermost = frames[0][0]
-    is_in_library = is_library(innermost.f_globals.get("__name__")) and innermost.f_globals is not globals()
+    is_in_library = is_foreign(innermost.f_globals.get("__name__")) and innermost.f_globals is not globals()
     return frames if is_in_library and Reading in map(type, innermost.f_locals.values()) else []
 
 

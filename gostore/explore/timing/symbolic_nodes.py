@@ -41,6 +41,7 @@ from gostore.explore.timing.readings import (
 )
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write
 from gostore.protocol.values import register_symbol
+from gostore.usercode.imported_code import texts_of
 from gostore.usercode.runtime.operand_hooks import CALLED
 
 UNTIMED_ENDING: Final = (
@@ -119,7 +120,7 @@ class SymbolicCallbacks(LocalCallbacks):
 
     def _operand_hooks(self, node: int) -> dict[str, Any]:
         # Looking at the source only saves time: without the hook, a conversion is a use that is not modelled.
-        if not _CONVERSION.search(self._programs[node].source.source):
+        if not any(map(_CONVERSION.search, texts_of(self._programs[node].source.source))):
             return super()._operand_hooks(node)
 
         def called(function: Any) -> Any:

@@ -101,7 +101,7 @@ class LifeCycle:
         """Run the callbacks in the background, from now until the node stops."""
         self._membership.watchers.watch(lambda old, new, changes: self._on_view(new))
         self._env.tasks.start(self._live(), name=f"life of {self.name}")
-        if self._source is not None and (wrong := misspelled(type(self.app), self._source.source, CALLBACKS)):
+        if self._source is not None and (wrong := misspelled(type(self.app), (self._source.source,), CALLBACKS)):
             self.output.note(f"{self._source.name}.{wrong[0]} is never called: did you mean {wrong[1]}?")
 
     async def stop(self) -> None:

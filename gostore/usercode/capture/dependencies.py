@@ -44,6 +44,7 @@ from gostore.usercode.capture.source_match import (
 from gostore.usercode.free_names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
 from gostore.usercode.literals import NOTHING, format_literal, is_plain
 from gostore.usercode.module_origin import is_library
+from gostore.usercode.protocol_code import is_protocol_class, is_protocol_library
 from gostore.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.usercode.runtime.virtual_random import find_random_export, is_generator
 from gostore.usercode.syntax_trees import unparse
@@ -510,7 +511,10 @@ class Collector:
                 if released_name(module, name) != (module, name):
                     raise NotSerializable  # Nodes of the last release could not unpickle it.
                 homes[module] = None
-                return super().find_class(module, name)
+                found = super().find_class(module, name)
+                if is_protocol_library(module) or (isinstance(found, type) and is_protocol_class(found)):
+                    raise NotSerializable  # An import statement gives each node its own copy of the class.
+                return found
 
         try:
             data = pickle.dumps(value, protocol=4)

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import ast
-import functools
-import importlib.util
 import sys
 import types
 from collections.abc import Iterable, Iterator, Mapping
@@ -14,11 +11,12 @@ from gostore.core.errors import PolicyError
 from gostore.usercode.capture.dependencies import FILLED, reference_to, source_of_value
 from gostore.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
 from gostore.usercode.capture.source_lookup import how_to_reload, module_text
-from gostore.usercode.free_names import mangled, statements
+from gostore.usercode.free_names import mangled
+from gostore.usercode.imported_code import modules_used_by
 from gostore.usercode.literals import NOTHING, RECURSION, RECURSION_LIMIT, format_literal, is_plain, refilled
 from gostore.usercode.module_bundle import BundledModule, append_bundle
 from gostore.usercode.module_origin import is_own
-from gostore.usercode.syntax_trees import parse
+from gostore.usercode.protocol_code import is_protocol_code
 
 SIZE_MAX: Final = 512 * 1024
 """The size limit, in characters, for bundling all modules.
@@ -38,25 +36,26 @@ def with_modules(source: str, names: Iterable[str]) -> str:
         source += RECURSION.format(limit)
     bundle: dict[str, BundledModule] = {}
     changed: set[str] = set()
-    waiting = [name for name in (*names, *imported_in("", source, is_package=False)) if is_own(name)]
+    waiting = [name for name in (*names, *modules_used_by("", source, is_package=False)) if is_protocol_code(name)]
     named = assigned_by_program() if waiting else set()
     while waiting:
         name = waiting.pop()
-        if name in bundle or not is_own(name):
+        if name in bundle or not is_protocol_code(name):
             continue
         module = sys.modules[name]
         file, folder = getattr(module, "__file__", None) or "", next(iter(getattr(module, "__path__", ())), "")
         known = module_text(module) if file else None
         text = f"raise ImportError({f'{file} {how_to_reload(name)}'!r})" if file else ""
         if known is not None:
-            source += "".join(_given_again(name, known[1].values)) if name in names else ""
+            source += "".join(_given_again(name, known[1].values)) if name in names and is_own(name) else ""
             assigned, used = _assigned(known[1].values, assigned_in_module(module, named))
             text = known[0] + assigned
             waiting += used
             changed |= {name} if assigned else set()
         bundle[name] = BundledModule(name, file, folder, text)
-        waiting += imported_in(name, text, is_package=folder != "")
-    sent = changed if sum(len(module.text) for module in bundle.values()) > SIZE_MAX else bundle
+        waiting += modules_used_by(name, text, is_package=folder != "")
+    own = {name for name in bundle if is_own(name)}  # a node has the installed modules, but not the changes to them
+    sent = changed if sum(len(bundle[name].text) for name in own) > SIZE_MAX else changed | own
     return append_bundle(source, (bundle[name] for name in sorted(sent)))
 
 
@@ -101,24 +100,3 @@ def _assigned(values: Mapping[str, Any], named: Mapping[str, Any]) -> tuple[str,
                 expression = f"lambda *_, **__: (_ for _ in ()).throw(RuntimeError({str(error)!r}))"
             lines.append(f"{target} = {expression}")
     return "\n".join(lines) if len(lines) > 1 else "", modules
-
-
-@functools.lru_cache(maxsize=500)
-def imported_in(name: str, text: str, *, is_package: bool) -> tuple[str, ...]:
-    """Return the dotted names of everything that a module's source may import, including parent packages.
-
-    ``name`` is the module's name. It is empty for source combined from several modules, whose relative imports are
-    skipped.
-    """
-    imports: dict[str, None] = {}
-    package = name if is_package else name.rpartition(".")[0]
-    for node in statements(parse(text)):
-        if isinstance(node, ast.Import):
-            imports.update(dict.fromkeys(alias.name for alias in node.names))
-        elif isinstance(node, ast.ImportFrom) and (package or not node.level):
-            base = node.module or ""
-            if node.level:
-                base = importlib.util.resolve_name("." * node.level + base, package)
-            imports.update(dict.fromkeys([base, *(f"{base}.{alias.name}" for alias in node.names)]))
-    parents = [name.rpartition(".")[0] for name in (name, *imports)]
-    return tuple(filter(None, (*imports, *parents)))

@@ -29,10 +29,11 @@ from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.system.extras import how_to_install
 from gostore.usercode.capture.clock_readings import find_clock_reading
 from gostore.usercode.capture.dependencies import TYPE_ALIAS, base_with_arguments, is_local
-from gostore.usercode.capture.module_collection import imported_in, with_modules
+from gostore.usercode.capture.module_collection import with_modules
 from gostore.usercode.capture.source_lookup import Definition, definition_of, made_from, texts_that_assign
 from gostore.usercode.capture.source_match import CACHED, functions_of, scope_of
 from gostore.usercode.free_names import global_names, names_in
+from gostore.usercode.imported_code import imported_in
 from gostore.usercode.module_bundle import install
 from gostore.usercode.syntax_trees import unparse
 

@@ -24,7 +24,6 @@ from dataclasses import dataclass
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
-from gostore.core.errors import PolicyError
 from gostore.usercode import syntax_trees
 from gostore.usercode.capture.source_match import (
     NAMED,
@@ -43,8 +42,6 @@ from gostore.usercode.capture.source_match import (
 from gostore.usercode.free_names import codes_in, named_by, statements, variables_of
 from gostore.usercode.ipython_syntax import as_python, defined_at_margin, parse
 from gostore.usercode.module_bundle import is_shipped
-from gostore.usercode.runtime.operand_hooks import insert_operand_hooks
-from gostore.usercode.runtime.step_limit import insert_step_counting
 
 _FUTURES: Final = functools.reduce(
     int.__or__, (getattr(__future__, name).compiler_flag for name in __future__.all_feature_names)
@@ -250,28 +247,10 @@ def assignments_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
                 break
 
 
-def module_code(module: types.ModuleType, *, has_hooks: bool = False) -> tuple[types.CodeType, Changes]:
-    """Return the code object that reloads a user's module, and the changes made to the module since its import.
-
-    The code is instrumented to count loop iterations and calls, so that an infinite loop can be stopped. Raises
-    :class:`PolicyError` if the module's file has changed and the loaded source is no longer available.
-    """
-    text_and_changes = module_text(module)
-    if text_and_changes is None:
-        raise PolicyError(f"{module.__file__} {how_to_reload(module.__name__)}")
-    return _module_code(text_and_changes[0], str(module.__file__), has_hooks=has_hooks), text_and_changes[1]
-
-
 def how_to_reload(module: str) -> str:
     """Return the end of an error message, which says that the module's file has changed and how to reload it."""
     again = "run it again" if module == "__main__" else f"reload it: importlib.reload({module})"
     return f"has changed since your program loaded it; {again}"
-
-
-@functools.lru_cache(maxsize=_TEXTS_MAX)
-def _module_code(text: str, file: str, *, has_hooks: bool) -> types.CodeType:
-    tree = syntax_trees.parse(text, file)
-    return syntax_trees.compile_tree(insert_step_counting(insert_operand_hooks(tree) if has_hooks else tree), file)
 
 
 def module_text(module: types.ModuleType) -> tuple[str, Changes] | None:

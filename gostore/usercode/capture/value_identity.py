@@ -26,11 +26,11 @@ from gostore.compat import released_name
 from gostore.usercode.capture.clock_readings import is_clock_reading
 from gostore.usercode.capture.fingerprint import is_written, without_comments
 from gostore.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
-from gostore.usercode.capture.module_collection import imported_in
 from gostore.usercode.capture.pickled_function import reduce_value, values_in_definition
 from gostore.usercode.capture.source_lookup import module_text
 from gostore.usercode.capture.source_match import CACHED, assignments_in
 from gostore.usercode.free_names import codes_in
+from gostore.usercode.imported_code import imported_in
 from gostore.usercode.literals import is_plain
 from gostore.usercode.module_origin import is_library, is_own
 from gostore.usercode.syntax_trees import parse

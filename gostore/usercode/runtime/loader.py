@@ -77,7 +77,7 @@ class Code:
         sys.modules[module.__name__] = module
         code = _compiled(self.source.source, self.source.filename, has_hooks=True) if COMPARED in around else self._code
         self._loads += 1
-        exec(_copy_code(code) if self._loads <= OWN_CODE_LOADS else code, vars(module))
+        exec(copy_code(code) if self._loads <= OWN_CODE_LOADS else code, vars(module))
         cls = vars(module).get(self.source.name)
         if isinstance(cls, type):
             self._share_tables(cls)
@@ -114,8 +114,9 @@ class Code:
         return value if same_value(known[0], value) else copy.deepcopy(known[0])
 
 
-def _copy_code(code: types.CodeType) -> types.CodeType:
-    constants = [_copy_code(value) if isinstance(value, types.CodeType) else value for value in code.co_consts]
+def copy_code(code: types.CodeType) -> types.CodeType:
+    """Return a copy of ``code`` and of the code nested in it, which Python specializes separately."""
+    constants = [copy_code(value) if isinstance(value, types.CodeType) else value for value in code.co_consts]
     return code.replace(co_consts=tuple(constants))
 
 

@@ -1,7 +1,8 @@
-"""Give each node private copies of the user's own modules, reloaded every time the node starts.
+"""Give each node private copies of the modules of protocol code, reloaded every time the node starts.
 
 If simulated nodes used the modules that the program has imported, they would share their globals, and a second run
-would begin with the state left by the first. The standard library, installed packages and GoStore are not reloaded.
+would begin with the state left by the first. :mod:`gostore.usercode.protocol_code` says which modules are
+reloaded.
 
 Two things are taken over from the user's program, because it sets or compares them: the literal values, functions and
 classes that it has assigned (``settings.TIMEOUT_S = 2``), and sentinels and stateless classes
@@ -13,24 +14,26 @@ from __future__ import annotations
 import builtins
 import copy
 import functools
-import importlib
-import importlib.util
 import pickle
 import sys
 import types
 from collections import UserDict
 from collections.abc import Callable, Mapping
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.usercode.free_names import mangled
 from gostore.usercode.literals import NOTHING, is_plain, refilled
-from gostore.usercode.module_origin import GIVEN, imported, is_own
+from gostore.usercode.module_origin import GIVEN, imported
+from gostore.usercode.protocol_code import is_protocol_code, is_protocol_library, leads_to_protocol_library
 from gostore.usercode.runtime.cluster_start_guard import loading
-from gostore.usercode.runtime.original_classes import compare_across_copies, share_sentinel
+from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_copies, share_sentinel
 from gostore.usercode.runtime.output_interface import display
 from gostore.usercode.runtime.proxies import ProxyModule
 from gostore.usercode.runtime.step_limit import UNCOUNTED
 from gostore.usercode.syntax_trees import parse
+
+if TYPE_CHECKING:
+    from gostore.usercode.runtime.module_template import ModuleTemplate
 
 on_shared: list[Callable[[Exception], None]] = []
 """Hooks called with the exception when a module cannot be reloaded.
@@ -53,11 +56,9 @@ class IsolatedModules:
         self._steps, self._hooks = steps, hooks
         self._given = given
         self._note = note
-        self.known: dict[str, tuple[types.CodeType, Mapping[str, Any], dict[type, bool]]] = {}
-        """Maps a module name to its code, the attributes that the program has changed, and which classes are shared.
-
-        Nodes of the same class share this cache, because computing an entry takes longer than executing it.
-        """
+        self.known: dict[str, ModuleTemplate] = {}
+        """The template of each module. Nodes of the same class share them, as making one takes longer than using it."""
+        self._gateways: dict[str, _Gateway] = {}
         self._assigned: set[str] | None = None
         """The attribute names that the program's source assigns, computed when the first module needs them."""
         self.loaded: dict[str, types.ModuleType] = {}
@@ -80,8 +81,28 @@ class IsolatedModules:
             return module if top != name and fromlist else self._given(top)
         if name in ("IPython.display", "IPython.core.display_functions") and fromlist:
             return ProxyModule(module, display=display)
-        full = importlib.util.resolve_name("." * level + name, globals["__package__"]) if level else name
-        return self._load(full if fromlist else module.__name__) if is_own(full) else module
+        return self.own_module(module)
+
+    def own_module(self, module: types.ModuleType) -> types.ModuleType:
+        """Return what this node sees of an imported module: a private copy, a gateway, or the module itself."""
+        name = getattr(module, "__name__", "")
+        if name in self.loaded or is_protocol_code(name):
+            return self._load(name)
+        if name not in self._gateways and leads_to_protocol_library(name):
+            self._gateways[name] = _Gateway(module, _modules=self)
+        return self._gateways.get(name, module)
+
+    def own_definition(self, value: Any) -> Any:
+        """Return this node's copy of a module, class or function of a protocol library. Other values are unchanged."""
+        if isinstance(value, types.ModuleType):
+            return self.own_module(value)
+        if isinstance(value, type | types.FunctionType) and is_protocol_library(value.__module__):
+            return getattr(self._load(value.__module__), value.__qualname__, value)
+        return value
+
+    def texts(self) -> tuple[str, ...]:
+        """Return the source code of the modules that this node has loaded."""
+        return tuple(self.known[name].text for name in self.loaded if name in self.known)
 
     def _load(self, name: str) -> types.ModuleType:
         if name in self.loaded:
@@ -98,21 +119,10 @@ class IsolatedModules:
             return module  # a namespace package, without __init__.py
         self._loading += 1
         try:
-            from gostore.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
-            from gostore.usercode.capture.source_lookup import module_code
-
-            if name not in self.known:
-                self._assigned = assigned_by_program() if self._assigned is None else self._assigned
-                code, changes = module_code(original)
-                within = {path: value for path, value in changes.values.items() if "." in path}
-                self.known[name] = code, within | assigned_in_module(original, self._assigned), {}
-            code, overrides, is_shared = self.known[name]
-            if self._hooks:
-                if (hooked := f"{name} with hooks") not in self.known:
-                    self.known[hooked] = module_code(original, has_hooks=True)[0], overrides, is_shared
-                code = self.known[hooked][0]
+            template = self._template(original)
+            around[ORIGINALS] = template.reusable
             with loading(name):
-                exec(code, scope, _Names(scope, original, is_shared))
+                exec(template.code(has_hooks=bool(self._hooks)), scope, _Names(scope, original, template))
         except Exception as error:  # user code may raise anything, even though the program's own import succeeded
             self._note(f"{name} cannot be loaded twice, so all nodes share it: {type(error).__name__}: {error}")
             self.loaded[name] = original
@@ -128,10 +138,21 @@ class IsolatedModules:
         for key in assigned:
             if key not in _ABOUT and key not in times:
                 value = copy.deepcopy(vars(original)[key], copied)  # classes and functions are not copied
-                is_changed = isinstance(value, list | dict | set) and key not in overrides
+                is_changed = isinstance(value, list | dict | set) and key not in template.overrides
                 scope[key] = refilled(scope.get(key), value) if is_changed else value
-        self._assign_inside(scope, overrides)
+        self._assign_inside(scope, template.overrides)
         return module
+
+    def _template(self, original: types.ModuleType) -> ModuleTemplate:
+        if original.__name__ not in self.known:
+            # Nodes whose class imports no protocol code start faster without these modules.
+            from gostore.usercode.capture.module_assignments import assigned_by_program
+            from gostore.usercode.runtime.module_template import ModuleTemplate
+
+            if self._assigned is None:
+                self._assigned = assigned_by_program()
+            self.known[original.__name__] = ModuleTemplate(original, self._assigned)
+        return self.known[original.__name__]
 
     def _assign_inside(self, scope: dict[str, Any], given: Mapping[str, Any]) -> None:
         """Repeat the program's assignments, such as ``settings.Limits.size = 2``, in the module namespace ``scope``.
@@ -164,8 +185,8 @@ class IsolatedModules:
             return copy.deepcopy(value)
 
     def _below(self, name: str, item: str) -> types.ModuleType:
-        if is_own(f"{name}.{item}"):
-            return self._load(f"{name}.{item}")
+        if (below := sys.modules.get(f"{name}.{item}")) is not None:
+            return self.own_module(below)
         raise AttributeError(f"module {name!r} has no attribute {item!r}")
 
     def applied(self, function: Callable[..., Any]) -> Callable[..., Any]:
@@ -180,6 +201,15 @@ class IsolatedModules:
                 sys.modules.update(before)
 
         return call
+
+
+class _Gateway(ProxyModule):
+    """A node's view of a foreign package, which leads to the node's own copies of the protocol code in it."""
+
+    def __getattr__(self, name: str) -> Any:
+        own = vars(self)
+        own[name] = own["_modules"].own_definition(getattr(own["_original"], name))
+        return own[name]
 
 
 class Pickle:
@@ -197,25 +227,19 @@ _ABOUT: Final = ("__file__", "__path__", "__package__", "__spec__", "__loader__"
 
 
 class _Names(UserDict[str, Any]):
-    """The namespace in which a module is reloaded. It keeps the originals of sentinels and shared classes.
+    """The namespace in which a module is reloaded. It keeps the originals of sentinels and shared classes."""
 
-    ``is_shared`` caches the decision for each class.
-    """
-
-    def __init__(self, scope: dict[str, Any], original: types.ModuleType, is_shared: dict[type, bool]) -> None:
+    def __init__(self, scope: dict[str, Any], original: types.ModuleType, template: ModuleTemplate) -> None:
         self.data = scope
-        self._original, self._is_shared = original, is_shared
+        self._original = original
+        self._template = template
 
     def __setitem__(self, name: str, value: Any) -> None:
-        from gostore.usercode.shared_classes import is_shared_in_module
-
         first = vars(self._original).get(name)
         if type(value) is object and type(first) is object:
             share_sentinel(value := first, name)
         elif isinstance(value, type) and isinstance(first, type) and first.__module__ == self._original.__name__:
-            if first not in self._is_shared:
-                self._is_shared[first] = is_shared_in_module(first)
-            if self._is_shared[first]:
+            if value is first or self._template.is_shared(first):
                 value = first
             elif value.__qualname__ == first.__qualname__ == name:
                 compare_across_copies(value, first)
@@ -246,7 +270,7 @@ def _is_assigned(value: object, loaded: object) -> bool:
     if not isinstance(value, type | types.FunctionType):
         return False
     home = value.__module__
-    if home in sys.modules and home != "__main__" and not is_own(home):
+    if home in sys.modules and home != "__main__" and not is_protocol_code(home):
         return False  # a library object, for which the node may have a replacement
     return (home, value.__qualname__) != (getattr(loaded, "__module__", None), getattr(loaded, "__qualname__", None))
 

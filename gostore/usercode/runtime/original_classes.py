@@ -81,20 +81,32 @@ def _converted(value: Any, cls: type) -> Any:
     return converted
 
 
-def use_originals(body: list[ast.stmt], prefix: str = "") -> None:
-    """Rewrite the statements of a module or class so that each class is defined only if :data:`ORIGINALS` lacks it."""
+def use_originals(body: list[ast.stmt], prefix: str = "", *, runs_decorators: bool = False) -> None:
+    """Rewrite the statements of a module or class so that each class is defined only if :data:`ORIGINALS` lacks it.
+
+    With ``runs_decorators``, a class with another decorator than ``dataclass`` is always defined.
+    """
     for index, node in enumerate(body):
         match node:
             case ast.If(body=inner):  # a class that was indented in its file
-                use_originals(inner, prefix)
+                use_originals(inner, prefix, runs_decorators=runs_decorators)
             case ast.ClassDef(name=name):
-                use_originals(node.body, f"{prefix}{name}.")
+                use_originals(node.body, f"{prefix}{name}.", runs_decorators=runs_decorators)
+                if runs_decorators and not all(map(_is_dataclass_decorator, node.decorator_list)):
+                    continue
                 is_given, given = _lookup(prefix + name)
                 assignment = ast.Assign([ast.Name(name, ast.Store())], given)
                 body[index] = ast.copy_location(ast.If(is_given, [assignment], [node]), node)
             case ast.Assign([ast.Name(name)], ast.Call(ast.Name(maker) | ast.Attribute(attr=maker))):
                 if maker.endswith(_CLASS_MAKERS) or maker in _SENTINEL_MAKERS:
                     node.value = ast.copy_location(ast.IfExp(*_lookup(prefix + name), node.value), node.value)
+
+
+def _is_dataclass_decorator(node: ast.expr) -> bool:
+    match node.func if isinstance(node, ast.Call) else node:
+        case ast.Name("dataclass") | ast.Attribute(attr="dataclass"):
+            return True
+    return False
 
 
 def _lookup(path: str) -> tuple[ast.expr, ast.expr]:

@@ -13,7 +13,6 @@ from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
 from gostore.explore.model.copying.set_uses import REFLECTION
-from gostore.usercode import module_bundle
 from gostore.usercode.syntax_trees import parse
 
 LEVELS_MAX: Final = 8
@@ -36,9 +35,9 @@ class DictUse(NamedTuple):
 
 
 @functools.lru_cache(maxsize=100)
-def unordered_dicts(source: str) -> Mapping[str, DictUse]:
-    """Return the attributes that a protocol's source never uses in a way that could show the order of a dictionary."""
-    nodes = list(ast.walk(parse(source)))
+def unordered_dicts(*texts: str) -> Mapping[str, DictUse]:
+    """Return the attributes that a protocol's source ``texts`` never use in a way that shows a dictionary's order."""
+    nodes = [node for text in texts for node in ast.walk(parse(text))]
     parents = {child: node for node in nodes for child in ast.iter_child_nodes(node)}
     uses: dict[str, DictUse] = defaultdict(DictUse)
     for node in nodes:
@@ -52,7 +51,7 @@ def unordered_dicts(source: str) -> Mapping[str, DictUse]:
                 uses.update(dict.fromkeys(node.kwd_attrs, DictUse(0)))
             case ast.Name(id="__match_args__"):
                 return {}
-    return {} if any(module_bundle.read(source)) else {name: use for name, use in uses.items() if use.levels}
+    return {name: use for name, use in uses.items() if use.levels}
 
 
 def _use_of(node: ast.expr, parents: Mapping[ast.AST, ast.AST]) -> DictUse:

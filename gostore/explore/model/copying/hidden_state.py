@@ -16,7 +16,7 @@ from enum import Enum
 from typing import Any, Final, NamedTuple
 
 from gostore.usercode.free_names import names_in
-from gostore.usercode.module_origin import is_own
+from gostore.usercode.protocol_code import is_protocol_code, is_protocol_library
 from gostore.usercode.runtime.original_classes import sentinel_name
 from gostore.usercode.runtime.virtual_time import SymbolicTime
 from gostore.usercode.shared_classes import is_constant_table
@@ -93,9 +93,10 @@ def is_immutable(value: Any) -> bool:
         return is_immutable((value.func, *value.args, *value.keywords.values()))
     if isinstance(value, Iterator | types.SimpleNamespace | SymbolicTime):
         return False
-    if sentinel_name(value):
+    if sentinel_name(value) or isinstance(value, (*_IMMUTABLE, *DEFINITIONS)):
         return True
-    return isinstance(value, (*_IMMUTABLE, *DEFINITIONS)) or type(value).__module__.partition(".")[0] in _LIBRARIES
+    home = type(value).__module__
+    return home.partition(".")[0] in _LIBRARIES and not is_protocol_library(home)
 
 
 class ReachableVariables:
@@ -130,7 +131,7 @@ class ReachableVariables:
             self._add(namespace, sorted(name for label, name in changing if label == namespace.label))
 
     def _is_users(self, module: Any) -> bool:
-        return isinstance(module, str) and (module == self._main or is_own(module))
+        return isinstance(module, str) and (module == self._main or is_protocol_code(module))
 
     def _label(self, name: str) -> str:
         self._labels[name] += 1

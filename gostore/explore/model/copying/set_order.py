@@ -13,7 +13,7 @@ from __future__ import annotations
 import contextlib
 import types
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, ClassVar, Final
 
 from gostore.explore.model.approximations import Approximation, Cause
@@ -59,10 +59,11 @@ class OrderProbe:
         return found[::-1] if self._order == 1 else found[turn:] + found[:turn]
 
     @contextlib.contextmanager
-    def applied(self, cls: type) -> Iterator[None]:
-        """Watch the sets that a node of the class ``cls`` creates or receives within this block."""
+    def applied(self, cls: type, modules: Iterable[types.ModuleType]) -> Iterator[None]:
+        """Watch the sets that a node of the class ``cls`` with its ``modules`` creates or receives in this block."""
         methods = (value for base in cls.__mro__ for value in vars(base).values() if type(value) is types.FunctionType)
         scopes: list[Any] = [getattr(method, "__builtins__", {}) for method in methods]
+        scopes += [vars(module)["__builtins__"] for module in modules]
         own = [(scope, {name: scope[name] for name in _BUILTINS}) for scope in scopes if "__step__" in scope]
         for scope, _ in own:
             scope.update(_BUILTINS)

@@ -10,7 +10,6 @@ import functools
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from gostore.usercode import module_bundle
 from gostore.usercode.runtime.new_sets import set_expressions
 from gostore.usercode.syntax_trees import parse
 
@@ -29,9 +28,9 @@ class SetUses(NamedTuple):
 
 
 @functools.lru_cache(maxsize=100)
-def set_uses(source: str) -> SetUses:
-    """Analyse a protocol's source and the user's modules that are bundled with it."""
-    trees = [parse(text) for text in (source, *(module.text for module in module_bundle.read(source)))]
+def set_uses(*texts: str) -> SetUses:
+    """Analyse the ``texts`` of a protocol's source and of the modules that its node has loaded."""
+    trees = [parse(text) for text in texts]
     nodes = [node for tree in trees for node in ast.walk(tree)]  # parents come before their children
     unordered = _unordered_operands(nodes)
     attributes, variables, used_attributes, used_variables = set[str](), set[str](), set[str](), set[str]()

@@ -34,6 +34,7 @@ from gostore.explore.model.copying.set_order import WATCHED, unwatched
 from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.tasks import Wait
+from gostore.usercode.protocol_code import is_protocol_library
 from gostore.usercode.runtime.bounded_iterators import LimitSlice
 from gostore.usercode.runtime.original_classes import sentinel_name
 
@@ -251,7 +252,7 @@ class _ReadingFreezer(_Freezer):
 
 def _holds_values(function: types.FunctionType) -> bool:
     """Return whether a function carries values of its own: a closure, or defaults computed at run time."""
-    if str(function.__module__).startswith("gostore."):
+    if str(function.__module__).startswith("gostore.") and not is_protocol_library(function.__module__):
         return False
     is_made_at_run_time = "<" in function.__qualname__
     has_defaults = bool(function.__defaults__ or function.__kwdefaults__ or vars(function))

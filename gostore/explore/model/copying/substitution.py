@@ -12,7 +12,7 @@ from typing import Any
 
 from gostore.protocol.node import Request
 from gostore.usercode.literals import ATOMS
-from gostore.usercode.module_origin import is_library
+from gostore.usercode.protocol_code import is_foreign
 
 
 class Substitution:
@@ -46,7 +46,7 @@ class Substitution:
                     value[key] = other
         elif kind is Request:
             value.args = self.apply(value.args, where)
-        if kind is not types.SimpleNamespace and (is_library(kind.__module__) or isinstance(value, type | enum.Enum)):
+        if kind is not types.SimpleNamespace and (is_foreign(kind.__module__) or isinstance(value, type | enum.Enum)):
             return value
         state: Any = object.__getstate__(value)
         in_dict, in_slots = state if type(state) is tuple else (state, {})

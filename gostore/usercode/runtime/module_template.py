@@ -1,0 +1,55 @@
+"""Prepares a module of protocol code once, so that each node can make its own copy of it quickly."""
+
+from __future__ import annotations
+
+import functools
+import types
+from collections.abc import Collection
+
+from gostore.core.errors import PolicyError
+from gostore.usercode.capture.module_assignments import assigned_in_module
+from gostore.usercode.capture.source_lookup import how_to_reload, module_text
+from gostore.usercode.runtime.loader import OWN_CODE_LOADS, copy_code
+from gostore.usercode.runtime.operand_hooks import insert_operand_hooks
+from gostore.usercode.runtime.original_classes import use_originals
+from gostore.usercode.runtime.step_limit import insert_step_counting
+from gostore.usercode.shared_classes import is_shared_in_module, reusable_classes
+from gostore.usercode.syntax_trees import compile_tree, fill_locations, parse
+
+
+class ModuleTemplate:
+    """The source of an imported module, and the parts that its copies take over from the user's program.
+
+    ``assigned`` has the qualified names of the attributes that the program assigns. Raises :class:`PolicyError` if the
+    module's file has changed and the loaded source is no longer available.
+    """
+
+    def __init__(self, module: types.ModuleType, assigned: Collection[str]) -> None:
+        text_and_changes = module_text(module)
+        if text_and_changes is None:
+            raise PolicyError(f"{module.__file__} {how_to_reload(module.__name__)}")
+        self.text, changes = text_and_changes
+        within_definitions = {path: value for path, value in changes.values.items() if "." in path}
+        self.overrides = within_definitions | assigned_in_module(module, assigned)
+        """The values that the program has changed since the import, by their dotted path."""
+        self.reusable = reusable_classes(module)
+        """The classes that a copy need not define. Defining a dataclass takes longer than a node's whole start."""
+        self.is_shared = functools.cache(is_shared_in_module)
+        self._file = str(module.__file__)
+        self._loads = 0
+
+    def code(self, *, has_hooks: bool) -> types.CodeType:
+        """Return the code that makes one copy. It counts loop iterations and calls, to stop an infinite loop."""
+        self._loads += 1
+        code = _compiled(self.text, self._file, has_hooks=has_hooks)
+        return copy_code(code) if self._loads <= OWN_CODE_LOADS else code
+
+
+@functools.lru_cache(maxsize=500)
+def _compiled(text: str, file: str, *, has_hooks: bool) -> types.CodeType:
+    tree = parse(text, file)
+    if has_hooks:
+        tree = insert_operand_hooks(tree)
+    tree = insert_step_counting(tree)
+    use_originals(tree.body, runs_decorators=True)
+    return compile_tree(fill_locations(tree), file)
