@@ -35,6 +35,7 @@ from gostore.explore.timing.symbolic_nodes import SymbolicTransitions
 from gostore.programs.program import Program
 from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.class_loading import Runnable
+from gostore.protocol.request_identity import RequestIds, RequestNumber
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
 from gostore.protocol.value_classes import ClassTable, ClientClasses, table_of
@@ -159,7 +160,11 @@ class Setup:
             for position, ask in enumerate(asks)
         }
         names = list(self.names)
-        requests = {number: (ask.kind, ask.args) for number, ask in numbered.items()}
+        ids = RequestIds(() if self.start is None else [operation.process for operation in self.start.history])
+        requests = {
+            number: (RequestNumber(number, ids.next_of(ask.client)), ask.kind, ask.args)
+            for number, ask in numbered.items()
+        }
         if self.start is None:
             monitor = self._monitor(numbered)
             before = InitialHistory(monitor.first)
@@ -168,7 +173,7 @@ class Setup:
             monitor = self._monitor(numbered | earlier_requests(self.start, names, others, self.spec))
             before = summarize_initial_history(monitor, self.start, names, others)
         if self.peek is not None:
-            requests[PEEK] = self.peek, ()
+            requests[PEEK] = RequestNumber(PEEK, ("", 0)), self.peek, ()
         transitions = SymbolicTransitions if all_times and self._can_be_symbolic else NodeTransitions
         nodes = transitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
         nodes.is_fifo = network == Network.FIFO

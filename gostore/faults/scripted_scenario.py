@@ -33,7 +33,7 @@ LASTING_S_MAX: Final = 120.0
 ACTIONS: Final = ("ask", *WORDS, "fail_link", "restore_link", "add_link")
 """The actions of a tuple. A changed link of a graph is not a fault, and stays as it is at the end."""
 
-REQUEST_OPTIONS: Final = frozenset({"timeout_s", "client", "region"})
+REQUEST_OPTIONS: Final = frozenset({"timeout_s", "client", "region", "retry"})
 CALM_S: Final = 5.0
 """The time that the nodes get to recover after the last step, once all faults are healed."""
 

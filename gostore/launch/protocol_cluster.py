@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from gostore.client.connection import Connection
 from gostore.client.nodes import ProcessState
 from gostore.client.status.wait_conditions import successful_statuses
+from gostore.comm import Reply
 from gostore.comm.peers import CASTS_WAITING_S_MAX
 from gostore.config import NodeConfig
 from gostore.core.errors import (
@@ -49,6 +50,7 @@ from gostore.system.process.signals import SIGVTALRM
 from gostore.testbed.base import STATUS_TIMEOUT_S, check_number
 from gostore.testbed.protocol_cluster import ProtocolCluster, attributes_in, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
+from gostore.testbed.run_records import ClientRequest
 from gostore.testbed.state_history import StateHistory, history_of_recording
 
 if TYPE_CHECKING:
@@ -348,17 +350,18 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     # requests
 
-    async def _ask(self, node: str, operation: int, kind: str, args: tuple[Any, ...], timeout_s: float) -> Any:
+    async def _ask(self, request: ClientRequest, node: str, timeout_s: float) -> Any:
+        kind = request.kind
+        if node not in self.nodes:  # between two attempts
+            raise Unavailable(f"{node} has been removed")
         try:
-            data = pack(list(args), self.classes)
+            data = pack(list(request.args), self.classes)
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
         if not self.process_state(node).alive:
             raise Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
         try:
-            answer = await self._connected().call_node(
-                node, "protocol", "ask", operation, kind, data=data, timeout_s=timeout_s
-            )
+            answer = await self._call_ask(request, node, data, timeout_s)
         except Timeout:
             raise self._unanswered(node, kind, timeout_s) from None
         except (Forgotten, Unavailable, Unreachable) as error:
@@ -367,6 +370,13 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
             raise Unavailable(f"no answer to {kind}: {why}", definite=error.definite) from None
         ok = answer.value
         return unwrap_reply(node, kind, ok, unpack(bytes(answer.data), self.classes))
+
+    async def _call_ask(self, request: ClientRequest, node: str, data: bytes, timeout_s: float) -> Reply:
+        call = partial(self._connected().call_node, node, "protocol", data=data, timeout_s=timeout_s)
+        try:
+            return await call("ask_as", *request.id, request.operation, request.kind)
+        except UnknownFunction:  # a student's node of an earlier release, whose requests have no identity
+            return await call("ask", request.operation, request.kind)
 
     # inspection
 

@@ -37,6 +37,7 @@ from gostore.protocol.neighbourhood import (
     on_graph,
     peers_from_wire,
 )
+from gostore.protocol.request_identity import RequestId, RequestNumber
 from gostore.protocol.rounds import SYNCHRONOUS, needs_round
 from gostore.protocol.saved_value import begin_incarnation
 from gostore.protocol.state_outline import fields_in, outline_of
@@ -194,6 +195,11 @@ class ProtocolService:
 
     @remote
     async def ask(self, call: Call, operation: int, kind: str) -> Reply:
+        """Pass on the request of a client of an earlier release, which does not say who it is."""
+        return await self.ask_as(call, "", operation, operation, kind)
+
+    @remote
+    async def ask_as(self, call: Call, client: str, count: int, operation: int, kind: str) -> Reply:
         """Pass a client's request, whose arguments are the RPC's payload, to the user's protocol on this node.
 
         The reply is True if the protocol answered and False if it rejected the request. The reply's data is the
@@ -202,7 +208,7 @@ class ProtocolService:
         current_cause.set(None)
         try:
             async with asyncio.timeout_at(call.deadline_s):
-                return Reply(*await self._node.ask(operation, kind, bytes(call.data)))
+                return Reply(*await self._node.ask((client, count), operation, kind, bytes(call.data)))
         except TimeoutError:
             raise Timeout(f"the protocol has not answered {kind} in time") from None
 
@@ -327,14 +333,15 @@ class ProtocolNode(StoppableNode):
         self._noted.number = number
         self.driver.on_message(sender, number, stamp, max(0.0, self.env.clock.wall_s() - sent_s), label, data)
 
-    async def ask(self, operation: int, kind: str, args: bytes) -> tuple[bool, bytes]:
+    async def ask(self, identity: RequestId, operation: int, kind: str, args: bytes) -> tuple[bool, bytes]:
         if self.driver is None or self._ended.is_set():
             raise Unavailable(f"{self.env.name} has not started")
         self._last_request = number = self._last_request + 1
         future: asyncio.Future[tuple[bool, bytes]] = asyncio.get_running_loop().create_future()
         self._asked[number] = future
         try:
-            self.rounds.between_rounds(partial(self._request, self.driver, number, operation, kind, args))
+            numbered = RequestNumber(number, identity)
+            self.rounds.between_rounds(partial(self._request, self.driver, numbered, operation, kind, args))
             return await future
         finally:
             del self._asked[number]

@@ -263,7 +263,7 @@ class Driver:
         """
         if self.core.failed:
             return
-        self._requests[request] = (operation, kind)
+        self._requests[int(request)] = (operation, kind)
         self.figures.requests[kind] = self.figures.requests.get(kind, 0) + 1
         if self._env.events.active:
             self._env.events.publish("request", operation=operation, name=kind, args=[short(arg) for arg in args])

@@ -9,8 +9,8 @@ the model checker may interleave. The core itself uses no clock, network or disk
 **Persist before send: a message sent after a save leaves only when the saved value is on disk.** An externally visible
 action (:class:`Send`, :class:`Reply`, :class:`Deliver`) that follows a save is therefore held back in the core. The
 driver receives a :class:`Write` and calls :meth:`Core.written` once the value is durable; that call returns the actions
-that were held back. Only one write is in progress at a time. Saves made in the meantime are coalesced, and the last of
-them becomes the next write.
+that were held back. Only one write is in progress at a time. Saves made in the meantime are coalesced into the next
+write. All changes that one callback makes to ``me.storage`` form one write, which stands where the first was made.
 
 An ``async`` callback runs until it awaits, and continues in a later event; see :mod:`gostore.protocol.tasks`.
 
@@ -28,14 +28,25 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.core.env_interfaces import Rng
 from gostore.protocol.call_messages import PREFIXES
+from gostore.protocol.durable_state import (
+    NODE_SCOPE,
+    SAVED_KEY,
+    Changes,
+    DurableState,
+    coalesce,
+    pack_changes,
+    unpack_changes,
+)
 from gostore.protocol.message_labels import LABEL_CHARACTERS, label_of
 from gostore.protocol.neighbourhood import (
     Neighbourhood,
     destinations,
     on_graph,
 )
+from gostore.protocol.request_identity import RequestId, identity_of
 from gostore.protocol.roles import nodes_of
 from gostore.protocol.rounds import NEEDED_S, OPTIONAL_S, ROUND_TIMER
+from gostore.protocol.storage import Storage
 from gostore.protocol.tasks import AWAITABLE_TYPES, EXPECTED_SECONDS, Tasks, is_duration
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.value_walk import ATOMS
@@ -103,7 +114,10 @@ class CancelTimer(NamedTuple):
 
 
 class Write(NamedTuple):
-    """The action of writing the value from ``me.save`` to disk. Call :meth:`Core.written` once it is durable."""
+    """The action of writing a saved value, or changes of ``me.storage``, to disk.
+
+    :mod:`gostore.protocol.durable_state` describes ``data``. Call :meth:`Core.written` once it is durable.
+    """
 
     data: bytes
 
@@ -133,6 +147,14 @@ ABSENT: Final = object()
 
 _IGNORED: Final = cast(list[Action], deque(maxlen=0))
 """Discards the actions that are issued outside any callback."""
+
+
+class _OpenWrite(NamedTuple):
+    """The changes of the running callback so far, and the place that is reserved for their :class:`Write`."""
+
+    changes: Changes
+    actions: list[Action]
+    position: int
 
 
 class Flood(RuntimeError):
@@ -294,17 +316,24 @@ class Me:
         """Persist a value across crashes, replacing the previous one.
 
         The call returns at once. Messages and replies that follow it leave the node only when the value is on disk.
-        After a restart, read the value from :attr:`saved`.
+        After a restart, read the value from :attr:`saved`. A save takes time in proportion to the size of the value,
+        so keep a growing log in :attr:`storage`.
         """
         self._core.save(pack(value, self._core.classes))
 
     @property
     def saved(self) -> Any:
         """A copy of the value that was saved last, even before a restart, or None if nothing has been saved."""
-        if self._core.on_saved_read is not None:
-            self._core.on_saved_read()
-        data = self._core.saved
+        data = self._core.read_durable().entries_of(NODE_SCOPE).get(SAVED_KEY)
         return None if data is None else unpack(data, self._core.classes)
+
+    @property
+    def storage(self) -> Storage:
+        """A mapping that survives crashes, as in ``me.storage["log", 17] = entry``.
+
+        One change costs the same however many entries there are. See :class:`~gostore.protocol.storage.Storage`.
+        """
+        return Storage(self)
 
     def deliver(self, value: Any) -> None:
         """Deliver a value to the application, as a broadcast protocol does. The checks inspect these deliveries."""
@@ -325,7 +354,7 @@ class Request:
     value that ``on_request`` returns is the reply, unless it is None. Annotate it as ``request: gs.Request``.
     """
 
-    __slots__ = ("_core", "answered", "args", "kind", "number")
+    __slots__ = ("_core", "answered", "args", "id", "kind", "number")
 
     def __init__(self, core: Core, number: int, kind: str, args: tuple[Any, ...]) -> None:
         self.kind: str = kind
@@ -333,8 +362,12 @@ class Request:
         self.args: tuple[Any, ...] = args
         """Copies of the arguments that the client has passed after the kind."""
         self._core = core
-        self.number: int = number
+        self.number: int = int(number)
         """A number that distinguishes the requests at this node."""
+        self.id: RequestId = identity_of(number)
+        """The client's name and the count of its requests, such as ``("ann", 3)``. No other request has this
+        identity, but a client that retries the request uses it again, at any node.
+        """
         self.answered: bool = False
         """Whether :meth:`reply` or :meth:`fail` has been called."""
 
@@ -418,6 +451,7 @@ class Core:
         self.rng = rng
         self.clock = clock
         self.saved = saved
+        self._open_write: _OpenWrite | None = None
         self.app: Any = None
         """The instance of the user's protocol class."""
         self.failed = False
@@ -504,10 +538,8 @@ class Core:
         ready = list(takewhile(lambda action: not isinstance(action, Write), self._waiting))
         self._waiting = waiting = self._waiting[len(ready) :]
         if waiting:
-            # Coalesce the saves made in the meantime into one write of the last value. The remaining actions wait for
-            # it.
-            last = max(index for index, action in enumerate(waiting) if isinstance(action, Write))
-            write = waiting[last]
+            # Coalesce the saves made in the meantime into one write. The remaining actions wait for it.
+            write = Write(coalesce(action.data for action in waiting if isinstance(action, Write)))
             self._waiting = [action for action in waiting if not isinstance(action, Write)]
             self.is_writing = True
             ready.append(write)
@@ -603,8 +635,55 @@ class Core:
         """Return a copy of a request's arguments in which typed values have this node's classes."""
         return args if ATOMS.issuperset(map(type, args)) else tuple(unpack(pack(list(args)), self.classes))
 
+    # durable state
+
+    @property
+    def saved(self) -> bytes | None:
+        """The serialized state of the node's disk, as it will be once all writes are complete."""
+        return self._first_saved if self._durable is None else self._durable.serialized()
+
+    @saved.setter
+    def saved(self, data: bytes | None) -> None:
+        # The model checker sets this before every callback, and few of them use it. So it is parsed on first use.
+        self._first_saved = data
+        self._durable: DurableState | None = None
+
+    def read_durable(self) -> DurableState:
+        """Return the node's durable state to the protocol, which from now on may depend on it."""
+        if self.on_saved_read is not None:
+            self.on_saved_read()
+        return self._durable_state()
+
+    def _durable_state(self) -> DurableState:
+        if self._durable is None:
+            self._durable = DurableState(self._first_saved)
+        return self._durable
+
     def save(self, data: bytes) -> None:
-        self.saved = data
+        """Issue a write of its own for a serialized value, or for serialized changes."""
+        self._durable_state().apply(unpack_changes(data))
+        self._write(data)
+
+    def change(self, changes: Changes) -> None:
+        """Add changes of ``me.storage`` to the one write of the running callback."""
+        if self.actions is _IGNORED:
+            raise RuntimeError("me.storage can only be changed in a callback of its node; send the node a request")
+        if self._open_write is None:
+            # The write takes its place now, so that the messages that follow wait for it. It is filled in later.
+            actions = self._waiting if self.is_writing else self.actions
+            self._write(b"")
+            self._open_write = _OpenWrite({}, actions, len(actions) - 1)
+        self._open_write.changes.update(changes)
+        self._durable_state().apply(changes)
+
+    def finish_changes(self) -> None:
+        """Complete the write that :meth:`change` has begun, if any. Later changes form another one."""
+        if self._open_write is not None:
+            changes, actions, position = self._open_write
+            actions[position] = Write(pack_changes(changes))
+            self._open_write = None
+
+    def _write(self, data: bytes) -> None:
         if self.is_writing:
             self.do_later(Write(data))
         else:
@@ -687,6 +766,8 @@ class Core:
             if isinstance(error, MemoryError):
                 self.app = None  # free its memory for the other nodes in this process
             actions.append(Failed((self.tasks and self.tasks.running) or name, error))
+        if self._open_write is not None:
+            self.finish_changes()
         self.actions = _IGNORED  # freeing the actions now, while they are in the CPU's cache, is much faster
         return actions
 

@@ -1,7 +1,11 @@
-"""Durable storage for the single value that a protocol persists across crashes (``me.save`` and ``me.saved``).
+"""The file with the state that a protocol persists across crashes: the value of ``me.save``, and ``me.storage``.
 
-Each save appends a record to a file: length, checksum, data. The last complete record is the saved value, so a crash
-during a save leaves the previous value. When the file has grown too large, a new file replaces it.
+Each write appends a record to the file: length, checksum, data. The complete records together give the state
+(:mod:`gostore.protocol.durable_state`), so a crash during a write leaves the previous state. When the file has grown
+too large, a new file with one record replaces it.
+
+In version 1, each record is a whole value. A file gets version 2 only with its first record of entries, so that earlier
+releases can still read the files of protocols that use only ``me.save``.
 """
 
 from __future__ import annotations
@@ -12,17 +16,19 @@ from zlib import crc32
 
 from gostore.core.env_interfaces import Disk, File
 from gostore.core.errors import Corrupt, NotSupported
+from gostore.protocol.durable_state import has_entries, state_after
 
 FILE: Final = "saved"
 LIFE: Final = "life"
 
 MAGIC: Final = b"GSPV"
-VERSION: Final = 1
+VERSION: Final = 2
+_VALUES_ONLY: Final = 1
 _HEAD: Final = struct.Struct("<4sI")
 _RECORD: Final = struct.Struct("<II")
 
 FILE_SIZE_BYTES: Final = 256 * 1024
-"""The file is rewritten once it is larger than both this size and eight times the value being saved."""
+"""The file is rewritten once it is larger than both this size and eight times the state."""
 
 
 async def begin_incarnation(disk: Disk) -> int:
@@ -62,37 +68,59 @@ class SavedValue:
         self._directory = directory
         self._name = f"{directory}/{FILE}" if directory else FILE
         self._file: File | None = None
+        self._version = _VALUES_ONLY
+        self._state_bytes = 0
+        """The size of the state when it was last read or written as a whole."""
 
     def open(self) -> bytes | None:
-        """Return the value that was saved last, or None. Raises :class:`Corrupt` and :class:`NotSupported`."""
+        """Return the durable state, or None. Raises :class:`Corrupt` and :class:`NotSupported`."""
         if not self._disk.exists(self._name):
             return None
         data = self._disk.read_bytes(self._name)
         if len(data) < _HEAD.size or data[: len(MAGIC)] != MAGIC:
             raise Corrupt(f"{self._name}: is not a file of saved values", file=self._name)
-        version = _HEAD.unpack_from(data)[1]
-        if version != VERSION:
+        self._version = _HEAD.unpack_from(data)[1]
+        if self._version not in (_VALUES_ONLY, VERSION):
             raise NotSupported(
-                f"{self._name} has format version {version}; this release reads version {VERSION}: run the release "
-                "that wrote it, or remove the file",
+                f"{self._name} has format version {self._version}; this release reads the versions up to {VERSION}: "
+                "run the release that wrote it, or remove the file",
                 file=self._name,
             )
-        value, end = _last(data)
-        if end < len(data):
-            # A crash left a torn record, which was never acknowledged. The next save starts a new file.
-            return value
-        self._file = self._disk.open(self._name)
-        return value
+        records, end = _complete_records(data)
+        state = state_after(None, *records)
+        self._state_bytes = len(state or b"")
+        # After a torn record, which was never acknowledged, the file stays closed: the next write starts a new one.
+        if end == len(data):
+            self._file = self._disk.open(self._name)
+        return state
 
     async def write(self, data: bytes) -> None:
         """Save ``data`` and return once it is on stable storage. Raises ``OSError``, after which the node must stop."""
-        record = _RECORD.pack(len(data), crc32(data))
-        if self._file is None or self._file.size() > max(FILE_SIZE_BYTES, 8 * len(data)):
-            await self._begin(record, data)
-        else:
-            await self._file.write([record, data], sync=True)
+        if self._version == _VALUES_ONLY and not has_entries(data):
+            self._state_bytes = len(data)
+            if not await self._append(data):
+                await self._begin(_VALUES_ONLY, data)
+        elif self._version == _VALUES_ONLY or not await self._append(data):
+            state = state_after(None, *self._records(), data)
+            self._state_bytes = len(state or b"")
+            await self._begin(VERSION, state)
 
-    async def _begin(self, record: bytes, data: bytes) -> None:
+    async def _append(self, data: bytes) -> bool:
+        """Append a record, unless a new file is due. Return whether it was appended.
+
+        A file grows by a factor before it is rewritten, so the rewriting costs a constant amount per saved byte.
+        """
+        if self._file is None or self._file.size() > max(FILE_SIZE_BYTES, 8 * self._state_bytes):
+            return False
+        await self._file.write(_record_of(data), sync=True)
+        return True
+
+    def _records(self) -> list[bytes]:
+        if not self._disk.exists(self._name):
+            return []
+        return _complete_records(self._disk.read_bytes(self._name))[0]
+
+    async def _begin(self, version: int, state: bytes | None) -> None:
         if self._directory and not self._disk.exists(self._directory):
             self._disk.mkdir(self._directory)
             for parent in ("", self._directory.rpartition("/")[0]):
@@ -100,17 +128,28 @@ class SavedValue:
         if self._file is not None:
             self._file.close()  # Windows replaces no file that is open.
             self._file = None
-        self._file = await _replace(self._disk, self._name, [_HEAD.pack(MAGIC, VERSION), record, data])
+        parts = [_HEAD.pack(MAGIC, version)]
+        if state is not None:
+            parts += _record_of(state)
+        self._file = await _replace(self._disk, self._name, parts)
+        self._version = version
 
 
-def _last(data: bytes) -> tuple[bytes | None, int]:
-    """Return the value of the last complete record in ``data`` (or None), and the offset at which it ends."""
-    latest, offset = None, _HEAD.size
+def _record_of(data: bytes) -> list[bytes]:
+    return [_RECORD.pack(len(data), crc32(data)), data]
+
+
+def _complete_records(data: bytes) -> tuple[list[bytes], int]:
+    """Return the contents of the complete records in a file's ``data``, and the offset at which they end."""
+    records = []
+    offset = _HEAD.size
     while offset + _RECORD.size <= len(data):
         size, checksum = _RECORD.unpack_from(data, offset)
-        value = data[offset + _RECORD.size : offset + _RECORD.size + size]
+        end = offset + _RECORD.size + size
+        value = data[offset + _RECORD.size : end]
         # Values are never empty, so the zeros that a power failure may leave are not mistaken for a record.
         if not size or len(value) != size or crc32(value) != checksum:
             break
-        latest, offset = value, offset + _RECORD.size + size
-    return latest, offset
+        records.append(value)
+        offset = end
+    return records, offset

@@ -21,10 +21,11 @@ from types import FrameType, MemberDescriptorType, ModuleType
 from typing import Any, Final, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
+from gostore.protocol.durable_state import readable_form
 from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer, Write
 from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import fields_of
-from gostore.protocol.values import short, unpack
+from gostore.protocol.values import short
 from gostore.usercode.protocol_code import is_protocol_library
 
 T = TypeVar("T")
@@ -91,7 +92,7 @@ class StateTracker:
         values = {str(name): value for name, value in (inherited | own).items() if type(value) is not Me}
         if saved is not None:
             if saved != self._saved[0]:
-                self._saved = saved, unpack(saved)
+                self._saved = saved, readable_form(saved)
             values[SAVED] = self._saved[1]
         if timers or TIMERS in self._attributes:
             values[TIMERS] = _Names(timers)
@@ -139,7 +140,9 @@ class CallbackObserver:
     def _call(self, name: str, callback: Callable[..., list[Action]], *args: Any) -> list[Action]:
         expired = self._timers.pop(args[0], "") if name == "timer" else ""
         written = (
-            short(unpack(self._writing)) if name == "written" and 0 < len(self._writing) <= WRITTEN_BYTES_MAX else ""
+            short(readable_form(self._writing))
+            if name == "written" and 0 < len(self._writing) <= WRITTEN_BYTES_MAX
+            else ""
         )
         actions, lines = trace_lines(partial(callback, *args), self._filename)
         for action in actions:

@@ -15,6 +15,8 @@ from dataclasses import dataclass
 from typing import Any, ClassVar, Final, NoReturn
 
 from gostore.protocol.node import Me, Request
+from gostore.protocol.request_identity import RequestId
+from gostore.protocol.storage import Storage
 from gostore.protocol.tasks import AWAITABLE_TYPES
 
 SIDES: Final = (0, 1)
@@ -29,6 +31,7 @@ class TwinRequest:
     number: int
     kind: str
     args: tuple[Any, ...]
+    id: RequestId
     answered: bool = False
 
     def reply(self, value: Any = None) -> None:
@@ -99,7 +102,7 @@ class Twins:
         side = self.next_side
         self.next_side = 1 - side
         request.reply()
-        self._run(side, "on_request", TwinRequest(request.number, request.kind, request.args))
+        self._run(side, "on_request", TwinRequest(request.number, request.kind, request.args, request.id))
 
     def on_message(self, sender: str, message: Any) -> None:
         side, content = self._route(sender, message)
@@ -204,6 +207,10 @@ class TwinMe:
     @property
     def saved(self) -> Any:
         return self._saved_values()[self._side]
+
+    @property
+    def storage(self) -> Storage:
+        return Storage(self._node.me, ("twin", self._side))
 
     def _saved_values(self) -> list[Any]:
         return self._node.me.saved or [None for _ in SIDES]

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from gostore.core.errors import Corrupt
 from gostore.protocol.node import Core, Me, Request
+from gostore.protocol.request_identity import RequestNumber
 from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import NodeClasses
 from gostore.protocol.values import pack, unpack
@@ -174,7 +175,7 @@ class _Packer:
         if kind is Me:
             return ["me"]
         if kind is Request:
-            return ["request", value.number, value.kind, self.of(value.args), value.answered]
+            return ["request", value.number, value.kind, self.of(value.args), value.answered, *value.id]
         if kind is types.MethodType:
             return ["method", self.of(value.__self__), value.__func__.__name__]
         if isinstance(value, random.Random) and (state := packed_state(value)) is not None:
@@ -326,8 +327,11 @@ class _StateReader:
             case "own":
                 return self._core.rng
             case "request":
-                number, request_kind, args, answered = parts
-                request = Request(self._core, self._number(number), request_kind, self.of(args))
+                number, request_kind, args, answered, *identity = parts  # earlier releases wrote no identity
+                number = self._number(number)
+                request = Request(
+                    self._core, RequestNumber(number, identity or ("", number)), request_kind, self.of(args)
+                )
                 request.answered = answered
                 return request
             case "method":

@@ -25,6 +25,7 @@ from gostore.protocol.message_labels import describe_request, text_of
 from gostore.protocol.neighbourhood import (
     peers_from_wire,
 )
+from gostore.protocol.request_identity import RequestId, RequestIds
 from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.protocol.topology import Topology
 from gostore.protocol.values import unpack_foreign as unpack
@@ -161,6 +162,11 @@ class Recording:
             yield latest
 
     # saving and loading
+
+    def request_ids(self) -> dict[int, RequestId]:
+        """Return the ``request.id`` of each request, by its index in :attr:`asked`."""
+        ids = RequestIds()
+        return {index: ids.next_of(request.process) for index, request in enumerate(self.asked)}
 
     def save(self, path: str | os.PathLike[str]) -> Path:
         """Write the recording to a file that :func:`gostore.replay` can open. Raises :class:`ConfigError`."""

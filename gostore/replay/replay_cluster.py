@@ -19,7 +19,7 @@ from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Any, Final, cast
 
@@ -29,11 +29,13 @@ from gostore.core.errors import BadRequest
 from gostore.protocol import open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer
+from gostore.protocol.durable_state import state_after
 from gostore.protocol.message_labels import label_of, text_of
 from gostore.protocol.neighbourhood import (
     peers_from_wire,
 )
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write
+from gostore.protocol.request_identity import RequestId, RequestNumber
 from gostore.protocol.rounds import HeldTimer
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.values import unpack
@@ -222,8 +224,8 @@ class RecordedCluster(SimProtocolCluster):
         """The operations of the client history, by their index in the recording."""
         self._open: dict[int, tuple[str, int]] = {}
         """Maps the number of an unanswered request to its node and its index in the recording."""
-        self._disks: dict[str, bytes | None] = {}
-        """The value that each node has saved on its disk."""
+        self._writes: dict[str, list[bytes]] = {}
+        """What each node found on its disk at its latest start, and the writes that it has completed since."""
         self._answers: dict[int, tuple[str, Reply]] = {}
         """Maps the index of a request in the recording to its node and its reply."""
         self._altered = {
@@ -327,7 +329,8 @@ class RecordedCluster(SimProtocolCluster):
 
     async def _put_on_disks(self) -> None:
         """Write the nodes' saved values to their simulated disks, so that a search from here can restart the nodes."""
-        for name, data in self._disks.items():
+        for name, writes in self._writes.items():
+            data = state_after(None, *writes)
             if data is not None:
                 saved = SavedValue(self.sim.node(name).disk)
                 saved.open()
@@ -386,7 +389,7 @@ class RecordedCluster(SimProtocolCluster):
         if step.kind in (BEGUN, COPY):
             self._terminate(name, ProcessState.KILLED)
             self.begun[name] = step
-            self._disks[name] = fields[2]
+            self._writes[name] = [] if fields[2] is None else [fields[2]]
             self._power_on(slot)
             return
         driver = cast(_ReplayDriver | None, slot.driver)
@@ -409,19 +412,27 @@ class RecordedCluster(SimProtocolCluster):
                     raise self._end(f"the timer {timer_of(fields[0])!r} of {name} is not due yet")
                 self._post(name, driver.fire, timers[fields[0]])
             case recorder.REQUEST:
-                _, request_index, kind, args = fields
-                operation = self._operations[request_index].id if request_index in self._operations else -1
-                # renumber, because each recorded node numbered its requests separately
-                number = self._requests.next_number()
-                self._open[number] = name, request_index
-                self._post(name, driver.on_request, number, operation, kind, tuple(unpack(args)))
+                self._replay_request(name, driver, *fields[1:])
             case recorder.SAVED:
                 if driver.saving is None:
                     raise self._end(f"{name} saves nothing")
-                self._disks[name], driver.saving = driver.saving, None
-                self._post(name, driver.wrote, len(self._disks[name] or b""))
+                self._writes[name].append(driver.saving)
+                self._post(name, driver.wrote, len(driver.saving))
+                driver.saving = None
             case _:
                 self._replay_rare_step(step, driver)
+
+    def _replay_request(self, name: str, driver: Driver, index: int, kind: str, args: bytes) -> None:
+        operation = self._operations[index].id if index in self._operations else -1
+        number = self._requests.next_number()  # renumber, because each recorded node numbered its requests separately
+        self._open[number] = name, index
+        if index in self._request_ids:
+            number = RequestNumber(number, self._request_ids[index])
+        self._post(name, driver.on_request, number, operation, kind, tuple(unpack(args)))
+
+    @cached_property
+    def _request_ids(self) -> dict[int, RequestId]:
+        return self.played.request_ids()
 
     def _replay_rare_step(self, step: RecordedStep, driver: Driver) -> None:
         name, what = step.node, step.what
@@ -583,6 +594,7 @@ class RecordedCluster(SimProtocolCluster):
             raise TypeError("the arguments of a request are not a list")
         if index in self._named:
             argument["named"] = True
+        self._recorder.ids.next_of(asked.process)
         self._operations[index] = self.history.invoke(asked.process, asked.kind, None, argument)
 
     def answered(self, request: int, ok: bool, data: bytes) -> None:

@@ -14,6 +14,7 @@ from functools import partial
 
 from gostore.core.errors import GoStoreError
 from gostore.protocol.node import Reply
+from gostore.protocol.request_identity import RequestId, RequestNumber
 from gostore.protocol.values import unpack
 from gostore.sim.client_links import ClientLinks
 from gostore.sim.handles import SimHandle
@@ -31,6 +32,7 @@ class InFlightSimRequest:
     args: bytes
     answer: asyncio.Future[tuple[bool, bytes]]
     region: str | None
+    id: RequestId
 
 
 class ClientRequests:
@@ -75,7 +77,8 @@ class ClientRequests:
         if request is None or record is None or record.driver is None or record.wire is None:
             return  # the request has failed already, or the client has given up
         args = tuple(unpack(request.args))
-        call = (record.wire.take_request, number, request.operation, request.kind, args, request.args)
+        numbered = RequestNumber(number, request.id)
+        call = (record.wire.take_request, numbered, request.operation, request.kind, args, request.args)
         self._world.node(record.name).loop.post(SimHandle(call, Context()))
 
     def reply(self, node: str, number: int, ok: bool, data: bytes, decode: Callable[[bytes], object]) -> None:

@@ -70,6 +70,7 @@ from gostore.tab_completion import hidden_members
 from gostore.testbed.base import READY_TIMEOUT_S
 from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
+from gostore.testbed.run_records import ClientRequest
 from gostore.testbed.state_history import InputLog, history_of_logs
 from gostore.usercode.runtime.error_reports import leave_to_debugger
 from gostore.usercode.runtime.module_isolation import on_shared
@@ -442,10 +443,20 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         except ConfigError as error:
             raise BadRequest(error.message) from None
 
-    async def _ask(
-        self, node: str, operation: int, kind: str, args: tuple[Any, ...], timeout_s: float, region: str | None = None
-    ) -> Any:
-        record = self._places[node]
+    def _note_request(self, node: str, request: ClientRequest, options: Mapping[str, Any]) -> None:
+        try:
+            data = pack(list(request.args), self.classes)
+        except (TypeError, ValueError):
+            data = None  # the request fails, but it counts among its client's requests
+        self.interventions.add(
+            "ask", {"node": node, "kind": request.kind, "args": data, "client": request.id[0], **options}
+        )
+
+    async def _ask(self, request: ClientRequest, node: str, timeout_s: float, region: str | None = None) -> Any:
+        operation, identity, kind, args = request
+        record = self._places.get(node)
+        if record is None:  # between two attempts
+            raise Unavailable(f"{node} has been removed")
         if not record.life.alive:
             failure = Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
             raise failure.with_traceback(record.raised if record.life is ProcessState.CRASHED else None)
@@ -453,12 +464,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             data = pack(list(args), self.classes)
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
-        request = InFlightSimRequest(node, kind, operation, data, asyncio.get_running_loop().create_future(), region)
-        self.interventions.add(
-            "ask", {"node": node, "kind": kind, "args": data, "timeout_s": timeout_s, "region": region}
-        )
+        reply = asyncio.get_running_loop().create_future()
+        in_flight = InFlightSimRequest(node, kind, operation, data, reply, region, identity)
         try:
-            ok, answer = await self._requests.call(request, args, timeout_s)
+            ok, answer = await self._requests.call(in_flight, args, timeout_s)
         except TimeoutError:
             raise self._unanswered(node, kind, timeout_s) from None
         return unwrap_reply(node, kind, ok, unpack(answer, self.classes))

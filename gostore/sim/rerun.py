@@ -102,10 +102,15 @@ class Rerun(ProtocolControl):
             self._drive(self.now_s, lambda: is_done() or task.done() or len(cluster.interventions.entries) > logged)
 
 
+_UNSENDABLE: Final = object()
+"""Stands for arguments that could not be serialized, so that the request fails again."""
+
+
 async def _perform(cluster: SimProtocolCluster, kind: str, arguments: dict[str, Any]) -> None:
     with contextlib.suppress(GoStoreError):  # the caller in the first run got this error
         if kind == "ask":
-            args = unpack(arguments.pop("args"), cluster.classes)
+            data = arguments.pop("args")
+            args = [_UNSENDABLE] if data is None else unpack(data, cluster.classes)
             await cluster.ask(arguments.pop("node"), arguments.pop("kind"), *args, **arguments)
         elif kind in _CLUSTER_METHODS:
             await getattr(cluster, kind)(arguments.pop("node"), **arguments)

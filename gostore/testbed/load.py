@@ -21,6 +21,7 @@ from gostore.core.durations import waiting_time_of
 from gostore.core.errors import BadRequest, ConfigError, RequestFailed, Timeout, Unavailable
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
 from gostore.testbed.base import check_number
+from gostore.testbed.retries import attempt_timeout_of
 from gostore.testbed.sampling import import_pandas
 
 if TYPE_CHECKING:
@@ -55,8 +56,10 @@ class LoadOptions:
     skew: float
     warmup_s: float
     timeout_s: float
+    retry: bool | float = False
 
     def __post_init__(self) -> None:
+        attempt_timeout_of(self.retry)
         if (self.rate is None) == (self.clients is None):
             raise ConfigError("load needs either rate= (open loop, per second) or clients= (closed loop)")
         if self.seconds is None and self.count is None:
@@ -202,7 +205,7 @@ class LoadGenerator:
             return "unavailable", None
         options = {"timeout_s": self._options.timeout_s, "client": drawn["client"], "region": drawn["region"]}
         try:
-            return "ok", await cluster.ask(node, *request, **options)
+            return "ok", await cluster.ask(node, *request, retry=self._options.retry, **options)
         except RequestFailed:
             return "refused", None
         except Timeout:

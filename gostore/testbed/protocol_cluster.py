@@ -47,8 +47,9 @@ from gostore.testbed.cluster_origin import ClusterOrigin
 from gostore.testbed.eventual_condition import POLL_SHARE, ConditionWait, callbacks_between
 from gostore.testbed.graph_cluster import GraphCluster
 from gostore.testbed.load import LoadGenerator, LoadOptions
+from gostore.testbed.retries import ask_in_turn, attempt_timeout_of
 from gostore.testbed.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414
-from gostore.testbed.run_records import RequestRecorder, copy_for_history, show_note
+from gostore.testbed.run_records import ClientRequest, RequestRecorder, copy_for_history, show_note
 from gostore.usercode.copied_names import refuse_copied_names
 from gostore.usercode.runtime.error_reports import line_below
 
@@ -189,12 +190,18 @@ class ProtocolCluster(GraphCluster):
         timeout_s: float = ASK_TIMEOUT_S,
         client: str | None = None,
         region: str | None = None,
+        retry: bool | float = False,
     ) -> Any:
         """Send a request to a node's ``on_request`` and return its reply. Both are recorded in :attr:`history`.
 
         ``await cluster.ask("n1", "put", "x", 1)`` arrives with ``request.kind == "put"`` and ``request.args == ("x",
         1)``. ``client`` names the client in the history. The default is the name of the node, and ``n1/2``, ``n1/3``,
         ... for simultaneous requests to it. In a simulation whose ``latency`` is a table, ``region`` places the client.
+
+        With ``retry=True``, the request goes to the next running node of the same role whenever a node refuses it, is
+        down, or is silent for a second, until ``timeout_s`` is over. A number gives that wait in seconds instead. All
+        attempts have the same ``request.id``, and are one operation in the history. Several may take effect, unless
+        the protocol recognizes the ``request.id``.
 
         Raises :class:`RequestFailed` if the node calls ``request.fail``, and :class:`Unavailable` if it is not running.
         Raises :class:`Timeout` if no reply arrives within ``timeout_s`` seconds; the request may still take effect.
@@ -205,13 +212,20 @@ class ProtocolCluster(GraphCluster):
         if not isinstance(kind, str):
             raise BadRequest(f"ask({node!r}, {kind!r}): the kind of a request is a string, such as 'enter'")
         check_number("timeout_s", timeout_s)
+        attempt_s = attempt_timeout_of(retry)
         self._check_running()
         send = self._ask if region is None else self._asker_in(region)
         operation = self._recorder.invoke(self.history, node, kind, args, client)
+        request = ClientRequest(operation.id, self._recorder.ids.next_of(operation.process), kind, args)
+        self._note_request(node, request, {"timeout_s": timeout_s, "region": region, "retry": retry})
         if self.backend != "simulation":  # a process reports its events late, or not at all if it is killed
             self._unconfirmed[operation.id] = self._delivered_total
         try:
-            result = await send(node, operation.id, kind, args, timeout_s)
+            if attempt_s is None:
+                result = await send(request, node, timeout_s)
+            else:
+                attempt = partial(send, request._replace(args=tuple(copy_for_history(list(args)))))
+                result = await ask_in_turn(attempt, node, self._next_to_ask, timeout_s=timeout_s, attempt_s=attempt_s)
         except BaseException as error:
             self.history.raised(operation, error)
             if isinstance(error, GoStoreError):
@@ -223,6 +237,18 @@ class ProtocolCluster(GraphCluster):
         return result
 
     ask_sync = sync_twin(ask)
+
+    def _next_to_ask(self, node: str) -> str:
+        """Return the running node of the same role that follows ``node``, or ``node`` itself if there is none."""
+        names = list(self.nodes)
+        after = names.index(node) + 1 if node in names else 0
+        for name in names[after:] + names[:after]:
+            if self._role_of(name) == self._role_of(node) and self.process_state(name).alive:
+                return name
+        return node
+
+    def _note_request(self, node: str, request: ClientRequest, options: Mapping[str, Any]) -> None:
+        """Observe a request before its first attempt. ``options`` are keyword arguments of :meth:`ask`."""
 
     async def load(
         self,
@@ -239,6 +265,7 @@ class ProtocolCluster(GraphCluster):
         skew: float = 0.0,
         warmup_s: float = 0.0,
         timeout_s: float = ASK_TIMEOUT_S,
+        retry: bool | float = False,
     ) -> pd.DataFrame:
         """Send requests through :meth:`ask`, and return a table with one row for each::
 
@@ -254,6 +281,7 @@ class ProtocolCluster(GraphCluster):
         - ``region``: the clients' region, or a list of regions that they take in turn.
         - ``keys``, ``skew``: ``key`` is below ``keys``, with the Zipf weight ``1 / (key + 1) ** skew``.
         - ``warmup_s``: the first part of ``seconds``, which is in the history but not in the results.
+        - ``timeout_s``, ``retry``: as for :meth:`ask`. A row's latency covers all attempts, and its node is the first.
 
         The columns are ``time_s`` (since this call), ``client``, ``region``, ``node``, ``kind``, ``key``, ``outcome``
         (ok, refused, timeout or unavailable), ``latency_ms`` (NaN unless ok) and ``result``.
@@ -271,6 +299,7 @@ class ProtocolCluster(GraphCluster):
             skew=skew,
             warmup_s=warmup_s,
             timeout_s=timeout_s,
+            retry=retry,
         )
         self._check_running()
         self._loads += 1
@@ -308,8 +337,8 @@ class ProtocolCluster(GraphCluster):
         return Timeout("\n".join(filter(None, (f"{node} has not answered {kind} after {timeout_s:g} s", why))))
 
     @abstractmethod
-    async def _ask(self, node: str, operation: int, kind: str, args: tuple[Any, ...], timeout_s: float) -> Any:
-        """Send a request to a node and return the reply. ``operation`` is the request's id in the history."""
+    async def _ask(self, request: ClientRequest, node: str, timeout_s: float) -> Any:
+        """Send a request to a node once, and return the reply."""
 
     # results of the run
 

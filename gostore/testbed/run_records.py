@@ -6,10 +6,11 @@ import copy
 import logging
 import sys
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from gostore.check.history import History, Operation
 from gostore.core.events import Event
+from gostore.protocol.request_identity import RequestId, RequestIds
 
 PRINTED_MAX: Final = 200
 """Maximum number of the nodes' outputs that are shown under the cell. Later ones appear only in diagrams."""
@@ -20,11 +21,21 @@ _ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
 _log = logging.getLogger("gostore.protocol")
 
 
+class ClientRequest(NamedTuple):
+    """A request as a client sends it. ``operation`` is its number in the history, and ``id`` its ``request.id``."""
+
+    operation: int
+    id: RequestId
+    kind: str
+    args: tuple[Any, ...]
+
+
 class RequestRecorder:
     """Records requests in a history, and names the clients that gave no name: ``n1``, ``n1/2``, ..."""
 
     def __init__(self) -> None:
         self._busy: dict[int | str, None] = {}
+        self.ids = RequestIds()
 
     def invoke(self, history: History, node: str, kind: str, args: Sequence[Any], client: str | None) -> Operation:
         """Record the start of a request. Its client is busy until :meth:`release`."""

@@ -25,6 +25,7 @@ from gostore.protocol.neighbourhood import (
     peers_from_wire,
 )
 from gostore.protocol.node import Action, Core, Deliver, Reply, Send, SetTimer, Write
+from gostore.protocol.request_identity import RequestId, RequestNumber
 from gostore.protocol.state_observer import CallbackObserver, Observation
 from gostore.protocol.values import unpack_foreign
 from gostore.recordings import recorder
@@ -274,9 +275,19 @@ def history_of_logs(logs: Sequence[InputLog], until_s: float = math.inf, reason:
     return history
 
 
+def _with_request_id(step: RecordedStep, ids: Mapping[int, RequestId]) -> RecordedStep:
+    """Add the identity to a request's step. A recording does not store it, because its history determines it."""
+    if step.kind != recorder.REQUEST or step.what[1] not in ids:
+        return step
+    number, operation, *rest = step.what
+    return step._replace(what=(RequestNumber(number, ids[operation]), operation, *rest))
+
+
 def history_of_recording(recording: Recording, programs: Mapping[str, Runnable]) -> StateHistory:
     """Return the history of a recorded run whose nodes ran ``programs``."""
-    history = StateHistory(recording.steps(), programs, sources=recording.sources)
+    ids = recording.request_ids()
+    steps = [_with_request_id(step, ids) for step in recording.steps()]
+    history = StateHistory(steps, programs, sources=recording.sources)
     history.gaps |= {node: (0.0, reason) for node, reason in recording.missing.items()}
     return history
 

@@ -16,7 +16,7 @@ def test_an_unanswered_request_ends_at_its_deadline() -> None:
     async def scenario() -> None:
         ended = []
 
-        async def ask(operation: int, kind: str, args: bytes) -> Any:
+        async def ask(identity, operation: int, kind: str, args: bytes) -> Any:
             try:
                 await asyncio.Event().wait()  # the protocol never answers
             finally:

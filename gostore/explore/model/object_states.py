@@ -562,7 +562,8 @@ class LocalCallbacks:
         core = object.__new__(Core)
         if isinstance(stored, Recipe):
             stored = self._readable(instance, stored)
-        vars(core).update(vars(instance.core), saved=saved, life=life)
+        vars(core).update(vars(instance.core), life=life)
+        core.saved = saved
         core.me = type(core.me)(core)
         core.app = instance.copy(stored, core)
         return core.app

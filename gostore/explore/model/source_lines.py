@@ -27,7 +27,7 @@ class TracedEffect(NamedTuple):
 
 _ACTS: Final[dict[CodeType, str]] = {
     Me.send.__code__: "send",
-    Core.save.__code__: "save",
+    Core._write.__code__: "save",
     Request._answer.__code__: "reply",
     Me.deliver.__code__: "deliver",
 }

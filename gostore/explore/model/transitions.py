@@ -46,7 +46,9 @@ from gostore.explore.model.source_lines import TracedEffect
 from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
+from gostore.protocol.durable_state import state_after
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, Write
+from gostore.protocol.request_identity import RequestNumber
 from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.state_observer import trace_lines
@@ -224,7 +226,7 @@ class NodeTransitions:
         self,
         programs: list[Runnable],
         names: list[str],
-        requests: Mapping[int, tuple[str, tuple[Any, ...]]],
+        requests: Mapping[int, tuple[RequestNumber, str, tuple[Any, ...]]],
         parts: TrackedStateParts,
         answers: str = BRANCHING,
         approximations: Approximations | None = None,
@@ -442,7 +444,7 @@ class NodeTransitions:
         if event.kind == "timer":
             effects.fire(event.what)
             return "timer", event.what
-        return "request", event.what, *self._requests[event.what]
+        return "request", *self._requests[event.what]
 
     def _restart(self, before: State, draws: Draws) -> Outcome:
         """Return the outcome of a restart. It loads the class anew, which is slow, but depends on little of a state."""
@@ -505,7 +507,7 @@ class NodeTransitions:
             if written is not None:
                 if writes < CUTS_MAX and effects.failed is None:
                     before_writes.append(self._cut(effects, writes + 1, ()))
-                effects.disk = written
+                effects.disk = state_after(effects.disk, written)
         outcome = effects.outcome(self._remember(effects, ran.object_id), (*before_writes, *after_writes))
         for one in (outcome, *outcome.cuts):
             one.clock = ran.clock

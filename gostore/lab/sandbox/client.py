@@ -31,6 +31,7 @@ from gostore.protocol.neighbourhood import (
     peers_to_wire,
 )
 from gostore.protocol.node import Action, Core, Failed, Reply
+from gostore.protocol.request_identity import identity_of
 from gostore.protocol.state_observer import Observation
 from gostore.protocol.values import pack, short
 from gostore.usercode.runtime.error_reports import line_below
@@ -398,7 +399,7 @@ class RemoteCore:
 
     def request(self, number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:
         self._open.add(number)
-        return self._ask("request", self.name, number, kind, pack(args))
+        return self._ask("request", self.name, int(number), kind, pack(args), identity_of(number))
 
     def written(self) -> list[Action]:
         return self._ask("written", self.name)

@@ -15,6 +15,7 @@ from gostore.core.policy_slots import PolicySource
 from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
 from gostore.protocol.class_loading import packed_role
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Me, Note, Reply, Request, Send, SetTimer, Write
+from gostore.protocol.request_identity import RequestNumber
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import pack, unpack
 
@@ -46,7 +47,7 @@ class SubmissionProxy:
         source, begun_s = PolicySource.from_wire(json.loads(self.submission)), time.time() - me.now()
         student = SandboxProcess(source, protocol=True, begun_s=begun_s)
         self._requests: dict[int, Request] = {}
-        saved = None if me.saved is None else pack(me.saved)
+        saved = me._core.saved
         program, roles = RemoteProgram(student), me._core.roles
         if roles or parameters:
             program = program.in_role(packed_role(roles, parameters))
@@ -72,7 +73,7 @@ class SubmissionProxy:
     def on_request(self, request: Request) -> None:
         number = len(self._requests)
         self._requests[number] = request
-        self._do(self._core.request(number, request.kind, request.args))
+        self._do(self._core.request(RequestNumber(number, request.id), request.kind, request.args))
 
     def _do(self, actions: list[Action]) -> None:
         me = self._me
@@ -90,7 +91,7 @@ class SubmissionProxy:
                 case CancelTimer(name):
                     me.cancel(name)
                 case Write(data):
-                    me.save(unpack(data))
+                    me._core.save(data)
                     self._do(self._core.written())
                 case Note(text):
                     print(text)

@@ -24,6 +24,7 @@ from gostore.protocol.neighbourhood import (
     peers_to_wire,
 )
 from gostore.protocol.node import Action, Core
+from gostore.protocol.request_identity import RequestNumber, identity_of
 from gostore.protocol.state_observer import StateTracker
 from gostore.protocol.values import pack, short, unpack
 
@@ -81,7 +82,8 @@ class SearchHost:
         if callback == "timer":
             args = (self._timers[args[0]],)
         elif callback == "request":
-            args = (args[0], args[1], tuple(unpack(args[2])))
+            number, kind, arguments, identity = args
+            args = (RequestNumber(number, identity), kind, tuple(unpack(arguments)))
         return tuple(draws), object_id, saved, life, clock_s, callback, *args
 
     def _told(self, callback: Callable[[], CallbackResult]) -> list[Any]:
@@ -134,7 +136,7 @@ class RemoteCallbacks:
         self, draws: Draws, object_id: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> CallbackResult:
         if callback == "request":
-            args = (*args[:2], pack(list(args[2])))
+            args = _packed_request(*args)
         return self._ask("run", draws, object_id, saved, life, clock_s, callback, *args)
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
@@ -148,7 +150,7 @@ class RemoteCallbacks:
         self, draws: Draws, object_id: int, saved: bytes | None, life: int, clock_s: float, callback: str, *args: Any
     ) -> list[TracedEffect]:
         if callback == "request":
-            args = (*args[:2], pack(list(args[2])))
+            args = _packed_request(*args)
         answer = self._student.ask(
             "search", "acts", self._search, draws, object_id, saved, life, clock_s, callback, *args
         )
@@ -214,3 +216,8 @@ def generator_of(state: list[Any], other: Any) -> Any:
         return FixedRandom(*state[1])
     other.setstate((state[0], tuple(state[1]), state[2]))
     return other
+
+
+def _packed_request(number: int, kind: str, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Return the arguments of a core's ``request`` as they are sent to the sandbox."""
+    return int(number), kind, pack(list(arguments)), identity_of(number)

@@ -39,6 +39,7 @@ from gostore.protocol.neighbourhood import (
     peers_from_wire,
 )
 from gostore.protocol.node import Action, CancelTimer, Core, Failed, Me, Note, Request, SetTimer
+from gostore.protocol.request_identity import RequestId, RequestNumber
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_observer import CallbackObserver, Observation
 from gostore.protocol.tasks import Wait
@@ -320,8 +321,8 @@ class Runner:
     def ask_timer(self, node: str, number: int) -> list[Any]:
         return self._packed(self._nodes[node].timer(self._timers[number]))
 
-    def ask_request(self, node: str, number: int, kind: str, args: bytes) -> list[Any]:
-        return self._packed(self._nodes[node].request(number, kind, tuple(unpack(args))))
+    def ask_request(self, node: str, number: int, kind: str, args: bytes, identity: RequestId) -> list[Any]:
+        return self._packed(self._nodes[node].request(RequestNumber(number, identity), kind, tuple(unpack(args))))
 
     def ask_written(self, node: str) -> list[Any]:
         return self._packed(self._nodes[node].written())

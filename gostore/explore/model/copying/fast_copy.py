@@ -17,6 +17,7 @@ from gostore.explore.model.copying.state_copy import defeats_pickle, defines_slo
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.node import Core, Me, Request
+from gostore.protocol.request_identity import RequestId
 from gostore.usercode.runtime.original_classes import sentinel_name
 
 REFUSED_MAX: Final = 20
@@ -32,7 +33,7 @@ class _PlainPickler(pickle.Pickler):
         kind: Any = type(value)
         if kind is Request:
             _requests_seen[0] += 1
-            return _request, (value.number, value.kind, value.args, value.answered)
+            return _request, (value.number, value.id, value.kind, value.args, value.answered)
         if _needs_general_copier(kind) or sentinel_name(value):
             raise _NotPlainData
         # The name of such a definition leads to the copy of whichever node has started last.
@@ -71,7 +72,7 @@ class FastCopier:
             value = attributes.get(name)
             if type(value) is Request:
                 attributes[name] = None
-                requests.append((name, value.number, value.kind, value.args, value.answered))
+                requests.append((name, value.number, value.id, value.kind, value.args, value.answered))
         if len(requests) > 1 and len({id(getattr(self._core.app, name)) for name, *_ in requests}) < len(requests):
             return None  # two references to one request differ from two equal requests
         _requests_seen[0] = 0
@@ -137,7 +138,8 @@ _requests_seen: Final = [0]
 """Holds the number of requests that the pickler has met during the current freeze."""
 
 
-def _request(number: int, kind: str, args: tuple[Any, ...], answered: bool) -> Request:
+def _request(number: int, identity: RequestId, kind: str, args: tuple[Any, ...], answered: bool) -> Request:
     request = Request(_thawing[0], number, kind, args)
+    request.id = identity
     request.answered = answered
     return request

@@ -1,0 +1,58 @@
+"""Sends one client request to one node after another, until a node replies (``ask(..., retry=True)``)."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable
+from typing import Any, Final
+
+from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
+
+ATTEMPT_S: Final = 1.0
+"""How long ``retry=True`` waits for one node. It is longer than the usual election of a leader."""
+
+PAUSE_S: Final = 0.05
+"""The least time from one attempt to the next, so that nodes which refuse at once are not flooded."""
+
+
+def attempt_timeout_of(retry: object) -> float | None:
+    """Return the seconds that each attempt may take, or None without retries. Raises :class:`BadRequest`."""
+    if isinstance(retry, bool):
+        return ATTEMPT_S if retry else None
+    if isinstance(retry, int | float) and 0 < retry < math.inf:
+        return float(retry)
+    raise BadRequest(f"retry = {retry!r:.60}: expected True, False, or the seconds to wait for each node, such as 0.5")
+
+
+async def ask_in_turn(
+    attempt: Callable[[str, float], Awaitable[Any]],
+    node: str,
+    next_node: Callable[[str], str],
+    *,
+    timeout_s: float,
+    attempt_s: float,
+) -> Any:
+    """Call ``attempt(node, seconds)`` for one node after another, and return the first reply.
+
+    After ``timeout_s``, raises the error of the last attempt. It is indefinite if any attempt may have taken effect.
+    """
+    clock = asyncio.get_running_loop().time
+    deadline_s = clock() + timeout_s
+    is_definite = True
+    while True:  # Each pass takes at least PAUSE_S, so the deadline bounds their number.
+        began_s = clock()
+        try:
+            return await attempt(node, max(min(attempt_s, deadline_s - began_s), min(PAUSE_S, timeout_s)))
+        except (RequestFailed, Timeout, Unavailable) as error:
+            is_definite = is_definite and error.definite
+            if max(clock(), began_s + PAUSE_S) + PAUSE_S > deadline_s:
+                _mark(error, is_definite=is_definite)
+                raise
+        await asyncio.sleep(max(0.0, began_s + PAUSE_S - clock()))
+        node = next_node(node)
+
+
+def _mark(error: GoStoreError, *, is_definite: bool) -> None:
+    """Make the last error speak for all attempts: a refusal does not undo an earlier attempt that timed out."""
+    error.definite = is_definite
