@@ -114,7 +114,8 @@ def test_a_result_has_the_common_interface(engine, outcome):
     result = run(outcome)
     assert isinstance(result, Verdict)
     assert (result.outcome, bool(result)) == (outcome, outcome == "holds")
-    assert result.summary.startswith(f"{outcome.capitalize()}: ")
+    is_clean_sample = (engine, outcome) == ("fault search", "holds")
+    assert result.summary.startswith("No violation in 1 run: " if is_clean_sample else f"{outcome.capitalize()}: ")
     assert term in result.summary
     assert "\n" not in result.summary
     assert str(result).startswith(result.summary)

@@ -388,3 +388,7 @@ def show_operation(operation: Operation) -> str:
     elif operation.result is not None or operation.kind in ("read", "get"):
         words.append(f"-> {show_value(operation.result)}")
     return " ".join(words)
+
+
+NEVER_BLOCKING: Final = ("register", "key_value", "set", "log", "counter", "queue", "transactions")
+"""The models that can answer every request at once, so that a request that waits for ever is a violation."""

@@ -32,7 +32,8 @@ from gostore.core.verdict import EXIT_STATUS
     show_default=True,
     help="The fault profile: none, crash, network, promised (only faults that never make a live node seem failed), "
     "swarm (random kinds of faults for each seed), disks (lost and copied disks), busy (nodes starved of CPU) "
-    "or full (swarm with power failures, failed syncs and flipped bits).",
+    "or full (swarm with power failures, failed syncs and flipped bits). "
+    "A list of kinds, such as kill,loss, works too.",
 )
 @click.option(
     "--replication", default="raft", show_default=True, type=click.Choice(["raft", "primary_backup", "quorum"]),

@@ -90,7 +90,7 @@ class Verdict:
 
     * ``outcome`` is "holds", "violated" or "inconclusive". The result is true only for "holds".
     * ``summary`` is the verdict in one line. It begins with ``Holds:``, ``Violated:`` or ``Inconclusive:``, and names
-      the property.
+      the property. A fault search that finds nothing begins with ``No violation in``, because it proves nothing.
     * ``violation`` describes the violation, and is "" for the other outcomes.
     * ``reason`` says why the outcome is inconclusive, and is "" for the other outcomes.
     * ``checked`` is a :class:`CheckCoverage`: the evaluated properties, the bounds and the counts.
@@ -148,6 +148,12 @@ def consistency_term(name: str) -> str:
     return "causal consistency" if name == "causal" else property_term(name)
 
 
+def join_properties(properties: Iterable[str]) -> str:
+    """Return the standard terms of the properties as one phrase: "a, b and c"."""
+    names = list(dict.fromkeys(map(property_term, properties)))
+    return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+
+
 def verdict_line(outcome: CheckOutcome, properties: str | Iterable[str], detail: str = "") -> str:
     """Return the ``summary`` of a result. Every engine forms its verdict here.
 
@@ -162,7 +168,7 @@ def verdict_line(outcome: CheckOutcome, properties: str | Iterable[str], detail:
     Only the first line of ``detail`` is used. Its case is kept, because it may begin with a name or a user's text.
     """
     names = list(dict.fromkeys(map(property_term, [properties] if isinstance(properties, str) else properties)))
-    subject = " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+    subject = join_properties(names)
     detail = detail.strip().partition("\n")[0].rstrip(": ")
     if outcome == HOLDS:
         sentences = [subject + (" " if detail.startswith("(") else ", " * bool(subject and detail)) + detail]

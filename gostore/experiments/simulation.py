@@ -18,6 +18,8 @@ from gostore.experiments.consistency_workload import Workload
 from gostore.experiments.lease_workload import LeaseWorkload
 from gostore.experiments.run_checks import converge, coverage, judge
 from gostore.faults import Nemesis, Step, draw
+from gostore.faults.generators import FaultKinds, kinds_of
+from gostore.faults.nemesis import CRASH_STOP
 from gostore.sim import SimCluster, simulate
 from gostore.sim.errors import BreakpointReached, SimulationError
 
@@ -126,7 +128,7 @@ class SimulatedRun:
         *,
         nodes: int = 5,
         seconds: float = 30.0,
-        profile: str = "swarm",
+        profile: FaultKinds = "swarm",
         schedule: Sequence[Step] | None = None,
         messages: bool = False,
         hashed: bool = True,
@@ -134,6 +136,9 @@ class SimulatedRun:
     ) -> None:
         if seconds <= 0:
             raise BadRequest(f"seconds must be above 0, got {seconds}")
+        if schedule is None and CRASH_STOP in kinds_of(profile):
+            raise BadRequest("faults: the checks of the store need all nodes back; list power_cut, not crash_stop")
+        profile = profile if isinstance(profile, str) else ",".join(profile) or "none"  # as commands and tokens have it
         names = [f"n{number}" for number in range(1, nodes + 1)]
         drawn = draw(random.Random(f"nemesis {seed}"), names, seconds, profile) if schedule is None else list(schedule)
         self.run = Run(seed, nodes, float(seconds), profile, drawn, dict(settings))
@@ -177,7 +182,7 @@ def run_seed(
     *,
     nodes: int = 5,
     seconds: float = 30.0,
-    profile: str = "swarm",
+    profile: FaultKinds = "swarm",
     schedule: Sequence[Step] | None = None,
     hashed: bool = True,
     **settings: Any,

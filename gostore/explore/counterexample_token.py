@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 import msgpack
 
+from gostore.check.planned_requests import PlannedRequest
 from gostore.check.predicates import Predicate, functions_in, name_of
 from gostore.check.specification import Specification
 from gostore.core import replay_token
@@ -22,7 +23,6 @@ from gostore.core.replay_token import TokenKind
 from gostore.explore.model.clients import request_entry
 from gostore.explore.model.fixed_random import BRANCHING, SAMPLING
 from gostore.explore.model.global_state import Budget, Rules, Step
-from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.model.network import Network
 from gostore.explore.model.step import StepKind
 from gostore.explore.token_properties import TokenProperties, describe_missing

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from gostore.check.consistency.hierarchy import LINEARIZABLE
 from gostore.check.custom_model import CustomModel
 from gostore.check.deliveries import BROADCAST_CHECKS, Delivered
+from gostore.check.planned_requests import REQUESTS_MAX, PlannedRequest, parse_client_requests
 from gostore.check.predicates import Invariants, SkippedState
 from gostore.check.specification import Specification
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
@@ -18,13 +19,13 @@ from gostore.explore.inherited_history import earlier_requests, summarize_initia
 from gostore.explore.model.agreement import AgreementRules
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.broadcast_monitor import BroadcastMonitor
-from gostore.explore.model.clients import REQUESTS_MAX, Clients, InitialHistory, route_request
+from gostore.explore.model.clients import Clients, InitialHistory
 from gostore.explore.model.fixed_random import BRANCHING
 from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.history_monitor import HistoryMonitor
 from gostore.explore.model.ids_in_properties import PropertyIdUses
 from gostore.explore.model.known_ids import PossibleIds
-from gostore.explore.model.monitors import Check, PlannedRequest, PropertyMonitor, make_monitor
+from gostore.explore.model.monitors import Check, PropertyMonitor, make_monitor
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import NAMES, NODES_MAX, HiddenStateFound, RemoteProgramHost
 from gostore.explore.model.observations import AssumptionRevised, Observations
@@ -38,7 +39,7 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.request_identity import RequestIds, RequestNumber
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
-from gostore.protocol.value_classes import ClassTable, ClientClasses, table_of
+from gostore.protocol.value_classes import ClassTable, table_of
 from gostore.protocol.values import copy_value
 
 if TYPE_CHECKING:
@@ -325,40 +326,3 @@ def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping
             raise ConfigError(
                 f"start runs another {program.name} on {name} than the search; use the same class in both"
             )
-
-
-def parse_client_requests(
-    ask: Mapping[str, Sequence[Any]] | None, names: Sequence[str]
-) -> tuple[tuple[PlannedRequest, ...], ...]:
-    """Parse an ``ask`` argument, such as ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``, into requests by client."""
-    if ask is None:
-        return ()
-    if not isinstance(ask, Mapping):
-        raise ConfigError(f"ask = {ask!r:.100}: expected node -> requests, e.g. {{'n1': ['enter', 'leave']}}")
-    clients = []
-    for client, requests in ask.items():
-        if isinstance(requests, str) or not isinstance(requests, Sequence) or len(requests) > REQUESTS_MAX:
-            raise ConfigError(
-                f"ask[{client!r}] = {requests!r:.100}: expected a list of at most {REQUESTS_MAX} requests"
-            )
-        routed = [route_request(str(client), request, names) for request in requests]
-        for node, _ in routed or [route_request(str(client), None, names)]:
-            if node not in names:
-                raise ConfigError(
-                    f"ask: node {node!r} does not exist; existing nodes: {', '.join(names)}. "
-                    f"A named client begins each request with a node: {{{client!r}: [({names[0]!r}, 'read')]}}"
-                )
-        clients.append(tuple(_ask(str(client), names.index(node), request) for node, request in routed))
-    return tuple(clients)
-
-
-def _ask(client: str, node: int, request: Any) -> PlannedRequest:
-    kind, *args = (request,) if isinstance(request, str) else request if isinstance(request, list | tuple) else (None,)
-    if not isinstance(kind, str):
-        raise ConfigError(
-            f"ask[{client!r}]: {request!r:.100} is not a request; write 'enter', or ('add', 5) with arguments"
-        )
-    try:
-        return PlannedRequest(client, node, kind, tuple(copy_value(list(args), ClientClasses(tuple))))
-    except (TypeError, ValueError) as error:
-        raise BadRequest(f"ask[{client!r}]: {kind}: {error}") from None

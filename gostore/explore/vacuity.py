@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from gostore.explore.model.clients import REQUESTS_MAX
+from gostore.check.planned_requests import REQUESTS_MAX, PlannedRequest
 from gostore.explore.model.global_state import PEEK, Rules
-from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.subsumption_search import is_externally_visible
 from gostore.explore.search_config import Setup

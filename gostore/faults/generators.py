@@ -22,7 +22,7 @@ from typing import Any, Final
 from gostore.compat.renames import renamed_members
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest, GoStoreError, Timeout
-from gostore.faults.nemesis import STOPPING, Arguments, Injection, Nemesis, Step
+from gostore.faults.nemesis import CRASH_STOP, STOPPING, Arguments, Injection, Nemesis, Step
 from gostore.faults.storage_episodes import EPISODES, StorageEpisodes
 
 NETWORK: Final = ("partition", "one_way", "isolate", "delay", "loss", "duplicate", "reorder")
@@ -45,6 +45,12 @@ PROFILES: Final[dict[str, tuple[str, ...]]] = {
 """The kinds of fault in each profile of :func:`draw`. ``disks`` adds lost and copied data directories to ``swarm``,
 ``busy`` adds nodes that are starved of CPU time, and ``full`` adds :mod:`gostore.faults.storage_episodes`."""
 
+KINDS: Final = (*NETWORK, *PROCESSES, CRASH_STOP, *MACHINES, "busy", "lose_disk", "copy_disks")
+"""The kinds of fault that can be listed in place of a profile."""
+
+FaultKinds = str | Sequence[str]
+"""A profile, or a list of kinds and profiles. A string may also hold such a list, separated by commas."""
+
 GAP_S: Final = (0.5, 4.0)
 """The range from which the time between the starts of two scheduled faults is sampled uniformly."""
 
@@ -64,33 +70,50 @@ OFF_S_MIN: Final = 0.01
 """The shortest power cut. It ensures that two incarnations of a node never run at the same virtual time."""
 
 
-def check_profile(profile: str) -> None:
-    if not isinstance(profile, str) or profile not in PROFILES:
-        raise BadRequest(f"faults = {profile!r}: this profile does not exist; existing profiles: {', '.join(PROFILES)}")
+def kinds_of(faults: FaultKinds) -> tuple[str, ...]:
+    """Return the kinds of fault that a profile or a list stands for. Raises :class:`BadRequest` for an unknown word."""
+    if isinstance(faults, str) and faults in PROFILES:
+        return PROFILES[faults]
+    if isinstance(faults, str):
+        faults = [word.strip() for word in faults.split(",")]
+    if not isinstance(faults, list | tuple):
+        raise BadRequest(f"faults = {faults!r:.60}: expected a profile, or a list of kinds such as ['kill', 'loss']")
+    kinds: list[str] = []
+    for word in faults:
+        if word == "full":
+            raise BadRequest("faults: the profile 'full' has storage episodes of its own, and cannot be in a list")
+        if word not in (*KINDS, *PROFILES):
+            raise BadRequest(
+                f"faults = {word!r:.60}: this profile does not exist; existing profiles: {', '.join(PROFILES)}; "
+                f"existing kinds: {', '.join(KINDS)}"
+            )
+        kinds += PROFILES.get(word, [word])
+    return tuple(kinds)
 
 
 def draw(
     rng: Rng,
     nodes: Sequence[str],
     seconds: float,
-    profile: str,
+    profile: FaultKinds,
     *,
     max_down: int | None = None,
     clients: Sequence[str] = (),
+    crashed: Sequence[str] = (),
 ) -> list[Step]:
     """Generate a random fault schedule whose faults all end within ``seconds``.
 
-    Each schedule enables a random subset of the kinds of fault in ``profile``, a named set of them (swarm testing:
-    Groce et al., ISSTA 2012), because some failures need the *absence* of other faults. At most ``max_down`` nodes, by
-    default a minority, are down (killed, without power or paused) at a time, except in the power failures of the whole
-    cluster that ``full`` has. Network faults also affect the machines ``clients``. Raises :class:`BadRequest` for an
-    unknown profile.
+    Each schedule enables a random subset of the kinds of fault in ``profile``, a named set or a list of them (swarm
+    testing: Groce et al., ISSTA 2012), because some failures need the *absence* of other faults. At most ``max_down``
+    nodes, by default a minority, are down (killed, without power or paused) at a time, except in the power failures of
+    the whole cluster that ``full`` has. The nodes ``crashed`` are down from the start, and a ``crash_stop`` never ends.
+    Network faults also affect the machines ``clients``. Raises :class:`BadRequest` for an unknown profile or kind.
     """
-    check_profile(profile)
+    kinds = kinds_of(profile)
     if max_down is None:
         max_down = min(max(1, (len(nodes) - 1) // 2), len(nodes) - 1)
     machines = [*nodes, *clients]
-    enabled = [kind for kind in PROFILES[profile] if rng.random() < 0.5] or list(PROFILES[profile])
+    enabled = [kind for kind in kinds if rng.random() < 0.5] or list(kinds)
     if profile == "disks":  # About every third fault is a disk fault; the others are a random subset as usual.
         others = [kind for kind in enabled if kind not in DISKS]
         enabled = [*others, *DISKS * max(1, len(others) // 4)]
@@ -103,7 +126,7 @@ def draw(
     while at_s < seconds:
         until_s = min(at_s + rng.uniform(*LASTING_S), seconds)
         kind = rng.choice(enabled)
-        down = [step.arguments["node"] for step in steps if step.until_s > at_s and step.word in STOPPING]
+        down = [*crashed, *(step.arguments["node"] for step in steps if step.keeps_node_down(at_s))]
         if episodes is not None and kind in EPISODES:
             steps += episodes.draw(kind, at_s, until_s, steps)
         elif (arguments := _arguments(rng, kind, machines if kind in NETWORK else nodes, down, max_down)) is not None:

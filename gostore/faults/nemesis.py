@@ -25,8 +25,14 @@ Arguments = dict[str, Any]
 Timeline = list[tuple[float, Callable[[], Awaitable[None]]]]
 """Actions in order, each with its time in seconds from the start."""
 
-STOPPING: Final = ("kill", "power_cut", "pause", "lose_disk")
+CRASH_STOP: Final = "crash_stop"
+"""The kind of fault that cuts a node's power for good. It is the only one that a nemesis never undoes."""
+
+STOPPING: Final = ("kill", "power_cut", "pause", "lose_disk", CRASH_STOP)
 """The kinds of fault that keep a node from responding while they last."""
+
+_METHODS: Final = {"one_way": "partition", CRASH_STOP: "power_cut"}
+"""The method of :class:`Faults` for each kind of fault that has none of its own."""
 
 _SLOWING: Final = ("slow_disk", "busy")
 """The kinds of fault that slow a node down, and that are undone by injecting them again with a delay of zero."""
@@ -43,6 +49,10 @@ class Step:
     until_s: float
     word: str
     arguments: Arguments = field(default_factory=dict)
+
+    def keeps_node_down(self, time_s: float) -> bool:
+        """Return whether this fault, which has begun by ``time_s``, still keeps its node from responding."""
+        return self.word == CRASH_STOP or (self.word in STOPPING and self.until_s > time_s)
 
     def __str__(self) -> str:
         arguments = ", ".join(f"{name}={value!r}" for name, value in self.arguments.items())
@@ -65,8 +75,8 @@ def _check_step(step: Step, nodes: Collection[str]) -> None:
     if step.word in ("partition", "one_way"):
         if list(step.arguments) != ["group"]:
             raise BadRequest("its one argument is `group`, the nodes of one side of the partition")
-    elif step.word in WORDS:
-        inspect.signature(getattr(Faults, step.word)).bind(None, **step.arguments)
+    elif step.word in (*WORDS, CRASH_STOP):
+        inspect.signature(getattr(Faults, _METHODS.get(step.word, step.word))).bind(None, **step.arguments)
     else:
         raise unknown_fault(step.word)
     # A nemesis skips a fault that the cluster rejects, so an invalid argument has to be found beforehand.
@@ -122,6 +132,7 @@ class Nemesis:
         self._schedule = sorted(schedule, key=lambda step: (step.at_s, step.until_s, step.word))
         self._active: dict[int, Injection] = {}
         """The steps of the schedule that are in effect, by index."""
+        self._stay_down: set[str] = set()
         self.done: dict[str, int] = {}
         """The number of injected faults of each kind."""
 
@@ -132,7 +143,9 @@ class Nemesis:
 
         Raises :class:`BadRequest` if the node's state does not allow the fault, for example because it is already down.
         """
-        method = "partition" if kind == "one_way" else kind
+        if kind == CRASH_STOP:  # This comes first, because a node that is down already must stay so too.
+            self._stay_down.add(self._target.nodes[arguments["node"]].name)
+        method = _METHODS.get(kind, kind)
         options = {**arguments, "one_way": True} if kind == "one_way" else arguments
         result = await getattr(self._target.faults, method)(*groups, **options)
         self.done[kind] = self.done.get(kind, 0) + 1
@@ -147,7 +160,7 @@ class Nemesis:
             await faults.skew(arguments["node"], -arguments["offset_s"])
         elif kind == "pause":
             await faults.resume(arguments["node"])
-        elif kind in STOPPING:
+        elif kind in STOPPING and kind != CRASH_STOP:
             await faults.restart(arguments["node"])
         elif kind in _SLOWING:
             await getattr(faults, kind)(arguments["node"], 0.0)
@@ -214,6 +227,8 @@ class Nemesis:
         """Resume or restart a node, depending on its present state, which other faults may have changed."""
         if name not in self._target.nodes:
             return  # it has left the cluster
+        if self._target.nodes[name].name in self._stay_down:
+            return
         if name in getattr(self._target, "finished_hosts", ()):
             return  # its program has ended as intended, and must not run twice
         state = str(self._target.nodes[name].life)

@@ -20,6 +20,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.check.planned_requests import parse_client_requests
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
 from gostore.core.errors import GoStoreError, PolicyError
@@ -32,7 +33,6 @@ from gostore.explore.model.approximations import Approximation, Approximations, 
 from gostore.explore.model.copying import frame_state
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
-from gostore.explore.search_config import parse_client_requests
 from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
 from gostore.lab.errors import NO_GRADE, GraderError

@@ -14,10 +14,10 @@ from typing import Any, Final
 
 from gostore.check.api import check as judge
 from gostore.check.deliveries import Delivered, is_delivery_check
+from gostore.check.planned_requests import route_request
 from gostore.check.predicates import Invariants, SkippedState
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
-from gostore.explore.model.clients import route_request
 from gostore.lab.checks import Inconclusive, Wrong
 
 ORDERS: Final = 25

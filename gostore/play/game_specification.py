@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from gostore.check.planned_requests import parse_client_requests
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.explore.counterexample_token import Token
-from gostore.explore.search_config import parse_client_requests
 from gostore.protocol import prepare_nodes
 from gostore.protocol.request_discovery import ROUNDS, find_request_kinds
 from gostore.replay.check_inference import infer_check

@@ -14,12 +14,12 @@ from typing import Any, Final
 
 import traitlets
 
+from gostore.check.planned_requests import route_request
 from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_members
 from gostore.compat.situation_names import SituationCounts, current_situation, released_situation
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.plural import plural
-from gostore.explore.model.clients import route_request
 from gostore.explore.model.global_state import Budget
 from gostore.explore.search_config import Setup, setup_for
 from gostore.play.fault_coverage import SITUATIONS, UNSAVED, Facts

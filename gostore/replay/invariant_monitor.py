@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.specification import Specification
 from gostore.explore.model.global_state import PEEK, Budget
 from gostore.explore.model.transitions import Event, NodeTransitions
-from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.state_graph import with_graph
 from gostore.protocol.values import unpack
+from gostore.sim.property_checks import PropertyChecks
 
 if TYPE_CHECKING:
     from gostore.replay.replay_cluster import RecordedCluster

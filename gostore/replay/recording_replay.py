@@ -21,7 +21,6 @@ from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint
-from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.replay.result import ReplayResult
 from gostore.protocol import auxiliary_programs
 from gostore.protocol.class_loading import Runnable
@@ -30,6 +29,7 @@ from gostore.replay.divergence import explain_divergence
 from gostore.replay.invariant_monitor import RecordedInvariant
 from gostore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
 from gostore.replay.turning_point import turning_point_of
+from gostore.sim.property_checks import PropertyChecks
 
 
 @renamed_members(parted="diverged_at", why="divergence_cause", broken_at="violated_at")

@@ -26,13 +26,13 @@ from gostore.explore.model.clients import request_entry
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step
 from gostore.explore.model.network import Network
 from gostore.explore.model.step import StepKind
-from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup, setup_for
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.values import unpack
 from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST
 from gostore.recordings.recording import RecordedStep
+from gostore.sim.property_checks import PropertyChecks
 
 if TYPE_CHECKING:
     from gostore.replay.recording_replay import RecordingReplay

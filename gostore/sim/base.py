@@ -14,7 +14,7 @@ from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults import Nemesis, Step, draw
-from gostore.faults.generators import GAP_S, NETWORK
+from gostore.faults.generators import GAP_S, NETWORK, FaultKinds, kinds_of
 from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import NoFaultWarning, SimulationError, seed_time_suffix
@@ -134,12 +134,13 @@ class SimulatedCluster(Cluster):
     # process faults
 
     async def random_faults(
-        self, seconds: float, profile: str = "swarm", *, max_down: int | None = None, clients: bool = False
+        self, seconds: float, profile: FaultKinds = "swarm", *, max_down: int | None = None, clients: bool = False
     ) -> list[Step]:
         """Inject random faults for ``seconds``, then heal them all and restart the nodes. Return their schedule.
 
         The cluster's seed decides the faults. ``profile`` names their kinds, as for ``gostore sim --faults``, such as
-        ``crash``, ``network`` or ``swarm`` (both, and pauses, slow disks and skewed clocks). Run it beside your clients
+        ``crash``, ``network`` or ``swarm`` (both, and pauses, slow disks and skewed clocks). It may be a list of
+        kinds, such as ``["kill", "loss"]``; after a ``crash_stop``, no restart follows. Run it beside your clients
         with ``asyncio.gather``. At most ``max_down`` nodes are down at a time: by default a minority, or a lone host.
         With ``clients``, network faults also affect the test code of simulated hosts.
 
@@ -151,7 +152,7 @@ class SimulatedCluster(Cluster):
             raise NotSupported("clients=True needs gs.simulate_hosts; the requests of this cluster bypass its network")
         rng, machines = self.sim.rng(f"faults from {self.sim.now}"), self._client_machines if clients else ()
         schedule = self._draw_faults(rng, seconds, profile, max_down, machines)
-        if profile != "none" and not self._has_effect(schedule, machines):
+        if kinds_of(profile) and not self._has_effect(schedule, machines):
             warnings.warn(
                 f"random_faults({seconds:g}, {profile!r}) injects no fault with seed {self.seed!r}: the first comes "
                 f"after up to {GAP_S[1]:g} s, and a lone node needs max_down=1 for crashes and clients=True for "
@@ -170,15 +171,16 @@ class SimulatedCluster(Cluster):
         return ()
 
     def _draw_faults(
-        self, rng: Any, seconds: float, profile: str, max_down: int | None, clients: Sequence[str]
-    ) -> list[Step]:
-        if profile == "disks" and not hasattr(self, "can_spare"):
-            raise NotSupported("the profile 'disks' needs a cluster of the store; call faults.lose_disk yourself")
+        self, rng: Any, seconds: float, profile: FaultKinds, max_down: int | None, clients: Sequence[str],
+        crashed: Sequence[str] = (),
+    ) -> list[Step]:  # fmt: skip
+        if "copy_disks" in kinds_of(profile) and not hasattr(self, "can_spare"):
+            raise NotSupported("copy_disks and the profile 'disks' need a cluster of the store; list 'lose_disk' alone")
         if max_down is not None and (type(max_down) is not int or max_down < 0):
             raise BadRequest(f"max_down must be a number of nodes, 0 or more, got {max_down!r}")
         if max_down is None and len(self.nodes) == 1 and self._client_machines:
             max_down = 1
-        return draw(rng, list(self.nodes), seconds, profile, max_down=max_down, clients=clients)
+        return draw(rng, list(self.nodes), seconds, profile, max_down=max_down, clients=clients, crashed=crashed)
 
     def _has_effect(self, schedule: list[Step], clients: Sequence[str]) -> bool:
         has_links = len(self.nodes) + len(clients) > 1

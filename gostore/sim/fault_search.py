@@ -7,6 +7,8 @@ Each seed gets up to four runs:
    damage may show only after another crash.
 3. If that node changed files while it recovered, it crashes again during one of those changes.
 4. The whole schedule is random.
+
+This module only chooses the faults. :mod:`gostore.sim.faulty_run` watches a specification's properties in each run.
 """
 
 from __future__ import annotations
@@ -14,8 +16,10 @@ from __future__ import annotations
 import asyncio
 import inspect
 import math
+import warnings
 from collections import Counter
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import islice
@@ -23,16 +27,32 @@ from random import Random
 from typing import Any, Final, NamedTuple
 
 from gostore.check import check as check_run
+from gostore.check.predicates import Invariant, Invariants, functions_in, subject_of
+from gostore.check.property_names import describe_properties
 from gostore.check.shrinking import minimal_subset
+from gostore.check.specification import Specification, normalize_checks
 from gostore.core.errors import BadRequest
-from gostore.core.verdict import VIOLATED, CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
-from gostore.faults.generators import LASTING_S, PROFILES, check_profile
-from gostore.faults.nemesis import Step
+from gostore.core.plural import plural
+from gostore.core.verdict import (
+    HOLDS,
+    VIOLATED,
+    CheckCoverage,
+    CheckOutcome,
+    Verdict,
+    join_properties,
+    outcome_of,
+    verdict_line,
+)
+from gostore.faults.generators import LASTING_S, FaultKinds, kinds_of
+from gostore.faults.nemesis import CRASH_STOP, Step
 from gostore.faults.scripted_scenario import Schedule
 from gostore.sim import simulate
 from gostore.sim.errors import DeterminismError
+from gostore.sim.faulty_run import FaultyRun, RunEnded
 from gostore.sim.host_cluster import simulate_hosts
 from gostore.sim.host_program import Host
+from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.specified_run import refuse_unchecked_fields
 from gostore.system.browser_stubs import refuse_without
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.usercode.runtime.error_reports import describe_user_error, quiet
@@ -45,7 +65,7 @@ SCHEDULE_S_MIN: Final = 10.0
 _MESSAGE_SHARE: Final = 0.2
 """The share of the aimed crashes that follow a message, if the nodes change files too."""
 
-_CRASH_WEIGHTS: Final = {"kill": 2, "power_cut": 1}
+_CRASH_WEIGHTS: Final = {"kill": 2, "power_cut": 1, CRASH_STOP: 1}
 """How much a crash counts towards its site. Power cuts are repeated more often, because their losses are random."""
 
 _BRIEF_SHARE: Final = 0.02
@@ -73,6 +93,7 @@ class _Run:
     seed: int | str
     schedule: list[Any]
     cluster: Any
+    has_begun: bool = False
     began_s: float = 0.0
     duration_s: float = 0.0
     file_changes: list[tuple[str, float, int]] = field(default_factory=list)
@@ -81,12 +102,19 @@ class _Run:
     violation: str = ""
     reason: str = ""
     error: Exception | None = None
+    is_stalled: bool = False
+    """Whether the run has neither made the progress that it must make, nor come to an end."""
+    violated_at_s: float | None = None
     shrunk_from: list[Any] = field(default_factory=list)
 
     @property
     def symptom(self) -> object:
         """What a run with fewer faults must also show to count as the same failure."""
-        return tuple(self.violated) or type(self.error)
+        return tuple(self.violated) or self.is_stalled or type(self.error)
+
+    @property
+    def ends_search(self) -> bool:
+        return bool(self.violation) or self.is_stalled or self.error is not None
 
     def moments(self, *kinds: str) -> list[Moment]:
         """Return the moments just after the nodes' events of these kinds."""
@@ -132,11 +160,15 @@ class FaultSearchResult(Verdict):
     @property
     def summary(self) -> str:
         """The verdict in one line."""
-        scope = "{seeds:,} seeds, {runs:,} runs, {faults:,} faults".format(**self.checked.seen)
-        if unjudged := self.checked.seen["inconclusive runs"]:
-            scope += f"; {unjudged:,} runs could not be judged"
-        properties = self._run.violated or self.checked.properties
-        return verdict_line(self.outcome, properties, self.violation or self.reason or f"({scope})")
+        seen = self.checked.seen
+        if self.outcome != HOLDS:
+            properties = self._run.violated or self.checked.properties
+            return verdict_line(self.outcome, properties, self.violation or self.reason)
+        scope = f"{plural(seen['seeds'], 'seed')}, {plural(seen['faults'], 'fault')}"
+        if unjudged := seen["inconclusive runs"]:
+            scope += f"; {plural(unjudged, 'run')} could not be judged"
+        # A sample proves nothing, so the line does not begin with "Holds".
+        return f"No violation in {plural(seen['runs'], 'run')}: {join_properties(self.checked.properties)} ({scope})."
 
     def space_time(self, **options: Any) -> Any:
         """Draw the run. For a violation, the diagram marks the conflicting operations and the writes that were lost."""
@@ -144,7 +176,7 @@ class FaultSearchResult(Verdict):
             return self._run.verdict.space_time(**options)
         if self.violation:
             about = self.cluster.events.of_kind("node_failed")[:1]
-            return self.cluster.explain(self.violation.partition("\n")[0], about=about, **options)
+            return self.cluster.explain(self.violation.partition("\n")[0], self._run.violated_at_s, about, **options)
         return self.cluster.space_time(**options)
 
     def __repr__(self) -> str:
@@ -163,51 +195,127 @@ class FaultSearchResult(Verdict):
 
 
 class _Search:
-    """Runs one system and workload under many schedules, and counts what the runs have covered."""
+    """Runs one system and workload under many schedules, and counts what the runs have covered.
 
-    def __init__(self, create: Callable[..., Any], workload: Workload, check: Any) -> None:
+    ``specs`` are watched throughout each run, and ``check`` is evaluated at its end.
+    """
+
+    def __init__(
+        self, create: Callable[..., Any], workload: Workload | None, check: Any, specs: Sequence[Specification]
+    ) -> None:
         self._create = create
         self._workload = workload
         self._check = check
+        self._specs = specs
         self._crashes: Counter[Hashable] = Counter()
         self.seen = {"seeds": 0, "runs": 0, "faults": 0, "inconclusive runs": 0}
-        self.properties = {_ASSERTIONS: None, _NO_EXCEPTION: None}
+        specified = [words for spec in specs for words in describe_properties(spec)]
+        self.properties = dict.fromkeys([*specified, *([_ASSERTIONS] if workload else []), _NO_EXCEPTION])
+        self.unreached = [one for spec in specs for one in functions_in(spec.sometimes)]
+        """The predicates of ``sometimes`` that no run has made true."""
+        self._final_functions = () if inspect.iscoroutinefunction(check) else _functions_in_check(check)
+        self.false_earlier = ""
+        """The warning that a function in ``check`` was false before the end of a run, or ""."""
 
     def run(self, seed: int | str, schedule: Schedule) -> _Run:
-        with quiet(), self._create(seed=seed) as cluster:
-            if not isinstance(cluster, ProtocolCluster):
-                raise BadRequest("search_faults tests hosts or a protocol; for the store, run `gostore sim`")
-            run = _Run(seed, list(schedule), cluster)
+        cluster = self._create(seed=seed)
+        if not isinstance(cluster, ProtocolCluster):
+            raise BadRequest("search_faults tests hosts or a protocol; for the store, run `gostore sim`")
+        run = _Run(seed, list(schedule), cluster)
+        watched = self._watch(run)
+        with quiet():
             try:
-                cluster.run(self._scenario(run))
-                self._judge(run)
-            except (BadRequest, DeterminismError):
-                raise
-            except Exception as error:
-                if assertion := _failed_assertion(error):
-                    run.violated, run.violation = [_ASSERTIONS], describe_user_error(assertion)
-                else:
-                    run.error, run.reason = error, f"the test does not handle {describe_user_error(error)}"
-            if failures := cluster.node_failures():  # this is the likely cause of any other symptom
-                run.violated, run.violation, run.reason, run.verdict = [_NO_EXCEPTION], failures[0], "", None
+                with suppress(RunEnded):
+                    cluster.start_sync()
+                    self._perform(run, watched)
+                failures = cluster.node_failures()
+            finally:
+                cluster.stop_sync()
+        for one in watched:
+            self._take_result(run, one)
+        if failures:  # this is the likely cause of any other symptom
+            run.violated, run.violation, run.reason, run.verdict = [_NO_EXCEPTION], failures[0], "", None
         self.seen["runs"] += 1
         self.seen["faults"] += len(schedule)
         self.seen["inconclusive runs"] += bool(run.reason)
         return run
 
-    async def _scenario(self, run: _Run) -> None:
+    def _watch(self, run: _Run) -> list[FaultyRun]:
+        cluster = run.cluster
+        if not isinstance(cluster, SimProtocolCluster):
+            if self._specs:
+                raise BadRequest("always= needs a protocol class, because the objects of a host's program are its own")
+            return []
+        if self._final_functions and not self.false_earlier:
+            final = Invariants(self._final_functions, cluster.nodes, lambda skipped: None)
+            observer = partial(self._note_if_false, final, run)
+            cluster.watch_invariants(Invariants([observer], (), lambda skipped: None))
+        return [FaultyRun(spec, cluster) for spec in self._specs]
+
+    def _note_if_false(self, final: Invariants, run: _Run, nodes: Mapping[str, Any]) -> None:
+        if self.false_earlier or not run.has_begun:
+            return
+        with suppress(Exception):  # The function need only be defined after healing.
+            messages = run.cluster.messages_in_flight() if final.reads_messages else None
+            if violation := final.violation(nodes, messages):
+                self.false_earlier = (
+                    f"check={violation.invariant} is evaluated only after healing, but it was false at "
+                    f"{run.cluster.sim.now:.3f} s of seed {run.seed!r} ({violation}); if it must hold in every state, "
+                    f"pass always={violation.invariant}"
+                )
+
+    def _perform(self, run: _Run, watched: Sequence[FaultyRun]) -> None:
+        try:
+            run.cluster.run(self._scenario(run, watched))
+            for one in watched:
+                if doubt := one.judge(expects_replies=self._workload is None and not run.schedule):
+                    run.reason = doubt
+                    run.is_stalled = True
+                    return
+            self._judge(run)
+        except (BadRequest, DeterminismError, RunEnded):
+            raise
+        except Exception as error:
+            if assertion := _failed_assertion(error):
+                run.violated, run.violation = [_ASSERTIONS], describe_user_error(assertion)
+            else:
+                run.error, run.reason = error, f"the test does not handle {describe_user_error(error)}"
+
+    async def _scenario(self, run: _Run, watched: Sequence[FaultyRun]) -> None:
         sim = run.cluster.sim
+        run.has_begun = True
         run.began_s = sim.now
         if hasattr(sim.scheduler, "file_changes"):
             sim.scheduler.file_changes = run.file_changes
+        asking = next((one for one in watched if one.spec.ask), None)
 
         async def work() -> None:
-            if not inspect.isawaitable(started := self._workload(run.cluster)):
-                raise BadRequest(f"the workload returned {started!r:.60}; define it with `async def`")
-            await started
+            if self._workload is not None:
+                await _run_workload(self._workload, run.cluster)
+            elif asking is not None:
+                await asking.send_all_requests()
             run.duration_s = sim.now - run.began_s
 
         await asyncio.gather(work(), run.cluster.perform(run.schedule))
+        if asking is not None and not run.schedule and not run.cluster.asked:
+            raise BadRequest("the workload replaces ask=, but sends no request; leave it out to send those of ask=")
+
+    def _take_result(self, run: _Run, watched: FaultyRun) -> None:
+        """Add what was seen of one specification to ``run``."""
+        checks = watched.checks
+        self.unreached = [one for one in self.unreached if not checks.is_satisfied("sometimes", one)]
+        if watched.error is not None:
+            run.error = watched.error
+            run.reason = f"a property raised {describe_user_error(watched.error)}"
+        elif (violation := watched.violation) is not None:
+            run.violated = [watched.describe_violated(violation)]
+            run.violation = violation.text
+            run.violated_at_s = violation.time_s
+            run.verdict = checks.latest if violation.kind == "check" else None
+            run.reason = ""
+        elif not run.violation and not run.reason:
+            reasons = [checks.latest.reason if checks.latest is not None else "", *checks.unevaluated_invariants()]
+            run.reason = "; ".join(filter(None, reasons))
 
     def _judge(self, run: _Run) -> None:
         cluster, check = run.cluster, self._check
@@ -219,34 +327,59 @@ class _Search:
             result = check_run(cluster.history if cluster.protocol == "asyncio" else cluster, check)
         if isinstance(result, Verdict):
             run.verdict, run.violation, run.reason = result, result.violation, result.reason
-            run.violated = result.checked.properties if result.violation else ()
-            self.properties = dict.fromkeys(result.checked.properties) | self.properties
+            names = result.checked.properties
+            if self._final_functions:
+                names = tuple(f"{name} after healing" for name in names)
+            run.violated = names if result.violation else ()
+            self.properties = dict.fromkeys(names) | self.properties
         elif result is False:
             run.violated, run.violation = [_ASSERTIONS], "the check returned False"
         elif result not in (None, True):
             raise BadRequest(f"the check returned {result!r:.60}; let it assert, or return a result of gs.check")
 
-    def runs_of(self, seed: int | str, profile: str, max_down: int | None) -> Iterator[_Run]:
+    def runs_of(self, seed: int | str, faults: FaultKinds, max_down: int | None) -> Iterator[_Run]:
         calm = self.run(seed, [])
         if calm.error is not None and not calm.violation:
             raise calm.error
         yield calm
         cluster, clients = calm.cluster, calm.cluster._client_machines
         rng, messages = Random(f"fault search {seed}"), calm.moments("send", "saved", "reply")
-        steps = cluster._draw_faults(rng, max(calm.duration_s, SCHEDULE_S_MIN), profile, max_down, clients)
-        kinds = [kind for kind in PROFILES["crash"] if kind in PROFILES[profile]]
+        draw = partial(cluster._draw_faults, rng, max(calm.duration_s, SCHEDULE_S_MIN), faults, max_down, clients)
+        steps = draw()
+        kinds = [kind for kind in _CRASH_WEIGHTS if kind in kinds_of(faults)]
         targets = calm.during_workload(calm.file_changes)
         if messages and (not targets or rng.random() < _MESSAGE_SHARE):
             targets = messages
         if kinds and targets and max_down != 0:
             crash = self._aim(rng, targets, kinds)
-            aimed = self.run(seed, [crash, *_moved(steps, crash.until_s)])
+            later = draw(crashed=[crash.arguments["node"]]) if crash.word == CRASH_STOP else steps
+            aimed = self.run(seed, [crash, *_moved(later, crash.until_s)])
             yield aimed
             if recovery := aimed.changes_in_recovery(crash):
                 yield self.run(seed, [crash, self._aim(rng, recovery, kinds)])
         if cluster._has_effect(steps, clients):
             start_s = rng.choice(messages).at_s if messages else rng.uniform(0, calm.duration_s)
             yield self.run(seed, _moved(steps, min(0.0, start_s - min(step.at_s for step in steps))))
+
+    def over_seeds(
+        self, seeds: Sequence[int | str], faults: FaultKinds, max_down: int | None, schedule: Schedule | None
+    ) -> FaultSearchResult:
+        """Try the seeds until a run fails."""
+        needs_faults = bool(kinds_of(faults)) and schedule is None
+        bounds = {"seeds": len(seeds), "faults": faults if schedule is None else "the given schedule"}
+        judged: _Run | None = None
+        for seed in seeds:
+            self.seen["seeds"] += 1
+            for run in self.runs_of(seed, faults, max_down) if schedule is None else [self.run(seed, schedule)]:
+                if run.ends_search:
+                    return self.result(self.shrink(run) if schedule is None else run, bounds)
+                if not run.reason and (run.schedule or not needs_faults):
+                    judged = run
+        if judged is None:
+            return self.result(run, bounds, f"the profile {faults!r} has no fault for this cluster; choose another")
+        if self.unreached:
+            return self.result(judged, bounds, f"{subject_of('sometimes', self.unreached[0])} was true in no run")
+        return self.result(judged, bounds)
 
     def _aim(self, rng: Random, moments: Sequence[Moment], kinds: Sequence[str]) -> Step:
         """Return a crash at one of the sites that have had the fewest, so that a rare site is not missed."""
@@ -277,6 +410,17 @@ class _Search:
         return FaultSearchResult(run.violation, run.reason or reason, checked, run.seed, *schedules, run.cluster, run)
 
 
+async def _run_workload(workload: Workload, cluster: ProtocolCluster) -> None:
+    if not inspect.isawaitable(started := workload(cluster)):
+        raise BadRequest(f"the workload returned {started!r:.60}; define it with `async def`")
+    await started
+
+
+def _functions_in_check(check: Any) -> tuple[Invariant, ...]:
+    """Return the plain functions of the nodes that ``check`` consists of; a model or a named check has none."""
+    return functions_in(normalize_checks(check, None)[1])
+
+
 def _failed_assertion(error: BaseException) -> BaseException | None:
     """Return the ``AssertionError`` that an exception is, or that the exception of a task group contains."""
     if isinstance(error, BaseExceptionGroup):
@@ -288,14 +432,31 @@ def _moved(steps: Iterable[Step], shift_s: float) -> list[Step]:
     return [replace(s, at_s=abs(round(s.at_s + shift_s, 7)), until_s=abs(round(s.until_s + shift_s, 7))) for s in steps]
 
 
+def _has_hosts(system: Any) -> bool:
+    programs = system.values() if isinstance(system, Mapping) else ()
+    return any(isinstance(program, Host | partial | str) or inspect.isroutine(program) for program in programs)
+
+
 def _cluster_factory(system: Any, options: Mapping[str, Any]) -> Callable[..., Any]:
     if "seed" in options:
         raise BadRequest("search_faults takes a list of seeds: seeds=[7]")
-    programs = system.values() if isinstance(system, Mapping) else ()
-    if any(isinstance(program, Host | partial | str) or inspect.isroutine(program) for program in programs):
+    if _has_hosts(system):
         refuse_without("greenlet", "A search for the faults of hosts", "use gs.simulate_hosts(...) here")
         return partial(simulate_hosts, system, **options)
     return partial(simulate, system, **options)
+
+
+def _specifications(system: Any, check: Any, always: Any, options: Mapping[str, Any]) -> list[Specification]:
+    """Return the specifications among the arguments of :func:`search_faults`. None of them replaces another."""
+    given = [system, options.get("protocol"), None if check is system or _has_hosts(system) else check]
+    specs = [one for one in given if isinstance(one, Specification)]
+    if options.get("nodes") is not None and not isinstance(options["nodes"], Mapping):
+        specs = [spec.replace(nodes=options["nodes"]) for spec in specs]
+    if always is not None:
+        specs.append(Specification(always=always))
+    for spec in specs:
+        refuse_unchecked_fields(spec, "search_faults")
+    return specs
 
 
 def _seed_list(seeds: Any) -> list[int | str]:
@@ -308,43 +469,52 @@ def _seed_list(seeds: Any) -> list[int | str]:
 
 def search_faults(
     system: Any,
-    workload: Workload,
+    workload: Workload | None = None,
     check: Any = None,
     *,
+    always: Invariant | Sequence[Invariant] | None = None,
     seeds: int | Iterable[int | str] = 50,
-    faults: str = "swarm",
+    faults: FaultKinds = "swarm",
     max_down: int | None = None,
     schedule: Schedule | None = None,
     **options: Any,
 ) -> FaultSearchResult:
-    """Run ``await workload(cluster)`` under faults for many seeds, and shrink the faults of the first failure.
+    """Run a workload under random faults for many seeds, and shrink the faults of the first failure.
 
-    ``system`` and ``options`` are the arguments of :func:`gostore.simulate_hosts`, or of :func:`gostore.simulate` for a
-    protocol. ``faults`` and ``max_down`` are as in ``cluster.random_faults``; the clients of hosts are cut off too.
-    Faults begin with the workload, after the first start.
-    With ``schedule``, each seed runs only that, which replays a result.
+    A failed assertion and a node's unhandled exception are violations too. Faults begin with the workload, after the
+    first start.
 
-    ``check`` is evaluated after all faults have healed. It is a model or plain function for :func:`gostore.check`, or
-    an ``async`` function of the cluster that asserts, or returns a result.
-    By default, a history that the clients of hosts have
-    recorded is checked against its model. A failed assertion and a node's unhandled exception are violations too.
+    Args:
+        system: The hosts, as for :func:`gostore.simulate_hosts`, or a protocol, as for :func:`gostore.simulate`. If it
+            is a :class:`~gostore.Specification`, all its properties are checked. Its ``timers`` and ``crashes`` bound
+            only ``gs.explore``.
+        workload: An ``async`` function of the cluster. Without it, the clients of the specification's ``ask`` run.
+        check: What is evaluated after all faults have healed: a model or plain function for :func:`gostore.check`, or
+            an ``async`` function of the cluster that asserts, or returns a result. By default, a history that the
+            clients of hosts have recorded is checked against its model. It may also be a specification.
+        always: An invariant, or a list of them, which is evaluated on the running nodes after every callback.
+        seeds: The number of seeds, or a list of them.
+        faults: A profile, or a list of kinds such as ``["kill", "loss"]``, as in ``cluster.random_faults``. The clients
+            of hosts are cut off too.
+        max_down: The most nodes that are down at a time; by default a minority.
+        schedule: The only faults that each seed runs, which replays a result.
+        options: Further arguments for the simulation, such as ``nodes``.
 
-    The result is inconclusive if the test raises another exception under faults, or if no run with a fault could be
-    judged. Raises :class:`BadRequest`, and any other exception that the test raises without faults.
+    Returns:
+        The result. It is inconclusive if the test raises another exception under faults, if no run with a fault could
+        be judged, if no run satisfies ``sometimes``, or if a run stays busy without satisfying ``eventually``.
+
+    Raises:
+        BadRequest: An argument is invalid. Any other exception that the test raises without faults propagates.
+        ConfigError: The specification has a field that random faults do not respect, such as ``max_delay_s``.
     """
-    if not callable(workload):
+    specs = _specifications(system, check, always, options)
+    if not callable(workload) and (workload is not None or not specs):
         raise BadRequest(f"workload must be an async function of the cluster, got {workload!r:.60}")
-    check_profile(faults)
-    search, listed = _Search(_cluster_factory(system, options), workload, check), _seed_list(seeds)
-    bounds = {"seeds": len(listed), "faults": faults if schedule is None else "the given schedule"}
-    judged: _Run | None = None
-    for seed in listed:
-        search.seen["seeds"] += 1
-        for run in search.runs_of(seed, faults, max_down) if schedule is None else [search.run(seed, schedule)]:
-            if run.violation or run.error is not None:
-                return search.result(search.shrink(run) if schedule is None else run, bounds)
-            if not run.reason and (run.schedule or schedule is not None or faults == "none"):
-                judged = run
-    if judged is None:
-        return search.result(run, bounds, f"the profile {faults!r} has no fault for this cluster; choose another")
-    return search.result(judged, bounds)
+    if isinstance(check, Specification) and not _has_hosts(system):
+        check = None
+    search = _Search(_cluster_factory(system, options), workload, check, specs)
+    result = search.over_seeds(_seed_list(seeds), faults, max_down, schedule)
+    if search.false_earlier and not result.violation:
+        warnings.warn(search.false_earlier, RuntimeWarning, stacklevel=2)
+    return result

@@ -232,3 +232,143 @@ def test_random_faults_crash_a_lone_host_and_cut_off_its_clients():
             cluster.faults.kill_sync("client")
     with gs.simulate(Forgetful, 1) as cluster, pytest.raises(NotSupported):
         cluster.random_faults_sync(9, clients=True)
+
+
+class Door:
+    is_inside = False
+
+    def on_request(self, request):
+        self.is_inside = request.kind == "enter"
+        return True
+
+
+def exclusive(nodes):
+    return sum(node.is_inside for node in nodes.values()) <= 1
+
+
+async def both_enter(cluster):
+    for kind, node in itertools.product(("enter", "leave"), ("n1", "n2")):
+        with suppress(gs.GoStoreError):
+            await cluster.ask(node, kind)
+
+
+DOORS = gs.Specification(Door, 2, always=exclusive)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "options"),
+    [
+        ((DOORS, both_enter), {}),
+        ((DOORS, both_enter, DOORS), {}),
+        ((Door, both_enter, DOORS), {"nodes": 2}),
+        ((2, both_enter), {"protocol": DOORS}),
+        ((Door, both_enter), {"nodes": 2, "always": [bool, exclusive]}),
+        ((DOORS, both_enter, bool), {"always": bool}),
+        ((DOORS.replace(ask={"alice": [("n1", "enter"), ("n2", "enter"), ("n2", "leave")]}),), {}),
+    ],
+)
+def test_a_brief_violation_is_found_however_the_invariant_is_passed(arguments, options):
+    found = gs.search_faults(*arguments, seeds=2, **options)
+    assert found.summary.startswith("Violated: invariant exclusive.")
+    assert found.schedule == []
+    assert found.space_time().svg()
+
+
+def test_a_function_as_check_is_evaluated_after_healing_with_a_warning():
+    with pytest.warns(RuntimeWarning, match="always=exclusive"):
+        result = gs.search_faults(Door, both_enter, exclusive, nodes=2, seeds=1, faults=[])
+    assert result
+    assert result.summary.startswith("No violation in 1 run: exclusive after healing")
+
+
+@pytest.mark.parametrize("field", [{"peek": "look"}, {"max_delay_s": 1}, {"clock_drift": 0}])
+def test_a_field_that_random_faults_cannot_respect_is_refused(field):
+    with pytest.raises(gs.GoStoreError, match=f"cannot check a specification with {next(iter(field))}="):
+        gs.search_faults(DOORS.replace(**field), both_enter)
+
+
+def test_a_workload_cannot_silently_drop_the_requests_of_a_specification():
+    with pytest.raises(BadRequest, match="sends no request"):
+        gs.search_faults(DOORS.replace(ask={"n1": ["enter"]}), lambda cluster: asyncio.sleep(1))
+
+
+def test_an_exception_of_an_invariant_propagates():
+    with pytest.raises(AttributeError, match="typo"):
+        gs.search_faults(Door, both_enter, always=lambda nodes: nodes["n1"].typo)
+
+
+class Telling:
+    """Tells the others once, or every second."""
+
+    def __init__(self, me, repeats=False, is_deaf=False):
+        self.me = me
+        self.repeats, self.is_deaf, self.knows = repeats, is_deaf, me.name == "n1"
+
+    def on_request(self, request):
+        self.on_timer("tell")
+        return True
+
+    def on_timer(self, name):
+        for peer in self.me.peers:
+            self.me.send(peer, "news")
+        if self.repeats:
+            self.me.timer("tell", 1)
+
+    def on_message(self, sender, message):
+        self.knows = not self.is_deaf
+
+
+def all_know(nodes):
+    return all(node.knows for node in nodes.values())
+
+
+def telling(**parameters):
+    return gs.Specification({"n": gs.role(Telling, 3, **parameters)}, ask={"n1": ["tell"]}, eventually=all_know)
+
+
+def test_liveness_is_judged_after_healing():
+    search = partial(gs.search_faults, faults=["isolate"], seeds=10)
+    assert search(telling(repeats=True))
+    lost = search(telling())
+    assert (lost.outcome, len(lost.schedule)) == ("violated", 1)
+    assert "nodes are busy" in search(telling(repeats=True, is_deaf=True)).reason
+    assert search(telling().replace(partition=[["n3"]]), faults=[]).outcome == "violated"
+    assert "true in no run" in search(telling(is_deaf=True).replace(eventually=None, sometimes=all_know)).reason
+
+
+def test_no_state_behind_a_pruned_one_is_checked():
+    assert gs.search_faults(DOORS.replace(prune=lambda nodes: nodes["n1"].is_inside), both_enter, seeds=1, faults=[])
+
+
+def test_a_request_that_waits_for_ever_without_faults_is_a_deadlock():
+    class Mute(Forgetful):
+        def on_request(self, request):
+            return 0 if request.kind == "read" else None
+
+    spec = gs.Specification(Mute, 1, ask={"n1": ["read", ("write", 1)]}, check="register")
+    assert gs.search_faults(spec, faults=[], seeds=1).summary.startswith("Violated: deadlock freedom")
+    assert gs.search_faults(spec.replace(deadlock=False), faults=[], seeds=1)
+
+
+@pytest.mark.parametrize("faults", [["kill"], "kill", "kill, none"])
+def test_kills_can_be_chosen_without_power_cuts(faults):
+    assert search(StateFile, "no fsync", faults=faults, seeds=3).checked.seen["faults"] > 0
+    assert search(StateFile, "no fsync", faults=faults, seeds=3)
+
+
+@pytest.mark.parametrize("max_down", [1, 2])
+def test_a_crash_stop_is_never_undone_and_counts_towards_max_down(max_down):
+    counts = set()
+
+    async def count_down(cluster):
+        counts.add(5 - len(cluster.running_instances()))
+
+    faults = ["crash_stop", "kill", "network"]
+    assert gs.search_faults(Door, both_enter, count_down, nodes=5, faults=faults, max_down=max_down, seeds=15)
+    assert counts == set(range(max_down + 1))
+
+
+@pytest.mark.parametrize("faults", [["kil"], ["full"], [["kill"]], 7, None, ""])
+def test_an_unknown_kind_of_fault_is_refused(faults):
+    with pytest.raises(BadRequest, match="faults"):
+        gs.search_faults(Door, both_enter, faults=faults)

@@ -6,10 +6,9 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any, Final
 
+from gostore.check.planned_requests import REQUESTS_MAX, PlannedRequest
 from gostore.core.events import Event
-from gostore.explore.model.clients import REQUESTS_MAX
 from gostore.explore.model.global_state import GlobalState, Rules, Step
-from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.walk import TokenStep

@@ -8,8 +8,9 @@ from typing import Any, Final
 
 from gostore.check.broadcasts import BroadcastRun, Restart, Submission, unchecked_part
 from gostore.check.deliveries import CAUSAL_ORDER, FIFO, RELIABLE_CHECKS
+from gostore.check.planned_requests import PlannedRequest
 from gostore.explore.model.approximations import Cause
-from gostore.explore.model.monitors import DeliveredValue, DeliveryMonitor, PlannedRequest, Rejection
+from gostore.explore.model.monitors import DeliveredValue, DeliveryMonitor, Rejection
 from gostore.explore.model.observations import Observations
 from gostore.protocol.values import unpack
 

@@ -8,28 +8,11 @@ next request.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
-from gostore.explore.model.monitors import PlannedRequest, PropertyMonitor, Rejection
+from gostore.check.planned_requests import REQUESTS_MAX, PlannedRequest
+from gostore.explore.model.monitors import PropertyMonitor, Rejection
 from gostore.explore.model.transitions import VisibleEffects
-from gostore.protocol.topology import topology_in
-
-REQUESTS_MAX: Final = 1_000
-"""The maximum number of requests per client. Request ``k`` of client ``i`` has the number ``i * REQUESTS_MAX + k``."""
-
-
-def route_request(client: str, request: Any, names: Collection[str]) -> tuple[str, Any]:
-    """Return the node to which an entry of the argument ``ask`` goes, and the entry without that node.
-
-    ``("n2", "read")`` names its node. Any other entry goes to the node after which its client is named.
-    """
-    if isinstance(request, list | tuple):
-        match request:
-            case [str(node), str(), *_] if node in names:
-                return node, request[1:]
-            case [label, str(), *_] if (graph := topology_in(names)) and graph.name_of(label) in names:
-                return graph.name_of(label), request[1:]
-    return client.partition("/")[0], request
 
 
 def request_entry(client: str, node: str, kind: str, args: Sequence[Any], names: Collection[str]) -> tuple[Any, ...]:

@@ -9,21 +9,22 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from itertools import chain
-from typing import Any, Final
+from typing import Any
 
 from gostore.check.consistency.hierarchy import LINEARIZABLE, STRICT_SERIALIZABLE, STRONGEST
 from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation
 from gostore.check.history_answers import answer_for, judge_consistency, prepare_history
 from gostore.check.linearizability.search import STEPS_MAX
+from gostore.check.models import NEVER_BLOCKING
+from gostore.check.planned_requests import PlannedRequest
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.specification import Specification
-from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.user_properties import Replied, as_calls
 from gostore.core.errors import ConfigError
 from gostore.core.verdict import VIOLATED
 from gostore.explore.model.approximations import Cause
-from gostore.explore.model.monitors import PlannedRequest, Rejection, RequestMonitor, describe_waiting
+from gostore.explore.model.monitors import Rejection, RequestMonitor, describe_waiting
 from gostore.explore.model.observations import Observations
 from gostore.protocol.values import unpack
 
@@ -32,9 +33,6 @@ Moment = tuple[int, tuple[bool, bytes] | None]
 
 Timelines = frozenset[tuple[Moment, ...]]
 """The state of the monitor: the moments of each client, or of all clients together if real time matters."""
-
-_NEVER_BLOCK: Final = ("register", "key_value", "set", "log", "counter", "queue", TRANSACTIONS)
-"""The models that can answer every request at once, so that a request that waits for ever is a violation."""
 
 
 class HistoryMonitor(RequestMonitor):
@@ -58,7 +56,7 @@ class HistoryMonitor(RequestMonitor):
         self._consistency = spec.consistency or "serializable"
         self._is_timed = isinstance(spec.check, Replied) or spec.consistency in (LINEARIZABLE, STRICT_SERIALIZABLE)
         self._results: dict[tuple[Timelines, tuple[int, ...]], str] = {}
-        self.checks_end = spec.check in _NEVER_BLOCK
+        self.checks_end = spec.check in NEVER_BLOCKING
         planned = self._prepared([(number, None) for number in asks])
         numbers = list(asks)
         self.operations = {numbers[operation.id]: operation for operation in planned}

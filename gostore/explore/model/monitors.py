@@ -21,6 +21,7 @@ from gostore.check.deliveries import CHECKS, DELIVERY_CHECKS, Delivered, agreeme
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.initial_value import EMPTY, FROM_HISTORY, MODELS_OWN, ValueReportingModel, with_initial_value
 from gostore.check.models import REFUSED, BuiltinModel, Call, FrozenValue, Model, State, freeze, model_named
+from gostore.check.planned_requests import PlannedRequest
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import NAMES, WITHDRAW, as_model
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
@@ -29,15 +30,6 @@ from gostore.core.errors import BadRequest
 from gostore.explore.model.observations import AssumptionRevised, DeliveryState, Observations
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.values import short, unpack
-
-
-class PlannedRequest(NamedTuple):
-    """A request that a client sends during a search. ``node`` is the index of the node that receives it."""
-
-    client: str
-    node: int
-    kind: str
-    args: tuple[Any, ...]
 
 
 class Rejection(str):

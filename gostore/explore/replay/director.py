@@ -27,7 +27,6 @@ from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
-from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search.state_checker import is_reached_in, violation_in
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk, draws_by_incarnation
@@ -37,6 +36,7 @@ from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.protocol.state_observer import Observation
 from gostore.sim import simulate
 from gostore.sim.net import Host
+from gostore.sim.property_checks import PropertyChecks
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_process import deliver
 from gostore.testbed.protocol_cluster import PRINTED_MAX

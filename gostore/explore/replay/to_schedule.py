@@ -16,13 +16,13 @@ from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.model.global_state import Step
 from gostore.explore.model.step import StepKind
-from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk
 from gostore.faults.scripted_scenario import STEPS_MAX, request_step
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
 from gostore.sim import simulate
+from gostore.sim.property_checks import PropertyChecks
 from gostore.usercode.runtime.error_reports import collecting
 
 STEP_S: Final = 0.1

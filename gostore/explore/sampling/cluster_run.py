@@ -18,14 +18,13 @@ from itertools import count
 from random import Random
 from typing import Any, Final, Unpack, cast
 
+from gostore.check.planned_requests import PlannedRequest
 from gostore.check.predicates import Predicate, name_of, satisfies, subject_of, violated_invariant
 from gostore.core.errors import GoStoreError
 from gostore.explore.findings import FailureKind, Violation
 from gostore.explore.liveness.fair_model import WAITS_S
 from gostore.explore.model.global_state import Budget
-from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.model.network import DOUBLES, Network
-from gostore.explore.replay.property_checks import PropertyChecks
 from gostore.explore.sampling.conditions import QUANTUM_S, Conditions, DriftingClocks, quantized
 from gostore.explore.search_config import Setup
 from gostore.explore.vacuity import NO_EXCEPTION
@@ -35,6 +34,7 @@ from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.sim import simulate
 from gostore.sim.loop import Processor
 from gostore.sim.net import Host
+from gostore.sim.property_checks import PropertyChecks
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_process import deliver
 from gostore.testbed.protocol_cluster import PRINTED_MAX

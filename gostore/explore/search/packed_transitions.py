@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Final, NamedTuple
 
-from gostore.explore.model.clients import REQUESTS_MAX
+from gostore.check.planned_requests import REQUESTS_MAX
 from gostore.explore.model.global_state import Budget, GlobalState, Rules
 from gostore.explore.model.network import Network
 from gostore.explore.model.transitions import Event, Outcome

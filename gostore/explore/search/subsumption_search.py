@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from itertools import islice, pairwise, product
 from typing import Any, Final
 
-from gostore.explore.model.clients import REQUESTS_MAX
+from gostore.check.planned_requests import REQUESTS_MAX
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound, bits, cuts_in
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.step import StepKind

@@ -11,9 +11,9 @@ from collections.abc import Hashable, Sequence
 from itertools import pairwise
 from typing import Any
 
+from gostore.check.planned_requests import PlannedRequest
 from gostore.core.errors import ConfigError
 from gostore.explore.model.global_state import Rules
-from gostore.explore.model.monitors import PlannedRequest
 from gostore.explore.symmetry.swap import Swap
 from gostore.protocol.topology import Topology
 from gostore.protocol.values import map_scalars, pack

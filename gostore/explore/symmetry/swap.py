@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
-from gostore.explore.model.clients import REQUESTS_MAX
+from gostore.check.planned_requests import REQUESTS_MAX
 from gostore.explore.model.global_state import PEEK, Rules, Step, opening_of
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event, NodeTransitions, VisibleEffects

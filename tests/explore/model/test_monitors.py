@@ -11,8 +11,9 @@ import gostore as gs
 from gostore.check.history import History
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.models import REFUSED
+from gostore.check.planned_requests import PlannedRequest
 from gostore.check.request_mapping import MODEL
-from gostore.explore.model.monitors import PlannedRequest, Rejection, make_monitor
+from gostore.explore.model.monitors import Rejection, make_monitor
 from gostore.protocol.values import pack
 
 

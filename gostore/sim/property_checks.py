@@ -1,10 +1,10 @@
-"""Evaluates the properties of a specification on a replayed cluster, and records which of them were evaluated."""
+"""Evaluates the properties of a specification on a simulated cluster, and records which of them were evaluated."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from gostore.check.api import CheckResult
 from gostore.check.api import check as check_run
@@ -25,27 +25,38 @@ from gostore.check.property_names import describe_check, describe_properties, de
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.check.specification import Specification
 from gostore.core.verdict import VIOLATED, CheckCoverage
-from gostore.explore.model.monitors import PropertyMonitor
 from gostore.sim.protocol_cluster import SimProtocolCluster
 
 NOTHING_CHECKED: Final = "nothing was checked, because no property was given: pass check= or always="
 
 
-class PropertyChecks:
-    """Evaluates the properties of ``spec`` during one replay, and reports what these evaluations have covered."""
+class ExecutionEnd(Protocol):
+    """What the monitor of a search knows about the end of an execution."""
 
-    def __init__(self, spec: Specification) -> None:
+    checks_only_at_end: bool
+    exempts_silent_nodes: bool
+
+
+class PropertyChecks:
+    """Evaluates the properties of ``spec`` during one run, and reports what these evaluations have covered.
+
+    ``names`` are the nodes of the cluster, by default those of the specification.
+    """
+
+    def __init__(self, spec: Specification, names: Collection[str] | None = None) -> None:
         self.spec = spec
-        self._latest: CheckResult | None = None
+        self._names = spec.names if names is None else names
+        self.latest: CheckResult | None = None
+        """The most recent result of ``check``."""
         self._skipped_now: list[SkippedState] = []
-        self._invariants = Invariants(spec.invariants, spec.names, self._skipped_now.append)
+        self._invariants = Invariants(spec.invariants, self._names, self._skipped_now.append)
         self._invariant_states = dict.fromkeys(spec.invariant_names, 0)
         """Maps each invariant to the number of states in which it was evaluated."""
         self._skipped: dict[SkippedState, None] = {}
         self._is_true: dict[tuple[str, str], bool] = {}
         """Maps the argument and the name of each evaluated predicate to the result of :meth:`is_satisfied`."""
 
-    def find_violation(self, cluster: SimProtocolCluster, ending: PropertyMonitor | None = None) -> CheckResult | None:
+    def find_violation(self, cluster: SimProtocolCluster, ending: ExecutionEnd | None = None) -> CheckResult | None:
         """Apply the specification's ``check`` to ``cluster``. Return its result if that is a violation, or None.
 
         ``ending`` is the monitor of a search that knows that no further delivery will happen, even if messages are
@@ -59,7 +70,7 @@ class PropertyChecks:
             answer = check_deliveries(cluster.deliveries, run, spec, ended=True)
         else:
             answer = check_run(cluster, spec.check, **spec.check_options)
-        self._latest = answer
+        self.latest = answer
         if answer.outcome != VIOLATED:
             return None
         if isinstance(spec.check, Delivered):
@@ -83,13 +94,18 @@ class PropertyChecks:
                 self._invariant_states[name] += 1
         return violation
 
-    def observe(self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None) -> None:
-        """Evaluate ``sometimes`` and ``eventually`` on the nodes' objects or probe replies in the next state."""
+    def observe(
+        self,
+        nodes: Mapping[str, Any],
+        messages: Sequence[MessageInFlight] | None = None,
+        arguments: Collection[str] | None = None,
+    ) -> None:
+        """Evaluate the predicates on the nodes' objects or probe replies. ``arguments`` selects their fields."""
         for argument, predicate in self.spec.single_predicates:
-            if argument == "eventually" or not self.is_satisfied(argument, predicate):
-                self._is_true[argument, name_of(predicate)] = satisfies(
-                    argument, predicate, nodes, self.spec.names, messages
-                )
+            is_settled = argument == "sometimes" and self.is_satisfied(argument, predicate)
+            if not is_settled and (arguments is None or argument in arguments):
+                is_true = satisfies(argument, predicate, nodes, self._names, messages)
+                self._is_true[argument, name_of(predicate)] = is_true
 
     def is_satisfied(self, argument: str, predicate: Predicate) -> bool:
         """Return whether a predicate of ``sometimes`` was true in any state, or one of ``eventually`` in the latest."""
@@ -106,16 +122,20 @@ class PropertyChecks:
         spec, gaps = self.spec, []
         if not spec.has_property:
             return [NOTHING_CHECKED]
-        if spec.check is not None and self._latest is None:
+        if spec.check is not None and self.latest is None:
             gaps.append(f"the check {spec.check_name} was never evaluated")
-        elif self._latest is not None and self._latest.reason:
-            gaps.append(self._latest.reason)
-        silent = "" if spec.peek is None else f" on a reply to {spec.peek!r}"
-        unevaluated = (name for name, states in self._invariant_states.items() if not states)
-        gaps += [f"the invariant {name} was never evaluated{silent}" for name in unevaluated]
+        elif self.latest is not None and self.latest.reason:
+            gaps.append(self.latest.reason)
+        gaps += self.unevaluated_invariants()
         gaps += map(str, self._skipped)
         unsatisfied = (one for one in spec.single_predicates if not self.is_satisfied(*one))
         return gaps + [open_predicate(*one) for one in unsatisfied]
+
+    def unevaluated_invariants(self) -> list[str]:
+        """Return one clause for each invariant that was evaluated in no state."""
+        silent = "" if self.spec.peek is None else f" on a reply to {self.spec.peek!r}"
+        unevaluated = (name for name, states in self._invariant_states.items() if not states)
+        return [f"the invariant {name} was never evaluated{silent}" for name in unevaluated]
 
     def coverage(self, cluster: SimProtocolCluster, steps: int, steps_total: int) -> CheckCoverage:
         """Return a record of what a replay has checked in ``steps`` of its ``steps_total`` steps in ``cluster``."""
@@ -126,8 +146,8 @@ class PropertyChecks:
             "operations": sum(operation.outcome is Outcome.OK for operation in cluster.history),
             "deliveries": len(cluster.deliveries),
         }
-        if self._latest is not None:
-            properties += self._latest.checked.properties
+        if self.latest is not None:
+            properties += self.latest.checked.properties
         if evaluated := [name for name, states in self._invariant_states.items() if states]:
             properties += evaluated
             seen["states"] = max(self._invariant_states.values())
