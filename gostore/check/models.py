@@ -21,6 +21,7 @@ from gostore.core.errors import BadRequest
 from gostore.protocol.stand_ins import EnumStandIn, StandIn, stand_in
 from gostore.protocol.value_classes import fields_of
 from gostore.protocol.value_headers import DATACLASS, ENUM, name_of
+from gostore.protocol.value_numbers import is_array
 from gostore.protocol.value_text import format_value, stable_repr
 
 State = Any
@@ -97,6 +98,8 @@ def freeze(value: Any) -> FrozenValue:
         return ("float", float.__repr__(value))
     if isinstance(value, list | tuple):
         return ("array", *map(freeze, value))
+    if is_array(value):
+        return freeze(value.tolist())
     if isinstance(value, dict):
         pairs = sorted(zip(map(_key_text, value), map(freeze, value.values()), strict=True), key=itemgetter(0))
         return ("map", *chain.from_iterable(pairs))

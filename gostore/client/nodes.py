@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from gostore.core.errors import BadRequest
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 
 if TYPE_CHECKING:
     from gostore.protocol.topology import Topology
+
+T = TypeVar("T")
 
 
 class ProcessState(StrEnum):
@@ -171,9 +173,26 @@ class Nodes(Mapping[str, NodeHandle]):
         self.topology: Topology | None = None
         """The graph on which the nodes run, if any. Its labels find nodes too."""
 
+    def name_of(self, node: Any) -> Any:
+        """Return the name of a node that is given by its name, label or handle. Other values are returned unchanged.
+
+        Every method of a cluster that takes a node translates it here.
+        """
+        if isinstance(node, NodeHandle):
+            return node.name
+        return node if self.topology is None else self.topology.name_of(node)
+
+    def label_of(self, name: str) -> Hashable:
+        """Return the label of the node ``name``. Without a graph, it is the name."""
+        return name if self.topology is None else self.topology.label_of(name)
+
+    def keyed(self, by_name: dict[str, T]) -> dict[str, T]:
+        """Return a result by node name, in which labels find the entries too if the nodes run on a graph."""
+        return by_name if self.topology is None else self.topology.keyed(by_name)
+
     def __getitem__(self, name: Any) -> NodeHandle:
         try:
-            return self._nodes[name if self.topology is None else self.topology.name_of(name)]
+            return self._nodes[self.name_of(name)]
         except KeyError:
             raise UnknownNode(
                 f"node {name!r} does not exist; existing nodes: {', '.join(self._nodes)}{self.where()}"
@@ -181,7 +200,7 @@ class Nodes(Mapping[str, NodeHandle]):
 
     def __contains__(self, name: object) -> bool:
         # The inherited method would build the error message, which lists all nodes.
-        return (name if self.topology is None else self.topology.name_of(name)) in self._nodes
+        return self.name_of(name) in self._nodes
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._nodes)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import inspect
 import math
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Hashable
+from typing import Any, Final
 
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest, ConfigError
@@ -16,12 +17,18 @@ Draw = Callable[[Rng, str, str, Callable[[], Any]], float]
 Calling ``message()`` returns the message's value.
 """
 
+LabelOf = Callable[[str], Hashable]
+"""A function that returns the label of the node with a name. Without a graph, the label is the name."""
 
-def sampler_of(given: Any, where: str, arguments: tuple[str, ...], expected: str) -> Draw:
+_NODE_ARGUMENTS: Final = ("sender", "receiver", "node")
+
+
+def sampler_of(given: Any, where: str, arguments: tuple[str, ...], expected: str, label_of: LabelOf = str) -> Draw:
     """Convert a number, a list of measurements, a distribution or a function to a function that samples seconds.
 
-    ``arguments`` has the names by which the user's function can ask for the four arguments of a :data:`Draw`. ``where``
-    and ``expected`` name the user's argument and its forms in a :class:`ConfigError`.
+    ``arguments`` has the names by which the user's function can ask for the four arguments of a :data:`Draw`. For
+    a node such as ``sender``, it can also ask for ``sender_label``. ``where`` and ``expected`` name the user's argument
+    and its forms in a :class:`ConfigError`.
     """
     given = from_numpy_scalar(given)
     if isinstance(given, int | float) and not isinstance(given, bool):
@@ -38,14 +45,21 @@ def sampler_of(given: Any, where: str, arguments: tuple[str, ...], expected: str
         return lambda rng, sender, receiver, message: max(0.0, float(quantile(rng.random() or 0.5)))
     if not callable(given):
         raise ConfigError(f"{where} = {given!r:.80}: {expected}")
+    labelled = {f"{argument}_label": argument for argument in arguments if argument in _NODE_ARGUMENTS}
     try:
-        names = accepted_arguments(given, arguments, where)
+        names = accepted_arguments(given, (*arguments, *labelled), where)
     except BadRequest as error:
         raise ConfigError(error.message) from None
     function: Callable[..., Any] = given
+    # A function with **kwargs may pass them on to one that knows no labels, so it gets only those that it names.
+    names = tuple(name for name in names if name not in labelled or name in inspect.signature(function).parameters)
 
     def draw(rng: Rng, sender: str, receiver: str, message: Callable[[], Any]) -> float:
-        offered = dict(zip(arguments, (rng, sender, receiver, message() if "message" in names else None), strict=False))
+        value = message() if "message" in names else None
+        offered: dict[str, Any] = dict(zip(arguments, (rng, sender, receiver, value), strict=False))
+        for name in names:
+            if name in labelled:
+                offered[name] = label_of(offered[labelled[name]])
         place = f"{where} from {sender} to {receiver}" if "receiver" in arguments else f"{where} of {sender}"
         return _checked(function(**{name: offered[name] for name in names}), place, expected)
 
@@ -62,7 +76,7 @@ def _checked(value: Any, where: str, expected: str) -> float:
     return seconds
 
 
-def waiting_time_of(given: Any, where: str, subject: str) -> Callable[[Rng, str], float]:
+def waiting_time_of(given: Any, where: str, subject: str, label_of: LabelOf = str) -> Callable[[Rng, str], float]:
     """Like :func:`sampler_of`, but a number is the mean of an exponential distribution.
 
     The result takes a generator and a name, for which the user's function can ask as ``rng`` and ``subject``.
@@ -74,5 +88,5 @@ def waiting_time_of(given: Any, where: str, subject: str) -> Callable[[Rng, str]
     if isinstance(from_numpy_scalar(given), int | float) and not isinstance(given, bool):
         mean_s = _checked(given, where, expected)
         return lambda rng, name: mean_s * -math.log(1.0 - rng.random())
-    draw = sampler_of(given, where, ("rng", subject), expected)
+    draw = sampler_of(given, where, ("rng", subject), expected, label_of)
     return lambda rng, name: draw(rng, name, "", lambda: None)

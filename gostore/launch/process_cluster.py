@@ -564,16 +564,16 @@ class ProcessClusterBase(Cluster):
         return process is not None and process.life in (ProcessState.STARTING, ProcessState.RUNNING)
 
     def process_state(self, name: str) -> ProcessState:
-        return self._processes[name].life
+        return self._processes[self.nodes.name_of(name)].life
 
     def pid_of(self, name: str) -> int | None:
-        return self._processes[name].pid
+        return self._processes[self.nodes.name_of(name)].pid
 
     def log_of(self, name: str, lines: int) -> list[str]:
-        return tail(self._place.root / name / "node.log", lines)
+        return tail(self._place.root / self.nodes.name_of(name) / "node.log", lines)
 
     def rest_url_of(self, name: str) -> str | None:
-        process = self._processes[name]
+        process = self._processes[self.nodes.name_of(name)]
         port = process.ports.get("rest")
         if port is None or not process.life.alive:
             return None

@@ -381,6 +381,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
     # inspection
 
     def why_ended(self, name: str) -> str:
+        name = self.nodes.name_of(name)
         if self.process_state(name) is ProcessState.CRASHED and self._failure_of(name):
             return "ended by an exception in its class"
         if self._processes[name].status == -SIGVTALRM:

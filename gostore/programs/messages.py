@@ -12,6 +12,7 @@ import json
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.node import Send
+from gostore.protocol.value_classes import PLAIN_ONLY
 from gostore.protocol.value_json import as_plain_json
 from gostore.protocol.values import pack, short, unpack
 
@@ -58,7 +59,7 @@ class ProgramMessage(NamedTuple):
         """
         content = self.body if self.sender == name else [self.sender, self.body]
         try:
-            data = pack(content)
+            data = pack(content, PLAIN_ONLY)
         except ValueError:  # an integer does not fit in 64 bits, so send the content as a JSON string
             data = pack(json.dumps(content))
         return Send(self.to, short(str(self.body.get("type", "message")), 40), data)
@@ -108,7 +109,7 @@ def pack_reply(body: dict[str, Any]) -> bytes:
     """Serialize a reply for the client, without its message ids. Integers wider than 64 bits become strings."""
     fields = {name: value for name, value in body.items() if name not in ("in_reply_to", "msg_id")}
     try:
-        return pack(fields)
+        return pack(fields, PLAIN_ONLY)
     except ValueError:
         return pack(_stringify_big_ints(fields))
 

@@ -3,24 +3,21 @@
 from __future__ import annotations
 
 import re
-import warnings
 from collections import Counter
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Hashable, Mapping
 from typing import Any, Final
 
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
+from gostore.protocol.graph_attributes import copy_attributes, is_sendable, warn_of_unsendable
 from gostore.protocol.roles import NODES_MAX, Role, role_of, roles_in
-from gostore.protocol.topology import EDGE_ATTRIBUTES, Attributes, NetworkxGraph, Topology, is_graph, is_sendable
-from gostore.protocol.value_walk import ATOMS
+from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
 
 NAME_CHARACTERS: Final = 48
 """A longer label is cut, so that a number still fits into the 63 characters of a node's name."""
 
 _RESERVED: Final = re.compile(r"testbed|anchor|lock|con|prn|aux|nul|(com|lpt)\d")
 """The names that the journal, a cluster's directory or Windows use."""
-
-_NO_ATTRIBUTES: Final[Attributes] = {}
 
 
 def resolve_nodes(nodes: Any, protocol: Any) -> Any:
@@ -56,49 +53,29 @@ def convert_graph(graph: NetworkxGraph) -> Topology:
                 f"the graph has {count} parallel edges between {source!r} and {target!r}, but two nodes have one link; "
                 f"nx.{'DiGraph' if graph.is_directed() else 'Graph'}(graph) merges them"
             )
-    names = _names_for([_plain_label(label) for label in graph.nodes])
-    nodes = [(name, label, plain_attributes(graph.nodes[label])) for label, name in names.items()]
-    edges = [(names[source], names[target], plain_attributes(data)) for source, target, data in links]
+    names = _names_for([plain_label(label) for label in graph.nodes])
+    # networkx's reader of GraphML keeps a file's defaults apart, and does not apply them.
+    node_default, edge_default = (_defaults_of(graph, kind) for kind in ("node", "edge"))
+    nodes = [(name, label, copy_attributes(graph.nodes[label], node_default)) for label, name in names.items()]
+    edges = [(names[source], names[target], copy_attributes(data, edge_default)) for source, target, data in links]
     warn_of_unsendable(data for _, _, data in (*nodes, *edges))
     return Topology.build(nodes, edges, is_directed=graph.is_directed(), attributes=graph.graph)
 
 
-def plain_attributes(attributes: Attributes) -> Attributes:
-    """Return a copy of the attributes of a node or an edge, with Python's values in place of NumPy's."""
-    return {key: _plain(value) for key, value in attributes.items()} or _NO_ATTRIBUTES
+def _defaults_of(graph: NetworkxGraph, kind: str) -> Mapping[Any, Any]:
+    defaults = graph.graph.get(f"{kind}_default")
+    return defaults if isinstance(defaults, Mapping) else {}
 
 
-def warn_of_unsendable(attributes: Iterable[Attributes]) -> None:
-    """Warn of the attributes that the nodes cannot read, unless they are meant for the simulator."""
-    unsendable = {
-        repr(key): None
-        for data in attributes
-        for key, value in data.items()
-        if type(value) not in ATOMS and key not in EDGE_ATTRIBUTES and not is_sendable(value)
-    }
-    if unsendable:
-        warnings.warn(
-            f"me.data and me.edge() leave out the values of {', '.join(unsendable)} that cannot be sent to a node; "
-            "convert them to numbers, strings, lists or dictionaries if the protocol reads them",
-            RuntimeWarning,
-            stacklevel=2,
-        )
-
-
-def _plain(value: Any) -> Any:
-    if type(value) in (tuple, list):
-        return type(value)(map(from_numpy_scalar, value))
-    return value.tolist() if type(value).__module__ == "numpy" and hasattr(value, "tolist") else value
-
-
-def _plain_label(label: Any) -> Hashable:
+def plain_label(label: Any) -> Hashable:
+    """Return a label with Python's numbers in place of NumPy's. Raises :class:`ConfigError` if it cannot be one."""
     if isinstance(label, tuple):
-        return tuple(map(_plain_label, label))
+        return tuple(map(plain_label, label))
     plain: Hashable = from_numpy_scalar(label)
     if type(plain) not in (int, str, float, bool) or not is_sendable(plain):
         raise ConfigError(
-            f"the graph has the node label {label!r:.60}, but a label must be a number of at most 64 bits, a string "
-            "or a tuple of them; use nx.convert_node_labels_to_integers(graph)"
+            f"the graph has the node label {label!r:.60}, but a label must be a number, a string or a tuple of them; "
+            "use nx.convert_node_labels_to_integers(graph)"
         )
     return plain
 

@@ -6,14 +6,18 @@ it reaches real processes, recordings, the model checker and the grader's sandbo
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from typing import Any, Final, cast
 
 from gostore.protocol.peer_names import NodeTable
+from gostore.protocol.values import unpack
 
 NO_ATTRIBUTES: Final = b"\x80"
 """An empty dictionary, serialized."""
+
+_LABELS: Final = ""
+"""On the wire, the labels are the entry of ``edges`` with this key, because earlier releases refuse a new field."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -21,7 +25,8 @@ class Neighbourhood(Sequence[str]):
     """The peers of a node on a graph, or with synchronous channels. Without a graph, ``label`` is None.
 
     ``nodes`` has the names of all nodes, and ``unreachable`` the neighbours behind failed links. ``label``, ``data``
-    and the values of ``edges`` are serialized. ``edges`` leaves out the edges without attributes.
+    and the values of ``edges`` and ``labels`` are serialized. ``edges`` leaves out the edges without attributes.
+    ``labels`` covers all nodes, including those that have left; the recordings of earlier releases lack it.
     """
 
     peers: tuple[str, ...]
@@ -32,6 +37,7 @@ class Neighbourhood(Sequence[str]):
     nodes: tuple[str, ...] | NodeTable = ()
     data: bytes = NO_ATTRIBUTES
     edges: Mapping[str, bytes] = field(default_factory=dict)
+    labels: Mapping[str, bytes] = field(default_factory=dict)
 
     def __len__(self) -> int:
         return len(self.peers)
@@ -45,6 +51,15 @@ class Neighbourhood(Sequence[str]):
     def all_nodes(self) -> tuple[str, ...]:
         """Return the names of all nodes. A large simulation shares its table instead of announcing each change."""
         return self.nodes.present() if isinstance(self.nodes, NodeTable) else self.nodes
+
+    def label_of(self, name: str) -> Hashable:
+        """Return the label of the node ``name``. Raises ``KeyError`` if it is unknown."""
+        label: Hashable = unpack(self.labels[name])
+        return label
+
+    def names_by_label(self, names: Iterable[str]) -> dict[Hashable, str]:
+        """Map the label of each of these nodes to its name. Of two nodes with one label, the later one counts."""
+        return {self.label_of(name): name for name in names if name in self.labels}
 
     def changes_since(self, before: Neighbourhood) -> list[tuple[str, bool]]:
         """Return (neighbour, whether the link works) for each link that has failed, appeared or changed."""
@@ -73,6 +88,7 @@ def peers_to_wire(peers: Sequence[str]) -> list[str] | dict[str, Any]:
     if type(peers) is not Neighbourhood:
         return list(peers)
     values = {one.name: getattr(peers, one.name) for one in fields(peers)}
+    values["edges"] = {**peers.edges, _LABELS: values.pop("labels")}
     return values | {name: list(values[name]) for name in ("peers", "predecessors", "unreachable", "nodes")}
 
 
@@ -81,4 +97,6 @@ def peers_from_wire(wire: Any) -> tuple[str, ...]:
     if not isinstance(wire, dict):
         return tuple(wire)
     values: dict[str, Any] = {name: tuple(value) if type(value) is list else value for name, value in wire.items()}
+    values["edges"] = edges = dict(values.get("edges", ()))
+    values["labels"] = edges.pop(_LABELS, {})
     return cast(tuple[str, ...], Neighbourhood(**values))

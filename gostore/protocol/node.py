@@ -202,18 +202,33 @@ class Me:
         graph = on_graph(self._core.given_peers)
         return self._core.name if graph is None or graph.label is None else unpack(graph.label)
 
+    def label_of(self, node: Hashable) -> Any:
+        """Return the label of a node in the graph, such as that of a message's sender. Without a graph, it is the name.
+
+        Raises ``ValueError`` if there is no such node.
+        """
+        core = self._core
+        name = core.name_of(node)
+        graph = on_graph(core.given_peers)
+        if graph is not None and name in graph.labels:
+            return graph.label_of(name)
+        if graph is None and core.can_send(name):
+            return name
+        raise ValueError(f"me.label_of({node!r}): the label of this node is not known; me.nodes() lists the names")
+
     @property
     def data(self) -> dict[str, Any]:
         """A copy of this node's attributes in the graph. Without a graph, there are none."""
         graph = on_graph(self._core.given_peers)
         return {} if graph is None else unpack(graph.data, self._core.classes)
 
-    def edge(self, peer: str) -> dict[str, Any]:
+    def edge(self, peer: Hashable) -> dict[str, Any]:
         """Return a copy of the attributes of the edge to ``peer`` or, if there is none, of the edge from it.
 
         Raises ``ValueError`` if there is no working link between the two.
         """
         graph = on_graph(self._core.given_peers)
+        peer = self._core.name_of(peer)
         if graph is not None and peer in graph.edges:
             return dict(unpack(graph.edges[peer], self._core.classes))
         if peer not in self.peers and peer not in self.predecessors:
@@ -247,14 +262,16 @@ class Me:
         """Return the seconds since the cluster's start, by this node's clock. Other nodes' clocks may differ."""
         return self._core.clock()
 
-    def send(self, to: str, message: Any) -> None:
+    def send(self, to: Any, message: Any) -> None:
         """Send a copy of a serializable value to the node ``to``, whose ``on_message`` receives it.
+
+        On a graph, ``to`` is a name or a label, here and in the other methods that take a node.
 
         With the default ``channels="lossy"``, the message may be lost, duplicated or overtaken without notice.
         """
         core = self._core
         if to not in core.known:
-            core.look_up(to)
+            to = core.look_up(to)
         # Fast paths: most messages are dataclasses, or dictionaries whose type is a short identifier.
         kind, classes = type(message), core.classes
         if kind is dict:
@@ -269,7 +286,7 @@ class Me:
         else:
             core.actions.append(action)
 
-    def call(self, to: str, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
+    def call(self, to: Hashable, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
         """Send one message to the node ``to``, and return what its ``on_call(sender, message)`` returns. Await this.
 
         Raises ``TimeoutError`` if no reply arrives within ``timeout_s``; the call may have run nevertheless. Nothing is
@@ -279,7 +296,7 @@ class Me:
 
     def quorum(
         self, message: Any, count: int | None = None, timeout_s: float | None = None, *,
-        nodes: Iterable[str] | None = None,
+        nodes: Iterable[Hashable] | None = None,
     ) -> Awaitable[dict[str, Any]]:  # fmt: skip
         """Call all nodes, and return ``{node: reply}`` as soon as ``count`` of them have replied. Await this.
 
@@ -578,6 +595,7 @@ class Core:
         self.given_peers = cast(tuple[str, ...], peers)
         self.peers = peers.peers if type(peers) is Neighbourhood else self.given_peers
         self.is_synchronous = type(peers) is Neighbourhood and peers.is_synchronous
+        self._names_by_label: dict[Hashable, str] | None = None
 
     def refuse(self, why: str) -> None:
         """Mark the node as sending without end, so that its next action raises :class:`Flood` and terminates it."""
@@ -615,11 +633,23 @@ class Core:
         """Issue a :class:`Note` for text that the protocol printed."""
         self.do(Note(text))
 
-    def look_up(self, to: str) -> None:
-        """Check that ``to`` is a peer, and cache it as a valid destination. Raises ``ValueError`` if it is not."""
-        if not self.can_send(to):
-            raise ValueError(f"send to {to!r}: {self.why_unreachable(to)}")
-        self.known.add(to)
+    def look_up(self, node: Hashable) -> str:
+        """Return the name of a peer, and cache it as a valid destination. Raises ``ValueError`` for other nodes."""
+        name = self.name_of(node)
+        if not self.can_send(name):
+            raise ValueError(f"send to {node!r}: {self.why_unreachable(name)}")
+        self.known.add(name)
+        return name
+
+    def name_of(self, node: Any) -> str:
+        """Return the name of the node with this name or label. Any other value is returned unchanged."""
+        graph = on_graph(self.given_peers)
+        if graph is None or not isinstance(node, Hashable) or node in graph.labels:
+            return cast(str, node)
+        if self._names_by_label is None:
+            self._names_by_label = graph.names_by_label((self.name, *graph.predecessors, *destinations(graph)))
+        # A node that is no neighbour is rare, so only then are all labels decoded.
+        return self._names_by_label.get(node) or graph.names_by_label(graph.labels).get(node, node)
 
     def can_send(self, to: str) -> bool:
         """Return whether ``to`` is a valid destination. A message over a failed link is valid, but lost."""

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest
+from gostore.protocol.by_node import ByNode
 from gostore.protocol.topology import Topology, topology_in
 
 if TYPE_CHECKING:
@@ -20,23 +21,8 @@ _GRAPHML_DEFAULTS: Final = ("node_default", "edge_default")
 _COLLECTIONS: Final = (list, tuple, set, frozenset)
 
 
-class GraphNodes(dict[str, Any]):
+class GraphNodes(ByNode[Any]):
     """The argument of an invariant or a predicate on a graph: the running nodes by name. A label finds a node too."""
-
-    def __init__(self, nodes: Mapping[str, Any], topology: Topology) -> None:
-        super().__init__(nodes)
-        self._topology = topology
-
-    def __missing__(self, node: Any) -> Any:
-        if node not in self:
-            raise KeyError(self._topology.name_of(node))
-        return self.get(node)
-
-    def __contains__(self, node: object) -> bool:
-        return super().__contains__(self._topology.name_of(node))
-
-    def get(self, node: Any, default: Any = None) -> Any:
-        return super().get(self._topology.name_of(node), default)
 
     def graph(self, edges: str | None = None) -> nx.Graph:
         """Return the network with the nodes' state, as ``cluster.graph()`` does, but without counts of messages."""
@@ -109,7 +95,8 @@ def _nodes_of(topology: Topology, objects: Mapping[str, Any], *, is_directed: bo
     graph = nx.DiGraph() if is_directed else nx.Graph()
     for name, label in topology.labels.items():
         state = {key: _labelled(value, topology) for key, value in _state_of(objects.get(name)).items()}
-        graph.add_nodes_from([(label, {"name": name, "alive": name in objects, **topology.data[name], **state})])
+        # The input may be the result of an earlier cluster, whose "alive" says nothing about this one.
+        graph.add_nodes_from([(label, {"name": name, **topology.data[name], "alive": name in objects, **state})])
     return graph
 
 

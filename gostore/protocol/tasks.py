@@ -143,19 +143,18 @@ class Tasks:
 
     # the methods of ``me``
 
-    def call(self, to: str, message: Any, timeout_s: float | None) -> Wait:
-        self._check_node("me.call", to)
-        return Wait(self._core, "call", _timeout("me.call", timeout_s), (to,), 1, message)
+    def call(self, to: Hashable, message: Any, timeout_s: float | None) -> Wait:
+        name = self._checked_name("me.call", to)
+        return Wait(self._core, "call", _timeout("me.call", timeout_s), (name,), 1, message)
 
-    def quorum(self, message: Any, count: int | None, timeout_s: float | None, nodes: Iterable[str] | None) -> Wait:
+    def quorum(self, message: Any, count: int | None, timeout_s: float | None, nodes: Iterable[Any] | None) -> Wait:
         if nodes is None:
             called = (self._core.name, *self._core.me.peers)
         elif isinstance(nodes, str) or not isinstance(nodes, Iterable):
             raise TypeError(f"me.quorum: nodes = {nodes!r}: expected a list of names, such as me.peers")
         else:
-            called = tuple(sorted(nodes) if isinstance(nodes, set | frozenset) else dict.fromkeys(nodes))
-            for node in called:
-                self._check_node("me.quorum", node)
+            names = dict.fromkeys(self._checked_name("me.quorum", node) for node in nodes)
+            called = tuple(sorted(names) if isinstance(nodes, set | frozenset) else names)
         count = len(called) // 2 + 1 if count is None else from_numpy_scalar(count)
         if not isinstance(count, int) or isinstance(count, bool) or not min(1, len(called)) <= count <= len(called):
             allowed = f"1 to {len(called)}, the number of nodes that it calls" if called else "0, as it calls no node"
@@ -172,10 +171,12 @@ class Tasks:
             raise ValueError('me.round(): these channels have no rounds; pass channels="synchronous"')
         return Wait(self._core, "round", None, (), 0, None)
 
-    def _check_node(self, method: str, node: Any) -> None:
+    def _checked_name(self, method: str, node: Any) -> str:
         core = self._core
-        if not isinstance(node, str) or not core.can_send(node):
-            raise ValueError(f"{method}: {core.why_unreachable(node, f'there is no node {short(repr(node))}')}")
+        name = core.name_of(node)
+        if not isinstance(name, str) or not core.can_send(name):
+            raise ValueError(f"{method}: {core.why_unreachable(name, f'there is no node {short(repr(node))}')}")
+        return name
 
     def begin(self, wait: Wait) -> None:
         """Send the calls and set the timer of a wait. This runs inside the ``await``, which raises its errors."""

@@ -7,24 +7,22 @@ token and recording in the place of a list of nodes.
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, Protocol, cast
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
-from gostore.protocol.neighbourhood import NO_ATTRIBUTES, Neighbourhood
+from gostore.protocol.by_node import ByNode
+from gostore.protocol.graph_attributes import EDGE_ATTRIBUTES, NODE_ATTRIBUTES, Attributes, are_equal, pack_sendable
+from gostore.protocol.neighbourhood import Neighbourhood
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.values import pack, unpack_foreign
 
 if TYPE_CHECKING:
     from typing import TypeGuard
 
-EDGE_ATTRIBUTES: Final = ("latency_s", "loss", "bandwidth")
-NODE_ATTRIBUTES: Final = ("region", "bandwidth")
-"""The attributes that describe the network, and that only the simulator can honour."""
+T = TypeVar("T")
 
-Attributes = Mapping[Any, Any]
 Edge = tuple[str, str, Attributes]
 
 
@@ -54,6 +52,8 @@ class Topology(tuple[str, ...]):
     predecessors: dict[str, dict[str, Attributes]]
     failed: dict[tuple[str, str], Attributes]
     """The links that have failed. An undirected one has an entry for each direction."""
+    departed: Mapping[str, Hashable] = {}
+    """The labels of the nodes that have left, by name. They still identify these nodes in results."""
 
     @classmethod
     def build(
@@ -91,7 +91,8 @@ class Topology(tuple[str, ...]):
     def __eq__(self, other: object) -> bool:
         if isinstance(other, Topology) and other is not self:
             parts = ("is_directed", "labels", "data", "successors", "failed")
-            return tuple(self) == tuple(other) and all(getattr(self, part) == getattr(other, part) for part in parts)
+            has_same_parts = all(are_equal(getattr(self, part), getattr(other, part)) for part in parts)
+            return has_same_parts and tuple(self) == tuple(other)
         return super().__eq__(other)
 
     def __ne__(self, other: object) -> bool:
@@ -126,7 +127,11 @@ class Topology(tuple[str, ...]):
 
     @cached_property
     def _names_by_label(self) -> dict[Hashable, str]:
-        return {label: name for name, label in self.labels.items()}
+        return {label: name for name, label in {**self.departed, **self.labels}.items()}
+
+    @cached_property
+    def _packed_labels(self) -> dict[str, bytes]:
+        return {name: pack(label) for name, label in {**self.departed, **self.labels}.items()}
 
     def name_of(self, node: Any) -> Any:
         """Return the name of the node with this name or label. Any other value is returned unchanged."""
@@ -134,6 +139,14 @@ class Topology(tuple[str, ...]):
             return node if node in self else self._names_by_label.get(node, node)
         except TypeError:  # a list is no label
             return node
+
+    def label_of(self, name: str) -> Hashable:
+        """Return the label of a present or departed node. Any other name is returned unchanged."""
+        return self.labels[name] if name in self.labels else self.departed.get(name, name)
+
+    def keyed(self, by_name: Mapping[str, T]) -> ByNode[T]:
+        """Return a copy of a dictionary by node name in which labels find the entries too."""
+        return ByNode(by_name, self)
 
     def edges(self) -> Iterator[Edge]:
         """Yield each working link once."""
@@ -160,12 +173,13 @@ class Topology(tuple[str, ...]):
         return Neighbourhood(
             peers,
             is_synchronous,
-            label=pack(self.labels[name]),
+            label=self._packed_labels[name],
             predecessors=tuple(sorted(incoming, key=self._places.__getitem__)) if self.is_directed else peers,
             unreachable=tuple(target for source, target in self._failed_at.get(name, ()) if source == name),
             nodes=self._names,
-            data=_packed(self.data[name]),
-            edges={peer: _packed(data) for peer, data in (incoming | outgoing).items() if data},
+            data=pack_sendable(self.data[name]),
+            edges={peer: pack_sendable(data) for peer, data in (incoming | outgoing).items() if data},
+            labels=self._packed_labels,
         )
 
     def neighbours(self, name: str) -> list[str]:
@@ -186,6 +200,7 @@ class Topology(tuple[str, ...]):
     def _copy_for_nodes(self, names: tuple[str, ...]) -> Topology:
         changed = self._shallow_copy(names)
         changed.labels, changed.data = self.labels.copy(), self.data.copy()
+        changed._packed_labels = self._packed_labels.copy()
         changed._names = names
         changed._places, changed._names_by_label = self._places.copy(), self._names_by_label.copy()
         return changed
@@ -220,6 +235,7 @@ class Topology(tuple[str, ...]):
         changed.successors[name], changed.predecessors[name] = {}, {}
         changed._places[name] = self._places[self[-1]] + 1
         changed._names_by_label[name] = name
+        changed._packed_labels[name] = pack(name)
         return changed
 
     def without_node(self, name: str) -> Topology:
@@ -259,9 +275,9 @@ class Topology(tuple[str, ...]):
         """Return the topology as plain values, without the attributes that cannot be serialized."""
         return {
             "directed": self.is_directed,
-            "nodes": [[name, pack(self.labels[name]), _packed(self.data[name])] for name in self],
-            "edges": [[source, target, _packed(data)] for source, target, data in self.edges()],
-            "failed": [[*link, _packed(data)] for link, data in self.failed.items()],
+            "nodes": [[name, pack(self.labels[name]), pack_sendable(self.data[name])] for name in self],
+            "edges": [[source, target, pack_sendable(data)] for source, target, data in self.edges()],
+            "failed": [[*link, pack_sendable(data)] for link, data in self.failed.items()],
         }
 
     @classmethod
@@ -304,19 +320,3 @@ def peers_for(
         known = peers if isinstance(peers, Neighbourhood) else Neighbourhood(others)
         peers = dataclasses.replace(known, unreachable=known.unreachable + departed)
     return cast(tuple[str, ...], peers)
-
-
-def is_sendable(value: object) -> bool:
-    """Return whether a node can get a copy of ``value``."""
-    with contextlib.suppress(TypeError, ValueError):
-        return bool(pack(value))
-    return False
-
-
-def _packed(attributes: Attributes) -> bytes:
-    if not attributes:
-        return NO_ATTRIBUTES
-    try:
-        return pack(attributes)
-    except (TypeError, ValueError):  # the conversion of the graph has warned of these values
-        return pack({key: value for key, value in attributes.items() if is_sendable([key, value])})

@@ -145,6 +145,10 @@ class TwinMe:
     def __repr__(self) -> str:
         return f"<{self.name}, twin {self._side}>"
 
+    def _name_of(self, node: Any) -> str:
+        name: str = self._node.me._core.name_of(node)
+        return name
+
     def _reaches(self, to: str) -> bool:
         return to == self.name or self._node.side_of(to) == self._side
 
@@ -152,10 +156,12 @@ class TwinMe:
         return {"twin": self._side, "message": message} if to == self.name else message
 
     def send(self, to: str, message: Any) -> None:
+        to = self._name_of(to)
         if self._reaches(to):
             self._node.me.send(to, self._addressed(to, message))
 
     async def call(self, to: str, message: Any, timeout_s: float | None = None) -> Any:
+        to = self._name_of(to)
         if not self._reaches(to):
             await self._time_out(timeout_s)
         return await self._node.me.call(to, self._addressed(to, message), timeout_s)
@@ -168,7 +174,7 @@ class TwinMe:
         *,
         nodes: Iterable[str] | None = None,
     ) -> dict[str, Any]:
-        called = sorted({self.name, *self.peers} if nodes is None else {*nodes})
+        called = sorted({self.name, *self.peers} if nodes is None else {*map(self._name_of, nodes)})
         needed = len(called) // 2 + 1 if count is None else count
         replies = {}
         if self.name in called:

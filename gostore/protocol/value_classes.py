@@ -70,7 +70,7 @@ class ClassTable:
     """The classes of typed values that one party knows. The base class knows none, and can send values of any class."""
 
     has_types = True
-    """Whether sets and typed values can be sent."""
+    """Whether sets, typed values, arrays and integers beyond 64 bits can be sent."""
     has_fixed_classes = True
     """Whether a header always stands for the same class."""
     sends_as_plain = False

@@ -28,6 +28,8 @@ SYMBOL: Final = 64
 """A symbolic number of the model checker. It is never stored, and never leaves the process of a search."""
 MIXED_ENUM: Final = 8
 """The extension code for members that equal a plain value, as those of an ``IntEnum`` do."""
+WIDE_INTEGER: Final = 9
+ARRAY: Final = 10
 
 ENUM_BASES: Final = (int, str, float, bytes, tuple)
 

@@ -12,13 +12,14 @@ from typing import Any, Final
 
 from gostore.protocol.stand_ins import EnumStandIn
 from gostore.protocol.value_classes import fields_of
+from gostore.protocol.value_numbers import has_decimal_text, is_array
 from gostore.protocol.value_walk import DEPTH_MAX, Opened, expand_collection, fold, is_plain_value
 from gostore.protocol.values import pack, short, unpack
 
 _TEXT: Final = "$value"
 _PACKED: Final = "$packed"
 _CHARACTERS: Final = 500
-_JSON_ATOMS: Final = frozenset({str, int, bool, type(None)})
+_JSON_ATOMS: Final = frozenset({str, bool, type(None)})
 
 
 def to_json_field(value: Any, *, keeps_tuples: bool = True) -> Any:
@@ -47,7 +48,7 @@ def _survives_json(value: Any, keeps_tuples: bool) -> bool:
                 inner[id(part)] = part.values()
             elif kind is list or (kind is tuple and not keeps_tuples):
                 inner[id(part)] = part
-            elif kind not in _JSON_ATOMS and not (kind is float and math.isfinite(part)):
+            elif kind not in _JSON_ATOMS and not _is_json_number(part):
                 return False
         if not inner:
             return True
@@ -55,11 +56,17 @@ def _survives_json(value: Any, keeps_tuples: bool) -> bool:
     return False
 
 
+def _is_json_number(value: object) -> bool:
+    if type(value) is int:
+        return has_decimal_text(value)
+    return type(value) is float and math.isfinite(value)
+
+
 def as_plain_json(value: Any) -> Any:
     """Convert a serializable value for a reader that knows only JSON, such as a Maelstrom client.
 
-    A dataclass becomes a dictionary of its fields, an enum member its value, and a set a list in the order of its
-    serialized members.
+    A dataclass becomes a dictionary of its fields, an enum member its value, an array nested lists, and a set a
+    list in the order of its serialized members.
     """
 
     def expand(part: Any) -> Opened | None:
@@ -67,6 +74,8 @@ def as_plain_json(value: Any) -> Any:
             return lambda _: part.name if part.value is None else part.value, []
         if isinstance(part, set | frozenset):
             return list, sorted(part, key=pack)
+        if is_array(part):
+            return list, part.tolist()
         if isinstance(part, tuple):
             return tuple, list(part)
         return expand_collection(part if (fields := fields_of(part)) is None else fields)

@@ -10,6 +10,7 @@ from typing import Any, Final
 from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import fields_of
 from gostore.protocol.value_headers import name_of
+from gostore.protocol.value_numbers import has_decimal_text
 
 _DIFFERS: Final = re.compile(r"""\{(?!\}|(?:'[^'\\]*'|-?\d+): )|<locals>""")
 """Finds the signs of a ``repr`` that depends on the process: a brace that may open a set, or a local class."""
@@ -26,7 +27,7 @@ def stable_repr(value: Any, characters: int) -> str:
     """Return a text that begins like :func:`format_value`. It is faster, because most values need only ``repr``."""
     try:
         text = repr(value)
-    except RecursionError:
+    except (RecursionError, ValueError):  # Python refuses the decimal digits of a huge integer
         return format_value(value, characters)
     return format_value(value, characters) if _DIFFERS.search(text, 0, characters) else text
 
@@ -74,6 +75,8 @@ def _pieces(value: Any, characters: int, sets: int) -> Iterator[str | list[Any]]
         for index, name in enumerate(name for name in fields if name not in declared or declared[name].repr):
             yield from (f"{', ' if index else ''}{name}=", [fields[name]])
         yield ")"
+    elif kind is int and not has_decimal_text(value):
+        yield hex(value)
     else:
         yield repr(value)
 
@@ -83,7 +86,8 @@ def _sorted_members(members: Any, characters: int, sets: int) -> list[str]:
         return ["…"]
     numbers = sorted(member for member in members if type(member) in (int, float) and member == member)  # noqa: PLR0124
     others = (member for member in members if type(member) not in (int, float) or member != member)  # noqa: PLR0124
-    return [*map(repr, numbers), *sorted(_format(member, characters, sets + 1) for member in others)]
+    texts = [_format(number, characters, sets) for number in numbers]
+    return texts + sorted(_format(member, characters, sets + 1) for member in others)
 
 
 def _has_generated_repr(cls: type) -> bool:

@@ -3,10 +3,12 @@
 *Plain* values are the JSON types, bytes, and tuples, which stay tuples. *Typed* values are dataclasses, named tuples
 and enums; they keep their class, as sets and frozen sets do (:mod:`gostore.protocol.value_classes`). An instance of any
 other subclass arrives as the equal plain value: a ``Counter`` as a dictionary. Its attributes are lost, with a
-warning. Any other value raises an error at the line that sends it.
+warning. Integers may have any size, and a numeric NumPy array keeps its shape and element type
+(:mod:`gostore.protocol.value_numbers`). Any other value raises an error at the line that sends it.
 
-The format is MessagePack. A tuple, set or typed value is an extension that holds a serialized list. The members of a
-set are sorted by their bytes, so the result does not depend on the hash seed of the process.
+The format is MessagePack. Whatever it lacks, such as a tuple, set or typed value, is an extension that holds a
+serialized list. The members of a set are sorted by their bytes, so the result does not depend on the hash seed of the
+process.
 """
 
 from __future__ import annotations
@@ -23,6 +25,7 @@ import msgpack
 from gostore.protocol.peer_names import OtherNodes
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable, Encoded, UnsupportedValue, without_attributes
 from gostore.protocol.value_headers import (
+    ARRAY,
     DATACLASS,
     EMBEDDED,
     ENUM,
@@ -32,6 +35,15 @@ from gostore.protocol.value_headers import (
     SET,
     SYMBOL,
     TUPLE,
+    WIDE_INTEGER,
+)
+from gostore.protocol.value_numbers import (
+    NATIVE_INTEGERS,
+    array_from_parts,
+    array_to_parts,
+    integer_from_parts,
+    integer_to_parts,
+    is_array,
 )
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.value_walk import ATOMS, DEPTH_MAX, Opened, expand_collection, fold, is_shallow, types_by_level
@@ -59,6 +71,9 @@ _DATACLASS_HEADS: Final[list[bytes]] = [
 """The bytes that precede a small dataclass, by the size of its content. Such messages bypass msgpack's slow hooks."""
 _EXT8_HEAD_BY_SIZE: Final = {3 + size: head for size, head in enumerate(_DATACLASS_HEADS) if len(head) == 3}
 _unpack: Final = msgpack.unpackb
+
+_DESCRIBING_PARTS: Final = {DATACLASS: 1, NAMED_TUPLE: 1, ARRAY: 2}
+"""The number of an extension's first parts that describe its content: a header, or an element type and a shape."""
 
 _PLAIN: Final[tuple[tuple[Any, Callable[[Any], Any]], ...]] = (
     (int, int.__int__),
@@ -171,7 +186,7 @@ def map_scalars(data: bytes, change: Callable[[Any], Any], *, keys: bool = True)
     """Return a serialized value in which ``change`` has replaced each string, number, boolean, bytes and None.
 
     The names of classes and fields, and enum members, stay as they are. So do the keys of dictionaries, unless ``keys``
-    is true. No class is needed or constructed.
+    is true. The content of an array counts as bytes. No class is needed or constructed.
     """
 
     _sender[0] = NO_CLASSES
@@ -186,7 +201,9 @@ def map_scalars(data: bytes, change: Callable[[Any], Any], *, keys: bool = True)
         if part.code in (ENUM, MIXED_ENUM):
             return None
         code, parts = part.code, _parts_in(part.data)
-        kept = 1 if code in (DATACLASS, NAMED_TUPLE) else 0
+        if code == WIDE_INTEGER:
+            return lambda _: change(integer_from_parts(parts)), []
+        kept = _DESCRIBING_PARTS.get(code, 0)
         return lambda values: _serialized_extension(code, parts[:kept] + values), parts[kept:]
 
     return bytes(_bytes_of(fold(msgpack.unpackb(data, strict_map_key=False), expand)))
@@ -217,7 +234,7 @@ def _other(depth: int, value: Any) -> Any:
 
 
 def _encoded(value: Any) -> Encoded | None:
-    """Return the extension code and the parts of a tuple, set or typed value, or None for any other value."""
+    """Return the extension code and the parts of a value that travels as an extension, or None for any other value."""
     classes = _sender[0]
     _has_converted[0] = True
     if type(value) in _symbols:
@@ -227,6 +244,10 @@ def _encoded(value: Any) -> Encoded | None:
             return encoded
         if isinstance(value, set | frozenset):
             return SET if isinstance(value, set) else FROZENSET, list(without_attributes(value, set))
+        if isinstance(value, int) and int.__int__(value) not in NATIVE_INTEGERS:
+            return WIDE_INTEGER, integer_to_parts(_plain(value))
+        if is_array(value):
+            return ARRAY, array_to_parts(value, VALUE_SIZE_BYTES_MAX)
     return (TUPLE, list(without_attributes(value, tuple))) if isinstance(value, tuple | OtherNodes) else None
 
 
@@ -386,6 +407,8 @@ _COLLECTIONS: Final[dict[int, Callable[[list[Any]], Any]]] = {
     TUPLE: tuple,
     SET: lambda members: NEW_SETS.received(set(members)),
     FROZENSET: lambda members: NEW_SETS.received(frozenset(members)),
+    WIDE_INTEGER: integer_from_parts,
+    ARRAY: array_from_parts,
 }
 
 

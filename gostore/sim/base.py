@@ -18,9 +18,10 @@ from gostore.faults.generators import GAP_S, NETWORK, FaultKinds, kinds_of
 from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import NoFaultWarning, SimulationError, seed_time_suffix
-from gostore.sim.latency import latency_of
+from gostore.sim.latency import latency_of, table_in
 from gostore.sim.loop import Processor
 from gostore.sim.net import NetConfig
+from gostore.sim.network_summary import describe_network
 from gostore.sim.placement import NodePlacement
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World, check_world
@@ -61,10 +62,11 @@ class SimOptions:
         world = create(
             self.seed, net=self.net, processor=self.processor, trace_sink=self.trace_sink, hashed=self.hashed
         )
-        table = [str(region) for region in self.latency] if isinstance(self.latency, Mapping) else []
-        world.net.placement = NodePlacement(table, nodes, roles, regions=self.regions, bandwidth=self.bandwidth)
+        table = table_in(self.latency)
+        placement = NodePlacement(list(table or ()), nodes, roles, regions=self.regions, bandwidth=self.bandwidth)
+        world.net.placement = placement
         if self.latency is not None:
-            world.net.latency = latency_of(self.latency, world.net.placement.regions)
+            world.net.latency = latency_of(table or self.latency, placement)
         return world
 
 
@@ -89,6 +91,7 @@ class SimulatedCluster(Cluster):
         self._sim_runner = runner
         self.start_timeout_s = options.timeout_s
         self._virtual_s_max = options.virtual_s_max
+        self._given_latency = options.latency
         self._has_performed = False
         scheduler = self.sim.scheduler
         self.nodes.where = lambda: seed_time_suffix(scheduler.seed, scheduler.now)
@@ -106,16 +109,19 @@ class SimulatedCluster(Cluster):
     def regions(self) -> dict[str, str]:
         """The region of each node, if ``latency`` is a table of regions."""
         placed = self.sim.net.placement.regions
-        return {name: placed[name] for name in self.nodes if name in placed}
+        return self.nodes.keyed({name: placed[name] for name in self.nodes if name in placed})
+
+    def _describe_network(self) -> list[str]:
+        return describe_network(self.sim.net, self._given_latency, self.nodes, self.faults.active)
 
     def process_state(self, name: str) -> ProcessState:
-        return self._of(name).life
+        return self._of(self.nodes.name_of(name)).life
 
     def pid_of(self, name: str) -> int | None:
         return None
 
     def log_of(self, name: str, lines: int) -> list[str]:
-        node = self.sim.nodes.get(name)
+        node = self.sim.nodes.get(self.nodes.name_of(name))
         return [] if node is None else list(node.log_lines)[-lines:]
 
     def _time(self) -> tuple[float, int]:

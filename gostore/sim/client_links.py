@@ -52,5 +52,5 @@ class ClientLinks:
 
     def _between_s(self, regions: tuple[str, str], sender: str, receiver: str, message: Callable[[], Any]) -> float:
         net = self._net
-        sample = cast(RegionLatencies, net.latency).between[regions]
+        sample = cast(RegionLatencies, net.latency).between(*regions)
         return sample(net.hosts[net.client].rng, sender, receiver, message)

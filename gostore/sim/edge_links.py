@@ -6,10 +6,11 @@ import dataclasses
 from collections.abc import Sequence
 from typing import Any, Final
 
-from gostore.core.durations import sampler_of
+from gostore.core.durations import LabelOf, sampler_of
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.link_fault import check_probability
-from gostore.protocol.topology import Attributes, Topology
+from gostore.protocol.graph_attributes import Attributes
+from gostore.protocol.topology import Topology
 from gostore.sim.latency import ARGUMENTS
 from gostore.sim.links import Link, Links
 from gostore.sim.placement import checked_bandwidth
@@ -17,7 +18,7 @@ from gostore.sim.placement import checked_bandwidth
 _EXPECTED: Final = "expected seconds, a list of measured seconds, a distribution of scipy.stats, or a function"
 
 
-def set_edge_links(links: Links, topology: Topology, ends: Sequence[str] = ()) -> None:
+def set_edge_links(links: Links, topology: Topology, label_of: LabelOf, ends: Sequence[str] = ()) -> None:
     """Describe the link between two ``ends``, or every link, by the attributes of its edge.
 
     Each direction of an undirected edge has the whole bandwidth. Raises :class:`ConfigError` for an invalid attribute.
@@ -30,16 +31,16 @@ def set_edge_links(links: Links, topology: Topology, ends: Sequence[str] = ()) -
         edges = iter([(source, target, topology.successors[source][target])])
     for source, target, attributes in edges:
         if attributes or ends:
-            link = _link_of(links.default, attributes, f"of the edge from {source} to {target}")
+            link = _link_of(links.default, attributes, f"of the edge from {source} to {target}", label_of)
             for direction in topology.directions(source, target):
                 links.set_edge(*direction, link)
 
 
-def _link_of(default: Link, attributes: Attributes, edge: str) -> Link | None:
+def _link_of(default: Link, attributes: Attributes, edge: str, label_of: LabelOf) -> Link | None:
     changes: dict[str, Any] = {}
     try:
         if (latency := attributes.get("latency_s")) is not None:
-            changes["latency"] = sampler_of(latency, f"latency_s {edge}", ARGUMENTS, _EXPECTED)
+            changes["latency"] = sampler_of(latency, f"latency_s {edge}", ARGUMENTS, _EXPECTED, label_of)
         if (loss := attributes.get("loss")) is not None:
             changes["loss"] = check_probability(f"loss {edge}", loss)
         if (bandwidth := attributes.get("bandwidth")) is not None:

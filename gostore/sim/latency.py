@@ -6,12 +6,14 @@ message takes the latency of its :class:`~gostore.sim.links.Link`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import math
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
-from gostore.core.durations import Draw, sampler_of
+from gostore.core.durations import Draw, LabelOf, sampler_of
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import ConfigError
+from gostore.sim.placement import NodePlacement, region_name
 
 ARGUMENTS: Final = ("rng", "sender", "receiver", "message")
 
@@ -20,56 +22,105 @@ EXPECTED: Final = (
     "rng, sender, receiver or message, or a table of regions such as {'eu': {'eu': 0.001, 'us': 0.045}}"
 )
 
+Table = dict[str, dict[str, Any]]
+"""The latencies from each region to others, in any form that a single latency may have."""
 
-def latency_of(given: Any, regions: Mapping[str, str]) -> Draw:
-    """Convert the ``latency`` argument of ``gs.simulate`` to a function that samples the delay of a message.
 
-    ``regions`` maps each node to its region, if ``given`` is a table. Raises :class:`ConfigError` if ``given`` has none
-    of the forms that :data:`EXPECTED` lists.
+def table_in(given: Any) -> Table | None:
+    """Return the ``latency`` argument as a table if it is a mapping or a DataFrame, and otherwise None.
+
+    A DataFrame has a row for each sending region and a column for each receiving one. Raises :class:`ConfigError`.
+    """
+    if hasattr(given, "columns") and hasattr(given, "iterrows"):
+        return _table_of_frame(given)
+    if not isinstance(given, Mapping):
+        return None
+    if not given:
+        raise ConfigError(f"latency = {{}}: {EXPECTED}")
+    for region, row in given.items():
+        if not isinstance(row, Mapping):
+            raise ConfigError(f"latency[{region!r}] = {row!r:.80}: expected a mapping of regions to seconds")
+    rows = (dict(zip(_distinct_names(row), row.values(), strict=True)) for row in given.values())
+    return dict(zip(_distinct_names(given), rows, strict=True))
+
+
+def _table_of_frame(frame: Any) -> Table:
+    sources, targets = _distinct_names(frame.index), _distinct_names(frame.columns)
+    if not sources or set(sources) != set(targets):
+        raise ConfigError(
+            f"latency: the DataFrame has the rows {', '.join(sources):.100} and the columns {', '.join(targets):.100}, "
+            "but both must name the same regions; read a file with pd.read_csv(..., index_col=0)"
+        )
+    table: Table = {}
+    for source, cells in zip(sources, frame.to_numpy(dtype=object, copy=True, na_value=math.nan), strict=True):
+        # An empty cell is a missing entry, so a triangular matrix gives both directions.
+        table[source] = {target: cell for target, cell in zip(targets, cells, strict=True) if not _is_nan(cell)}
+    return table
+
+
+def _is_nan(cell: object) -> bool:
+    return isinstance(cell, float) and math.isnan(cell)
+
+
+def _distinct_names(regions: Iterable[Any]) -> list[str]:
+    names = [region_name(region) for region in regions]
+    if len(set(names)) < len(names):
+        repeated = next(name for name in names if names.count(name) > 1)
+        raise ConfigError(f"latency has the region {repeated} twice; give each region one row and one column")
+    return names
+
+
+def latency_of(given: Any, placement: NodePlacement) -> Draw:
+    """Convert a latency, or the result of :func:`table_in`, to a function that samples the delay of a message.
+
+    Raises :class:`ConfigError` if ``given`` has none of the forms that :data:`EXPECTED` lists.
     """
     if isinstance(given, Mapping):
-        return RegionLatencies(given, regions)
-    return _sampler(given, "latency")
-
-
-def _sampler(given: Any, where: str) -> Draw:
-    return sampler_of(given, where, ARGUMENTS, EXPECTED)
+        return RegionLatencies(given, placement)
+    return sampler_of(given, "latency", ARGUMENTS, EXPECTED, placement.label_of)
 
 
 class RegionLatencies:
-    """The :data:`Draw` for a table of latencies between regions. ``regions`` maps each node to its region."""
+    """The :data:`Draw` for a table of latencies between the regions in which ``placement`` puts the nodes."""
 
-    def __init__(self, table: Mapping[Any, Any], regions: Mapping[str, str]) -> None:
-        self.between = _samplers_of_table(table)
-        self._regions = regions
+    def __init__(self, table: Mapping[str, Mapping[str, Any]], placement: NodePlacement) -> None:
+        self._between = _samplers_of_table(table, placement.label_of, placement.own_regions)
+        self._regions = placement.regions
+
+    def between(self, source: str, target: str) -> Draw:
+        """Return the sampling function for two regions. Raises :class:`ConfigError` if the table has no entry."""
+        if (source, target) not in self._between:
+            raise _missing_entry(source, target)
+        return self._between[source, target]
 
     def __call__(self, rng: Rng, sender: str, receiver: str, message: Callable[[], Any]) -> float:
-        return self.between[self._regions[sender], self._regions[receiver]](rng, sender, receiver, message)
+        return self.between(self._regions[sender], self._regions[receiver])(rng, sender, receiver, message)
 
 
-def _samplers_of_table(table: Mapping[Any, Any]) -> dict[tuple[str, str], Draw]:
-    """Return a sampling function for each ordered pair of regions.
+def _samplers_of_table(
+    table: Mapping[str, Mapping[str, Any]], label_of: LabelOf, own_regions: set[str]
+) -> dict[tuple[str, str], Draw]:
+    """Return a sampling function for each ordered pair of regions that has a latency.
 
     ``table[a][b]`` is the latency from region a to region b. It also applies from b to a, unless ``table[b][a]`` is
-    given.
+    given. Between ``own_regions``, which stand for single nodes, an entry is needed only if a message is sent.
     """
-    if not table:
-        raise ConfigError(f"latency = {{}}: {EXPECTED}")
-    names = [str(name) for name in table]
     for name, row in table.items():
-        if not isinstance(row, Mapping):
-            raise ConfigError(f"latency[{name!r}] = {row!r:.80}: expected a mapping of regions to seconds")
         if unknown := [other for other in row if other not in table]:
             raise ConfigError(
-                f"latency[{name!r}] has {unknown[0]!r}, which is not one of the regions {', '.join(names)}"
+                f"latency[{name!r}] has {unknown[0]!r}, which is not one of the regions {', '.join(table):.300}"
             )
     draws: dict[tuple[str, str], Draw] = {}
     for source in table:
         for target in table:
             value = table[source].get(target, table[target].get(source))
-            if value is None:
-                raise ConfigError(
-                    f"latency has no time from {source!r} to {target!r}; add latency[{source!r}][{target!r}]"
-                )
-            draws[str(source), str(target)] = _sampler(value, f"latency[{source!r}][{target!r}]")
+            if value is not None:
+                where = f"latency[{source!r}][{target!r}]"
+                draws[source, target] = sampler_of(value, where, ARGUMENTS, EXPECTED, label_of)
+            elif source not in own_regions or target not in own_regions:
+                raise _missing_entry(source, target)
     return draws
+
+
+def _missing_entry(source: str, target: str) -> ConfigError:
+    return ConfigError(f"latency has no time from {source!r} to {target!r}; add latency[{source!r}][{target!r}]")

@@ -1,14 +1,14 @@
 """The region and the bandwidth of each simulated node: the arguments ``regions`` and ``bandwidth`` of ``gs.simulate``.
 
 The most specific statement about a node wins: an argument's entry for the node, that for its role, the node's attribute
-in the graph, and then the default. By default, a region that has the name of a node or role holds only those nodes, and
-the other nodes take the remaining regions in turn.
+in the graph, and then the default. By default, a node lies in the region that has its label, its name or its role. The
+other nodes take the remaining regions in turn, unless a label is a region: such a table is meant to list every node.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.errors import ConfigError
@@ -18,6 +18,18 @@ from gostore.protocol.topology import topology_in
 
 _NUMBERED: Final = re.compile(r"n(\d+)")
 """Matches the default names of nodes: n1, n2 and so on."""
+
+
+def region_name(region: Any) -> str:
+    """Return the text that identifies a region. It is the same for 7, 7.0, "7" and NumPy's 7, as files mix them."""
+    return str(_plain_region(region))
+
+
+def _plain_region(region: Any) -> Any:
+    if isinstance(region, tuple):
+        return tuple(map(_plain_region, region))
+    region = from_numpy_scalar(region)
+    return int(region) if isinstance(region, float) and region.is_integer() else region
 
 
 def checked_bandwidth(value: Any, where: str) -> float:
@@ -79,6 +91,11 @@ class NodePlacement:
         self.bandwidths: dict[str, float] = {}
         """The bytes per second of the nodes that do not have the network's default."""
         self._table = dict.fromkeys(table)
+        topology = topology_in(nodes)
+        self.labels: dict[str, Hashable] = {} if topology is None else dict(topology.labels)
+        """The label of each node that a graph has had."""
+        self.own_regions = self._table.keys() & map(region_name, self.labels.values()) if table else set()
+        """The regions that are the labels of the first nodes."""
         self._roles = roles
         self._given_regions = NodeSetting("regions", regions, nodes, roles)
         self._given_bandwidths = NodeSetting("bandwidth", bandwidth, nodes, roles)
@@ -89,10 +106,13 @@ class NodePlacement:
         reserved = {*nodes, *roles}
         self._shared = [name for name in table if name not in reserved and not _NUMBERED.fullmatch(name)]
         self._turn = 0
-        topology = topology_in(nodes)
         for node in nodes:
             data = {} if topology is None else topology.data[node]
             self.place(node, data.get("region"), data.get("bandwidth"))
+
+    def label_of(self, node: str) -> Hashable:
+        """Return a node's label. Without a graph, it is the name."""
+        return self.labels.get(node, node)
 
     def checked_region(self, region: Any, where: str) -> str:
         """Return the name of a region of the table. Raises :class:`ConfigError`, which names it as ``where``."""
@@ -101,9 +121,9 @@ class NodePlacement:
                 f"{where} = {region!r:.80} needs the times between regions, as in "
                 "gs.simulate(..., latency={'eu': {'eu': 0.001, 'us': 0.045}, 'us': {'us': 0.001}})"
             )
-        if str(region) not in self._table:
+        if region_name(region) not in self._table:
             raise ConfigError(f"{where} = {region!r:.80}: the regions of latency= are {', '.join(self._table)}")
-        return str(region)
+        return region_name(region)
 
     def place(self, node: str, region: Any = None, bandwidth: Any = None) -> None:
         """Record a node's region and bandwidth, unless it has been placed. The arguments are its own attributes."""
@@ -127,9 +147,15 @@ class NodePlacement:
         self.place(node)
 
     def _default_region(self, node: str) -> str:
-        for name in (node, role_of(node, self._roles)):
+        label = self.label_of(node)
+        for name in (region_name(label), node, role_of(node, self._roles)):
             if name in self._table:
                 return name
+        if self.own_regions:
+            raise ConfigError(
+                f"latency= has the labels of other nodes as its regions, but not {label!r}; add that row, or place "
+                f"the node with regions={{{label!r}: {next(iter(self._table))!r}}}"
+            )
         if numbered := _NUMBERED.fullmatch(node):
             choices = self._shared or list(self._table)
             return choices[(int(numbered[1]) - 1) % len(choices)]

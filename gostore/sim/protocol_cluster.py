@@ -35,6 +35,7 @@ from gostore.protocol.peer_names import SHARED_FROM, NodeTable
 from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.roles import role_of
 from gostore.protocol.rounds import SYNCHRONOUS
+from gostore.protocol.state_graph import GraphNodes
 from gostore.protocol.topology import Topology, peers_for, topology_in
 from gostore.protocol.value_classes import table_of
 from gostore.protocol.values import pack, unpack
@@ -50,6 +51,7 @@ from gostore.sim.edge_links import set_edge_links
 from gostore.sim.faults import ProtocolFaults
 from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.handles import SimHandle
+from gostore.sim.idle_attributes import warn_of_idle_attributes
 from gostore.sim.intervention_log import InterventionLog
 from gostore.sim.invariant_watchers import InvariantWatchers
 from gostore.sim.net import NetConfig
@@ -185,7 +187,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._removed_counters: list[NodeCounters] = []
         self._requests = ClientRequests(world, self._places)
         given = options.service_time
-        self._service_times = None if given is None else ServiceTimes(given, topology or names, role_names)
+        label_of = world.net.placement.label_of
+        self._service_times = None if given is None else ServiceTimes(given, topology or names, role_names, label_of)
         self._begin_recording(nodes)
         self.unsaved = 0
         """The number of times that a node was killed while it was still saving a value."""
@@ -198,6 +201,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """The functions that were passed to :meth:`always`."""
         self.faults = ProtocolFaults(cast(Any, self))
         self._connect_nodes(topology)
+        if topology is not None:
+            sources = [one.source.source for one in (program, *others.values(), *(roles.programs if roles else ()))]
+            warn_of_idle_attributes(topology, world.net, sources)
         for name in names:
             self._add_place(name, others.get(name, program))
         # A program's services run on separate machines. They do not count as nodes, so no faults are injected into
@@ -343,7 +349,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def _set_topology(self, topology: Topology | None, ends: Sequence[str] = ()) -> None:
         before, works_since_s = self.topology, self.mail.works_since_s
         if topology is not None and (ends or before is None):
-            set_edge_links(self.sim.net.links, topology, ends)
+            set_edge_links(self.sim.net.links, topology, self.sim.net.placement.label_of, ends)
             for link in topology.directions(*ends) if ends else topology.failed:
                 if link in topology.failed:
                     works_since_s[link] = math.inf
@@ -480,6 +486,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def fire(self, node: str, timer: Hashable) -> None:
         """Make the timer ``timer`` of a node expire now. Does nothing if the node is down."""
+        node = self.nodes[node].name
         driver = self._places[node].driver
         if driver is not None:
             self._post(node, driver.fire, timer)
@@ -579,15 +586,19 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         The result covers the running nodes, and the nodes that crashed with an exception in the class.
         """
         failed = {name: record.failed_app for name, record in self._places.items() if record.failed_app is not None}
-        running = self.running_instances()
-        return {name: running.get(name, failed.get(name)) for name in self._places if name in running or name in failed}
+        found = failed | self._instances.by_name()
+        return self._with_labels({name: found[name] for name in self._places if name in found})
 
     def running_instances(self) -> dict[str, Any]:
         """Return the running nodes' instances of the user's protocol class, by name.
 
         Invariants are checked on these.
         """
-        return self._instances.by_name()
+        return self._with_labels(self._instances.by_name())
+
+    def _with_labels(self, instances: dict[str, Any]) -> dict[str, Any]:
+        """Return the instances as an invariant gets them, so that the same function accepts both."""
+        return instances if self.topology is None else GraphNodes(instances, self.topology)
 
     def drivers(self) -> dict[str, Driver]:
         """Return the driver (the runtime around the user's protocol class) of each running node, by name.

@@ -10,7 +10,7 @@ from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.durations import Draw, sampler_of
+from gostore.core.durations import Draw, LabelOf, sampler_of
 from gostore.protocol.call_messages import CALL, is_call_message
 from gostore.protocol.driver import Timer
 from gostore.protocol.values import unpack
@@ -35,9 +35,10 @@ EXPECTED: Final = (
 class ServiceTimes(NodeSetting):
     """The argument ``service_time``, whose values are sampling functions. Raises :class:`ConfigError`."""
 
-    def __init__(self, given: Any, nodes: Sequence[str], roles: Sequence[str]) -> None:
+    def __init__(self, given: Any, nodes: Sequence[str], roles: Sequence[str], label_of: LabelOf = str) -> None:
         super().__init__("service_time", given, nodes, roles)
-        self.values = {name: sampler_of(one, "service_time", ARGUMENTS, EXPECTED) for name, one in self.values.items()}
+        for name, one in self.values.items():
+            self.values[name] = sampler_of(one, "service_time", ARGUMENTS, EXPECTED, label_of)
 
 
 class ServingWire(NodeWire):

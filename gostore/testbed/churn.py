@@ -37,8 +37,8 @@ class Churn(SyncTwins):
             raise NotSupported(f"churn with {fault} needs a simulation; use fault='kill'")
         if isinstance(session_s, int | float) and session_s <= 0:
             raise ConfigError(f"session_s = {session_s!r}: expected seconds above 0")
-        self._session_s = waiting_time_of(session_s, "session_s", "node")
-        self._downtime_s = waiting_time_of(downtime_s, "downtime_s", "node")
+        self._session_s = waiting_time_of(session_s, "session_s", "node", cluster.nodes.label_of)
+        self._downtime_s = waiting_time_of(downtime_s, "downtime_s", "node", cluster.nodes.label_of)
         self._cluster, self._runner, self._fault = cluster, cluster._runner, fault
         self._rng: Random = cluster._new_rng("churn")
         self._up = len(names)

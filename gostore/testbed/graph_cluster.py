@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.sync_wrappers import sync_twin
-from gostore.protocol.graph_conversion import plain_attributes, warn_of_unsendable
+from gostore.protocol.graph_attributes import copy_attributes, warn_of_unsendable
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import plain_graph, pointer_graph, state_graph
 from gostore.protocol.topology import Topology
@@ -66,7 +66,7 @@ class GraphCluster(Cluster):
 
         Both ends run ``on_link(peer, True)``. Raises :class:`BadRequest`.
         """
-        warn_of_unsendable([plain := plain_attributes(attributes)])
+        warn_of_unsendable([plain := copy_attributes(attributes)])
         await self._change_link("add_link", source, target, **({"attributes": plain} if plain else {}))
 
     add_link_sync = sync_twin(add_link)
@@ -89,7 +89,7 @@ class GraphCluster(Cluster):
         self.first_topology = self.first_topology or topology
         self.nodes.topology = topology
         if topology is not None:
-            self.faults.name_of = topology.name_of
+            self.faults.name_of = self.events.name_of = topology.name_of
 
     def _update_graph_node(self, name: str) -> None:
         """Add a node that has joined to the graph, if there is one, or remove a node that has left."""

@@ -303,6 +303,8 @@ class ProtocolCluster(GraphCluster):
         )
         self._check_running()
         self._loads += 1
+        if isinstance(to, Mapping):  # a graph's view of its nodes is callable too, but is no function that picks one
+            to = list(to)
         return await LoadGenerator(self, to, request, options, f"load{self._loads}-").run()
 
     load_sync = sync_twin(load)
@@ -360,7 +362,7 @@ class ProtocolCluster(GraphCluster):
 
     def delivered(self, node: Hashable) -> list[Any]:
         """Return the values that the user's protocol on ``node`` has delivered to the application, in order."""
-        node = node if self.topology is None else self.topology.name_of(node)
+        node = self.nodes.name_of(node)
         return [delivery.value for delivery in self.deliveries if delivery.node == node]
 
     def submissions(self, kinds: Mapping[str, str | None] | None = None) -> tuple[list[Submission], list[Restart]]:
@@ -405,7 +407,8 @@ class ProtocolCluster(GraphCluster):
 
     async def attributes(self) -> dict[str, dict[str, str]]:
         """Return the attributes of the user's protocol object on every node, as short strings."""
-        return attributes_in(successful_statuses(await self._ask_all("status", WAIT_STATUS_TIMEOUT_S_MAX)))
+        statuses = successful_statuses(await self._ask_all("status", WAIT_STATUS_TIMEOUT_S_MAX))
+        return self.nodes.keyed(attributes_in(statuses))
 
     attributes_sync = sync_twin(attributes)
 

@@ -107,6 +107,8 @@ class Journal(SyncTwins):
         """For a user's protocol, returns the :class:`~gostore.testbed.state_history.StateHistory` of the run so far."""
         self.cluster: Callable[[], Any] = type(None)
         """Returns the cluster whose run the debugger can take over, or None."""
+        self.name_of: Callable[[Any], Any] = _unchanged
+        """Translates the label of a graph's node to its name, so that queries accept both."""
         self.barrier: Callable[[Callable[[], int]], None] | None = None
         """In a real cluster, waits for the events that the nodes still hold. Its argument counts the arrived ones."""
 
@@ -256,6 +258,7 @@ class Journal(SyncTwins):
         With ``wait=False``, it does not :meth:`catch_up` first. Pass that if you hold a lock that a subscriber needs.
         """
         wanted = _check_kinds(kinds)
+        node = self.name_of(node)
         if wait:
             self.catch_up()
         return self._kept.latest(count, lambda e: (wanted is None or e.kind in wanted) and node in (None, e.node))
@@ -263,8 +266,13 @@ class Journal(SyncTwins):
     def of_kind(self, *kinds: str, node: str | None = None, where: Where | None = None) -> list[Event]:
         """Return all events of these kinds, sorted by timestamp. Raises :class:`BadRequest` for an unknown kind."""
         wanted = _check_kinds(kinds)
+        node = self.name_of(node)
         matching = [e for e in self if wanted is not None and e.kind in wanted and node in (None, e.node)]
         return sorted((e for e in matching if where is None or where(e)), key=lambda e: (e.stamp, e.node, e.seq))
+
+    def names_of(self, nodes: Iterable[Any] | None) -> list[str] | None:
+        """Return the names of nodes that are given by name or label. None stands for all nodes, and stays None."""
+        return None if nodes is None else [self.name_of(node) for node in nodes]
 
     # causality
 
@@ -304,7 +312,7 @@ class Journal(SyncTwins):
         Raises :class:`BadRequest` for an unknown kind or category.
         """
         causality = self.causality()
-        indexes = select_indexes(causality, kinds, nodes, categories, since_s, until_s)
+        indexes = select_indexes(causality, kinds, self.names_of(nodes), categories, since_s, until_s)
         return [causality.events[index] for index in indexes]
 
     def table(
@@ -325,7 +333,7 @@ class Journal(SyncTwins):
         :class:`BadRequest`, and :class:`NotSupported` if pandas is not installed.
         """
         causality = self.causality()
-        indexes = select_indexes(causality, kinds, nodes, categories, since_s, until_s)
+        indexes = select_indexes(causality, kinds, self.names_of(nodes), categories, since_s, until_s)
         return tables.table(causality, indexes, plain=plain)
 
     # files
@@ -388,6 +396,7 @@ class Journal(SyncTwins):
         event, and pass it as ``since``. Raises a :class:`Timeout` that lists the events that arrived instead.
         """
         wanted = _check_kinds(kinds)
+        node = self.name_of(node)
         start = self.position if since is None else since
         arrived: asyncio.Future[Event] = asyncio.get_running_loop().create_future()
 
@@ -426,6 +435,10 @@ class Journal(SyncTwins):
 
     def __repr__(self) -> str:
         return f"<Journal: {plural(len(self), 'event')}{'' if self.complete else ', incomplete'}>"
+
+
+def _unchanged(node: Any) -> Any:
+    return node
 
 
 def select_indexes(

@@ -103,11 +103,13 @@ def test_a_directed_edge_has_one_direction():
     graph = nx.DiGraph([((0, 1), "b", {"weight": np.int64(2)}), (7, (0, 1)), (7, 7)])
     graph.nodes[0, 1]["pos"] = np.array([0.5, 1.0])
     with gs.simulate(Inspector, graph) as cluster:
-        assert cluster.ask_sync((0, 1), "look") == {
+        seen = cluster.ask_sync((0, 1), "look")
+        np.testing.assert_array_equal(seen["data"].pop("pos"), np.array([0.5, 1.0]), strict=True)
+        assert seen == {
             "label": (0, 1),
             "peers": ("b",),
             "in": ("n7",),
-            "data": {"pos": [0.5, 1.0]},
+            "data": {},
             "edges": {"b": {"weight": 2}, "n7": {}},
         }
         with pytest.raises(Unavailable, match="b has no link to n0_1"):

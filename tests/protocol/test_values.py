@@ -113,7 +113,7 @@ REFUSED: dict[str, tuple[Any, str]] = {
     "2**64": (2**64, "send it as text"),
     "half a character": ({"name": "a\ud800"}, "send it as bytes"),
 }
-TYPED = ("set", "enum", "enum as a key", "dataclass")
+TYPED = ("set", "enum", "enum as a key", "dataclass", "array", "2**64")
 
 
 @pytest.mark.parametrize("name", REFUSED)

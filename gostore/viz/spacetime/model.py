@@ -212,6 +212,7 @@ def space_time(
     )  # fmt: skip
     if isinstance(source, Journal):
         run.attach(source)
+        nodes = source.names_of(nodes)
     if not title:
         last = targets[-1] if targets else None
         title = f"What led to {last.kind.replace('_', ' ')} on {last.node}" if last else "Space-time diagram"
