@@ -7,6 +7,7 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from gostore.protocol.call_messages import CALL, REPLY, is_call_message
+from gostore.protocol.layer_messages import payload_of
 from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.values import unpack
 
@@ -14,8 +15,8 @@ from gostore.protocol.values import unpack
 class MessageInFlight(NamedTuple):
     """A message that was sent, and has been neither delivered nor lost.
 
-    ``value`` is what the protocol has passed to ``me.send``, ``me.call`` or ``me.quorum``, or returned from
-    ``on_call``. The attribute ``kind`` says which: it is ``"send"``, ``"call"`` or ``"reply"``.
+    ``value`` is what the protocol or a layer has passed to ``me.send``, ``me.call`` or ``me.quorum``, or returned
+    from ``on_call``. The attribute ``kind`` says which: it is ``"send"``, ``"call"`` or ``"reply"``.
     """
 
     sender: str
@@ -50,9 +51,9 @@ def describe_in_flight(
 
 
 def _without_envelope(sender: str, receiver: str, message: Any) -> MessageInFlight:
+    value = payload_of(message)
     if not is_call_message(message):
-        return MessageInFlight(sender, receiver, message)
-    marker, *_, value = message
-    if marker == CALL:
+        return MessageInFlight(sender, receiver, value)
+    if message[0] == CALL:
         return _Call(sender, receiver, value)
-    return _Reply(sender, receiver, value if marker == REPLY else None)
+    return _Reply(sender, receiver, value if message[0] == REPLY else None)

@@ -29,6 +29,7 @@ PREFIXES: Final = (b"\x94\xc4\x05" + CALL, b"\x95\xc4\x05" + REPLY, b"\x95\xc4\x
 """The first bytes of the serialized messages: the msgpack headers of the list and of its marker, and the marker."""
 
 _TWO_INTEGERS_BYTES: Final = 18
+_LABEL_CHARACTERS_MAX: Final = 200
 _LENGTHS: Final = {CALL: 4, REPLY: 5, REFUSE: 5}
 
 
@@ -53,7 +54,7 @@ def answered_call(data: bytes) -> tuple[int, int] | None:
 
 def call_label(message: list[Any], label_of: Callable[[Any], str]) -> str:
     """Return the label of a call or reply in statistics, such as ``Get`` or ``Get reply``."""
-    return label_of(message[-1]) if message[0] == CALL else f"{label_of(message[3])} reply"
+    return label_of(message[-1]) if message[0] == CALL else f"{message[3]!s:.{_LABEL_CHARACTERS_MAX}} reply"
 
 
 def call_text(message: list[Any], text_of: Callable[[Any], str]) -> str:

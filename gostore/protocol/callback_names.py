@@ -30,6 +30,11 @@ def checked_callbacks(texts: tuple[str, ...]) -> list[str]:
     return [name for name in CALLBACKS if makes_calls or name != "on_call"]
 
 
+def uses_layers(texts: tuple[str, ...]) -> bool:
+    """Return whether a class with these source ``texts`` may create layers."""
+    return any(re.search(r"\bme\.use\b", text) for text in texts)
+
+
 def misspelled(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]) -> tuple[str, str] | None:
     """Find a method whose name resembles one of ``callbacks`` that the class lacks: ``(method, callback)`` or None.
 

@@ -18,7 +18,13 @@ from typing import Any, Final, Protocol, Self, TypedDict, Unpack, cast
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
-from gostore.protocol.callback_names import NETWORK_CALLBACKS, checked_callbacks, is_never_called, misspelled
+from gostore.protocol.callback_names import (
+    NETWORK_CALLBACKS,
+    checked_callbacks,
+    is_never_called,
+    misspelled,
+    uses_layers,
+)
 from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.node import Core
 from gostore.protocol.suspending_core import InputHistory, SuspendingCore, may_suspend
@@ -228,7 +234,7 @@ class Program:
         self._checked_class = cls
         self._check_spelling(cls, checked_callbacks(self._texts))
         callbacks = [name for name in (*CALLBACKS, *NETWORK_CALLBACKS) if callable(getattr(cls, name, None))]
-        if not callbacks:
+        if not callbacks and not uses_layers(self._texts):
             raise PolicyError(f"{self.name} has no callback; define at least one of {', '.join(CALLBACKS)}")
         role = self._code.latest.get(ROLE, {"parameters": {}})
         if parameters := list((unpack(role) if isinstance(role, bytes) else role)["parameters"]):

@@ -14,8 +14,8 @@ from typing import Any, Final, Protocol
 
 from gostore.core.link_fault import LinkFault
 from gostore.env import Env
-from gostore.protocol.call_messages import is_call_message
 from gostore.protocol.class_loading import Runnable
+from gostore.protocol.layer_messages import payload_of
 from gostore.protocol.message_labels import attributes_of, content_of, text_of
 from gostore.protocol.neighbourhood import (
     on_graph,
@@ -385,12 +385,12 @@ class Driver:
         The journal records the original message, plus an ``altered`` event if the fault changed it.
         """
         message = unpack(data)
-        envelope = len(message) - 1 if is_call_message(message) else 0
-        is_plain = not envelope and is_plain_value(message)
-        # The fault changes one of the scalars, never a class, a field name, an enum member or the identity of a call.
+        payload = payload_of(message)
+        is_plain = payload is message and is_plain_value(message)
+        # The fault changes one of the scalars, never a class, a field name, an enum member or an envelope.
         if not is_plain:
-            found: list[Any] = []
-            map_scalars(data, found.append, keys=False)
+            found = _scalars_in(data)
+            envelope = 0 if payload is message else len(found) - len(_scalars_in(pack(payload)))
             kept, message = found[:envelope], found[envelope:]
         arrives = fault.altered(message, self._env.rng)
         if arrives is message:
@@ -460,6 +460,12 @@ class Driver:
             "delivered": self.figures.recent,
             "figures": self.figures.statistics(),
         }
+
+
+def _scalars_in(data: bytes) -> list[Any]:
+    found: list[Any] = []
+    map_scalars(data, found.append, keys=False)
+    return found
 
 
 def fields_sent(to: str, number: int, label: str, size_bytes: int, content: bytes) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Any, Final
 
 from gostore.protocol.call_messages import call_label, call_text, is_call_message
+from gostore.protocol.layer_messages import is_layer_message, label_prefix, sender_text
 from gostore.protocol.stand_ins import EnumStandIn
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import pack, short, unpack
@@ -29,7 +30,10 @@ _QUOTED: Final = re.compile(r"""'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)\"""")
 
 
 def label_of(message: Any) -> str:
-    """Return the label of a message for diagrams and statistics: its ``type`` field, leading string or class name."""
+    """Return the label of a message for diagrams and statistics: its ``type`` field, leading string or class name.
+
+    The classes of the layers that a message belongs to come first, as in ``Reliable/BestEffort/Data``.
+    """
     if not issubclass(message.__class__, _LABELLED_BY_CONTENT):
         return type(message).__name__
     if isinstance(message, dict):
@@ -37,6 +41,8 @@ def label_of(message: Any) -> str:
         return _word_of(label) if label is not None else "message"
     if is_call_message(message):
         return call_label(message, label_of)
+    if is_layer_message(message):
+        return label_prefix(message[1]) + label_of(message[-1])
     # A sequence such as ("ask", 7) is labelled by its first item.
     is_sequence = isinstance(message, list | tuple) and not hasattr(message, "_fields")
     if is_sequence and message and isinstance(message[0], str | enum.Enum | EnumStandIn):
@@ -77,6 +83,8 @@ def text_of(message: Any, *, large: bool = False) -> str:
         return short(message, CHARACTERS)
     if is_call_message(message):
         return short(call_text(message, partial(text_of, large=large)), CHARACTERS)
+    if is_layer_message(message):
+        return short(f"{sender_text(message)}: {text_of(message[-1], large=large)}", CHARACTERS)
     typed = isinstance(message, dict) and "type" in message
     if typed and next(iter(message)) != "type":
         message = {"type": message["type"], **message}

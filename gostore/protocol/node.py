@@ -14,6 +14,8 @@ write. All changes that one callback makes to ``me.storage`` form one write, whi
 
 An ``async`` callback runs until it awaits, and continues in a later event; see :mod:`gostore.protocol.tasks`.
 
+A class may run other classes inside itself as *layers*; see :mod:`gostore.protocol.layers`.
+
 An exception in a callback terminates the node. The actions issued before the exception still take effect, like the
 statements before a crash, and :class:`Failed` is the last action.
 """
@@ -24,7 +26,7 @@ import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, cast, overload
 
 from gostore.core.env_interfaces import Rng
 from gostore.protocol.call_messages import PREFIXES
@@ -37,6 +39,7 @@ from gostore.protocol.durable_state import (
     pack_changes,
     unpack_changes,
 )
+from gostore.protocol.layer_messages import LAYER_PREFIX, LayerAddress, LayerPath
 from gostore.protocol.message_labels import LABEL_CHARACTERS, label_of
 from gostore.protocol.neighbourhood import (
     Neighbourhood,
@@ -44,10 +47,10 @@ from gostore.protocol.neighbourhood import (
     on_graph,
 )
 from gostore.protocol.request_identity import RequestId, identity_of
-from gostore.protocol.roles import nodes_of
+from gostore.protocol.roles import Role, nodes_of
 from gostore.protocol.rounds import NEEDED_S, OPTIONAL_S, ROUND_TIMER
 from gostore.protocol.storage import Storage
-from gostore.protocol.tasks import AWAITABLE_TYPES, EXPECTED_SECONDS, Tasks, is_duration
+from gostore.protocol.tasks import AWAITABLE_TYPES, EXPECTED_SECONDS, Tasks, is_duration, relays_layers
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import pack, short, unpack
@@ -58,6 +61,7 @@ from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS, OutputRou
 from gostore.usercode.runtime.step_limit import StepBudget
 
 if TYPE_CHECKING:
+    from gostore.protocol.layers import LayerStack
     from gostore.usercode.runtime.module_isolation import IsolatedModules
 
 ACTIONS_MAX: Final = 20_000
@@ -72,10 +76,15 @@ WAITING_MAX: Final = 100_000
 _NUMBERS: Final = (float, int)
 _FOREVER: Final = math.inf
 _CALL_HEADERS: Final = PREFIXES[0][0] >> 1
-"""The upper bits of the first byte of every call and reply. Testing them is quicker than comparing prefixes."""
+"""The upper bits of the first byte of every call, reply and message of a layer, which are quick to test."""
 
 new_action: Final = tuple.__new__
 """Constructs the most frequent actions in half the time that calling their classes takes."""
+
+T = TypeVar("T")
+
+Inbox = tuple[tuple[str, bytes], ...]
+"""The senders and the serialized messages of a synchronous round."""
 
 
 class Send(NamedTuple):
@@ -173,6 +182,8 @@ class Me:
     """
 
     __slots__ = ("_core",)
+
+    _address = LayerAddress()
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -357,8 +368,49 @@ class Me:
         if not self._core.is_byzantine:
             self._core.do_later(Deliver(pack(value, self._core.classes)))
 
+    @overload
+    def use(
+        self, cls: type[T], /, on_deliver: Callable[[Any], object] | None = None, name: Hashable = None,
+        **parameters: Any,
+    ) -> T: ...  # fmt: skip
+
+    @overload
+    def use(
+        self, cls: Role, /, on_deliver: Callable[[Any], object] | None = None, name: Hashable = None, **parameters: Any
+    ) -> Any: ...
+
+    def use(
+        self, cls: Any, /, on_deliver: Callable[[Any], object] | None = None, name: Hashable = None, **parameters: Any
+    ) -> Any:
+        """Run another protocol class inside this one, as a layer, and return its object.
+
+        The layer has its own messages, calls, timers, rounds, saved value and storage, and exchanges messages with the
+        same layer of other nodes. A message that arrives before its layer exists waits for it. If that layer has a
+        name, the owner's ``on_unknown_layer(name)`` is called, and may create it.
+
+        Args:
+            cls: A protocol class, or a ``gs.role`` of one with parameters.
+            on_deliver: Is called at once with a copy of each value that the layer passes to ``me.deliver``.
+            name: Identifies the layer among those of this object: a string, a number or a tuple of these. Without a
+                name, the class and the order of creation identify it.
+            **parameters: The keyword arguments for the layer's ``__init__``.
+
+        Returns:
+            The layer's object. Its ``on_start`` has run, unless an ``__init__`` is running: then it runs afterwards.
+
+        Raises:
+            TypeError: An argument has the wrong type, or the parameters do not fit the class.
+            ValueError: This object already has a layer of that name.
+
+        Example::
+
+            def __init__(self, me):
+                self.broadcast = me.use(ReliableBroadcast, on_deliver=self.show)
+        """
+        return self._core.layer_stack().use(self._address, cls, on_deliver, name, parameters)
+
     def __dir__(self) -> list[str]:
-        return [name for name in vars(type(self)) if not name.startswith("_")]
+        return [name for name in vars(Me) if not name.startswith("_")]
 
     def __repr__(self) -> str:
         return f"<{self.name}>"
@@ -441,7 +493,7 @@ class Core:
     update_peers: Callable[[], None] | None = None
     """Is called before the protocol reads its peers, in a cluster that is too large to tell each node of a change."""
 
-    inbox: tuple[tuple[str, bytes], ...] = ()
+    inbox: Inbox = ()
     """The senders and the messages of the synchronous round that is ending."""
 
     roles: tuple[str, ...] = ()
@@ -477,6 +529,8 @@ class Core:
         self.steps = steps
         self.tasks: Tasks | None = None
         """The suspended callbacks, or None until the protocol uses any; see :meth:`scheduler`."""
+        self.layers: LayerStack | None = None
+        """The layers, or None until the protocol uses any; see :meth:`layer_stack`."""
         self.known = {name}
         """Destinations known to be valid. This cache avoids a linear search of the peers, which is slow if there are
         many.
@@ -497,11 +551,16 @@ class Core:
         function = getattr(self.app, "on_start", None)
         if self._on_round() is not None:
             actions.append(SetTimer(ROUND_TIMER, NEEDED_S))
+        if self.layers is not None:
+            actions += self._run("on_start", self.layers.start)
         return actions if function is None else actions + self._run("on_start", function)
 
     def message(self, sender: str, data: bytes) -> list[Action]:
-        if data[0] >> 1 == _CALL_HEADERS and data.startswith(PREFIXES):
-            return self._run("on_call", self.scheduler().receive, sender, data)
+        if data[0] >> 1 == _CALL_HEADERS:
+            if data.startswith(LAYER_PREFIX) and (self.layers is not None or not relays_layers(self.app)):
+                return self._run("on_message", self._receive_in_layer, sender, data)
+            if data.startswith(PREFIXES):
+                return self._run("on_call", self.scheduler().receive, sender, data)
         if self.is_synchronous and (self._on_round() is not None or (self.tasks and self.tasks.round_waits())):
             self.inbox += ((sender, data),)
         function = getattr(self.app, "on_message", None)
@@ -518,6 +577,8 @@ class Core:
             return self._run("on_round", self._end_round)
         if self.tasks is not None and name in self.tasks.timers:
             return self._run("on_timer", self.tasks.expire, name)
+        if self.layers is not None and self.layers.owns_timer(name):
+            return self._run("on_timer", self.layers.expire, name)
         function = getattr(self.app, "on_timer", None)
         return [] if function is None else self._run("on_timer", function, name)
 
@@ -547,7 +608,9 @@ class Core:
 
     def unsendable_result(self, callback: str, value: Any, error: Exception) -> Exception:
         """Return the exception for a callback whose result ``value`` could not be serialized because of ``error``."""
-        return _at(getattr(self.app, callback), type(error)(f"{callback} returned {short(value, 40)}: {error}"))
+        described = type(error)(f"{callback} returned {short(value, 40)}: {error}")
+        # With layers, the callback that has returned may be another object's.
+        return _at(getattr(self.app, callback), described) if self.layers is None else described
 
     def written(self) -> list[Action]:
         """Handle the completion of the latest :class:`Write`, and return the actions that were waiting for it."""
@@ -586,9 +649,16 @@ class Core:
         before, now = on_graph(self.given_peers), on_graph(peers)
         self.known.update(destinations(self.given_peers))
         self.set_peers(peers)
-        if before is None or now is None or (function := getattr(self.app, "on_link", None)) is None:
+        functions = [] if self.layers is None else [self.layers.change_link]
+        if (function := getattr(self.app, "on_link", None)) is not None:
+            functions.append(function)
+        if before is None or now is None or not functions:
             return []
-        return [action for link in now.changes_since(before) for action in self._run("on_link", function, *link)]
+        actions: list[Action] = []
+        for link in now.changes_since(before):
+            for function in functions:
+                actions += self._run("on_link", function, *link)
+        return actions
 
     def set_peers(self, peers: Sequence[str]) -> None:
         """Store the peers as an engine has given them, and as the protocol sees them."""
@@ -628,6 +698,19 @@ class Core:
         if self.tasks is None:
             self.tasks = Tasks(self)
         return self.tasks
+
+    def continue_callback(self, callback: str, result: object) -> None:
+        """Let a callback that has returned ``result`` continue as a task, if it is ``async``."""
+        if isinstance(result, AWAITABLE_TYPES):
+            self.scheduler().spawn(callback, result, None)
+
+    def layer_stack(self) -> LayerStack:
+        """Return :attr:`layers`, creating it on first use."""
+        if self.layers is None:
+            from gostore.protocol.layers import LayerStack  # that module extends this one
+
+            self.layers = LayerStack(self)
+        return self.layers
 
     def note(self, text: str) -> None:
         """Issue a :class:`Note` for text that the protocol printed."""
@@ -725,22 +808,33 @@ class Core:
     def _make(self) -> None:
         self.app = instantiate(self.cls, "me", self.me, self.parameters)
 
+    def _receive_in_layer(self, sender: str, data: bytes) -> None:
+        self.layer_stack().receive(sender, unpack(data, self.classes))
+
     def _on_round(self) -> Callable[..., object] | None:
         # With other channels, a method of this name may be a helper of a class that is older than the callback.
         return getattr(self.app, "on_round", None) if self.is_synchronous else None
 
     def _end_round(self) -> None:
-        """Pass a copy of the inbox to ``on_round``, and to each callback that awaits ``me.round()``."""
-        packed, self.inbox = self.inbox, ()
+        """Pass a copy of its messages to each ``on_round``, and to each callback that awaits ``me.round()``."""
+        inboxes: dict[LayerPath, Inbox] = (
+            {(): self.inbox} if self.layers is None else self.layers.sort_inbox(self.inbox)
+        )
+        self.inbox = ()
 
-        def inbox() -> list[tuple[str, Any]]:
-            return [(sender, unpack(data, self.classes)) for sender, data in packed]
+        def inbox(layer: LayerPath) -> list[tuple[str, Any]]:
+            messages = [(sender, unpack(data, self.classes)) for sender, data in inboxes.get(layer, ())]
+            return [(sender, message[-1]) for sender, message in messages] if layer else messages
 
         if self.tasks is not None:
             self.tasks.end_round(inbox)
+        functions = {} if self.layers is None else self.layers.round_callbacks()
         if (function := self._on_round()) is not None:
+            functions[()] = function
+        if functions:
             self.do(SetTimer(ROUND_TIMER, OPTIONAL_S))
-            if isinstance(result := function(inbox()), AWAITABLE_TYPES):
+        for layer, function in functions.items():
+            if isinstance(result := function(inbox(layer)), AWAITABLE_TYPES):
                 self.scheduler().spawn("on_round", result, None)
             else:
                 self.ask_for_round(result)

@@ -89,7 +89,7 @@ class StateTracker:
         inherited = {
             name: value for name, value in _class_attributes(type(app)).items() if not self._is_constant(name, value)
         }
-        values = {str(name): value for name, value in (inherited | own).items() if type(value) is not Me}
+        values = {str(name): value for name, value in (inherited | own).items() if not isinstance(value, Me)}
         if saved is not None:
             if saved != self._saved[0]:
                 self._saved = saved, readable_form(saved)

@@ -154,7 +154,7 @@ def _attributes(holder: Any) -> dict[str, Any]:
 
 def _flatten(prefix: str, attributes: Mapping[Any, Any], nodes: Container[str], depth: int) -> Iterator[Field]:
     for name, value in attributes.items():
-        if type(value) is Me or callable(value):
+        if isinstance(value, Me) or callable(value):
             continue
         path = f"{prefix}{name}"
         parts = _record_parts(value, nodes) if depth else None
@@ -258,7 +258,7 @@ def compact_text(value: Any, depth: int = DEPTH_MAX) -> str:
     if isinstance(value, list | deque | tuple):
         return _joined("()" if isinstance(value, tuple) else "[]", (compact_text(item, depth - 1) for item in value))
     if parts := _fields_of(value):
-        return _joined("()", (compact_text(item, depth - 1) for item in parts.values() if type(item) is not Me))
+        return _joined("()", (compact_text(item, depth - 1) for item in parts.values() if not isinstance(item, Me)))
     return short(value, CHARACTERS_MAX)
 
 

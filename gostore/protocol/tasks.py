@@ -29,6 +29,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.protocol.call_messages import CALL, REFUSE, REPLY
+from gostore.protocol.layer_messages import LayerPath, is_layer_message, path_of_message
 from gostore.protocol.message_labels import label_of
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.asyncio_stub import AWAITABLES
@@ -42,6 +43,9 @@ SUSPENDED_MAX: Final = 50_000
 
 RELAYS_CALLS: Final = "__relays_calls__"
 """If a class has this attribute, its ``on_message`` gets calls and replies unopened, to pass them to another core."""
+
+RELAYS_LAYERS: Final = "__relays_layers__"
+"""If a class has this attribute or the one above, it gets the messages and calls of layers with their addresses."""
 
 EXPECTED_SECONDS: Final = "expected seconds, 0 or more, as an int or a float"
 
@@ -89,6 +93,8 @@ class Wait:
         self.is_awaited = False
         self.task: Task | None = None
         self.timer = ""
+        self.layer: LayerPath = ()
+        """The layer that awaits the end of a round."""
         self.numbers: dict[str, int] = {}
         """Maps each node that has yet to reply to the number of its call. The node's own part in a quorum has 0."""
         self.replies: dict[str, Any] = {}
@@ -166,10 +172,12 @@ class Tasks:
             raise ValueError(f"me.sleep({seconds!r}): {EXPECTED_SECONDS}")
         return Wait(self._core, "sleep", float(seconds), (), 0, None)
 
-    def round(self) -> Wait:
+    def round(self, layer: LayerPath = ()) -> Wait:
         if not self._core.is_synchronous:
             raise ValueError('me.round(): these channels have no rounds; pass channels="synchronous"')
-        return Wait(self._core, "round", None, (), 0, None)
+        wait = Wait(self._core, "round", None, (), 0, None)
+        wait.layer = layer
+        return wait
 
     def _checked_name(self, method: str, node: Any) -> str:
         core = self._core
@@ -208,12 +216,20 @@ class Tasks:
 
     async def _answer_own(self, message: Any) -> Any:
         """Call this node's own ``on_call`` for its quorum."""
-        function = getattr(self._core.app, "on_call", None)
+        receiver, message = self._receiver_of(message)
+        function = getattr(receiver, "on_call", None)
         if function is None:
-            return _Refusal(type(self._core.app).__name__)
+            return _Refusal(type(receiver).__name__)
         value = function(self._core.name, message)
-        del message  # so that it is no part of the node's state
+        del message, receiver  # so that they are no part of the node's state
         return await value if isinstance(value, AWAITABLE_TYPES) else value
+
+    def _receiver_of(self, message: Any) -> tuple[Any, Any]:
+        """Return the object whose ``on_call`` gets a call's ``message``, or None for a missing layer; and the value."""
+        core = self._core
+        if not is_layer_message(message) or relays_layers(core.app):
+            return core.app, message
+        return core.layer_stack().layers.get(path_of_message(message)), message[-1]
 
     # events
 
@@ -223,17 +239,29 @@ class Tasks:
         if getattr(type(core.app), RELAYS_CALLS, False):
             core.app.on_message(sender, unpack(data))
             return
-        marker, life, number, *_, value = unpack(data, core.classes)
+        message = unpack(data, core.classes)
+        marker, life, number, *_, value = message
         if marker == CALL:
-            caller, function = Caller(sender, life, number, label_of(value)), getattr(core.app, "on_call", None)
-            if function is None:
-                core.me.send(sender, [REFUSE, *caller[1:], type(core.app).__name__])
-            elif isinstance(result := function(sender, value), AWAITABLE_TYPES):
-                self.spawn("on_call", result, caller)
-            else:
-                self.send_result("on_call", caller, result)
+            self.answer(sender, message)
         elif life == core.life and (wait := self.calls.pop((sender, number), None)) is not None:
             self._take_reply(wait, sender, value if marker == REPLY else _Refusal(value))
+
+    def answer(self, sender: str, call: list[Any]) -> None:
+        """Run ``on_call`` for a deserialized call, or keep the call until its layer exists."""
+        core = self._core
+        _, life, number, message = call
+        receiver, value = self._receiver_of(message)
+        if receiver is None:
+            core.layer_stack().keep_early(path_of_message(message), sender, call)
+            return
+        caller = Caller(sender, life, number, label_of(message))
+        function = getattr(receiver, "on_call", None)
+        if function is None:
+            core.me.send(sender, [REFUSE, *caller[1:], type(receiver).__name__])
+        elif isinstance(result := function(sender, value), AWAITABLE_TYPES):
+            self.spawn("on_call", result, caller)
+        else:
+            self.send_result("on_call", caller, result)
 
     def expire(self, timer: Hashable) -> None:
         """Handle the expiry of a timer in ``timers``."""
@@ -249,11 +277,11 @@ class Tasks:
         """Return the waits for the end of the round."""
         return [wait for wait in self.waits() if wait.method == "round"]
 
-    def end_round(self, inbox: Callable[[], Any]) -> None:
-        """Let each task that awaits ``me.round()`` continue with a result of ``inbox``."""
+    def end_round(self, inbox: Callable[[LayerPath], Any]) -> None:
+        """Let each task that awaits ``me.round()`` continue with the ``inbox`` of its layer."""
         for wait in self.round_waits():
             del self.timers[wait.timer]
-            self._end(wait, inbox(), None)
+            self._end(wait, inbox(wait.layer), None)
 
     def spawn(self, callback: str, awaitable: Any, asker: Asker) -> None:
         """Continue a callback that has returned ``awaitable`` as a task, which :meth:`run` starts."""
@@ -377,6 +405,8 @@ class Tasks:
     def has_open_calls(self) -> bool:
         """Return whether the node waits for a reply, or has yet to send one."""
         askers = (wait.task.asker for wait in self.timers.values() if wait.task is not None)
+        if self._core.layers is not None and self._core.layers.has_early_calls():
+            return True
         return bool(self.calls) or any(isinstance(asker, Caller) for asker in askers)
 
     def reset(self, counts: Iterable[tuple[str, int]]) -> None:
@@ -416,6 +446,11 @@ class _TimerNumbers:
             heapq.heappush(self._free[purpose], number)
         else:
             del self._counts[purpose], self._free[purpose]
+
+
+def relays_layers(app: object) -> bool:
+    """Return whether a protocol object finds the layers for its messages itself."""
+    return hasattr(type(app), RELAYS_LAYERS) or hasattr(type(app), RELAYS_CALLS)
 
 
 async def _awaiting(awaitable: Awaitable[Any]) -> Any:

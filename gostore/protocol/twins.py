@@ -4,16 +4,18 @@ The method is that of Bano and others, "Twins: BFT Systems Made Robust" (OPODIS 
 only one of the copies, and clients' requests go to the copies in turn. The node therefore equivocates and votes twice,
 with messages that are all well-formed. A random draw assigns the peers, so the model checker tries every assignment.
 
-The copies have separate attributes, timers and saved values. They share the node's global variables.
+The copies have separate attributes, timers, saved values and layers. They share the node's global variables.
 """
 
 from __future__ import annotations
 
 import copy
-from collections.abc import Hashable, Iterable
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from dataclasses import dataclass
 from typing import Any, ClassVar, Final, NoReturn
 
+from gostore.protocol.layer_messages import LayerAddress, LayerPath, is_layer_message, path_of_message
+from gostore.protocol.layers import LayerMe, LayerStack
 from gostore.protocol.node import Me, Request
 from gostore.protocol.request_identity import RequestId
 from gostore.protocol.storage import Storage
@@ -22,6 +24,9 @@ from gostore.protocol.tasks import AWAITABLE_TYPES
 SIDES: Final = (0, 1)
 
 _LONG_S: Final = 1e6
+
+_TELLING_CALLBACKS: Final = ("on_call", "on_round")
+"""The mere presence of these callbacks changes what a node does, so twins have them only if a copy does."""
 
 
 @dataclass(eq=False)
@@ -49,10 +54,14 @@ class Twins:
     honest: ClassVar[Any]
     draw_side: ClassVar[Any]
 
+    __relays_layers__ = True  # the sender of a message decides which copy's layer gets it
+
     def __init__(self, me: Me, **parameters: Any) -> None:
         self.me = me
         self.sides: dict[str, int] = {}
         self.next_side = 0
+        self.stacks: dict[int, TwinStack] = {}
+        """The layers of each copy that has some."""
         for peer in (*me.peers, *me.predecessors):
             self.side_of(peer)
         self.copies = [self._create(side, copy.deepcopy(parameters)) for side in SIDES]
@@ -75,19 +84,31 @@ class Twins:
             self.sides[peer] = self.draw_side()
         return self.sides[peer]
 
+    def stack_of(self, side: int) -> TwinStack:
+        """Return the layers of one copy."""
+        if side not in self.stacks:
+            self.stacks[side] = TwinStack(TwinMe(self, side))
+        return self.stacks[side]
+
     def _route(self, sender: str, message: Any) -> tuple[int, Any]:
         """Return the copy that receives a message, and its content. A copy's message to itself carries its side."""
         if sender == self.me.name:
             return message["twin"], message["message"]
         return self.side_of(sender), message
 
-    def inbox_of(self, side: int, inbox: list[tuple[str, Any]]) -> list[tuple[str, Any]]:
-        """Return those messages of a synchronous round that one copy receives."""
-        routed = ((sender, *self._route(sender, message)) for sender, message in inbox)
-        return [(sender, message) for sender, receiver, message in routed if receiver == side]
+    def inbox_of(self, side: int, inbox: list[tuple[str, Any]], layer: LayerPath = ()) -> list[tuple[str, Any]]:
+        """Return those messages of a synchronous round that one copy, or one ``layer`` of it, receives."""
+        received = []
+        for sender, message in inbox:
+            receiver, content = self._route(sender, message)
+            if receiver == side and path_of_message(content) == layer:
+                received.append((sender, content[-1] if layer else content))
+        return received
 
     def _run(self, side: int, callback: str, *arguments: Any) -> Any:
-        function = getattr(self.copies[side], callback, None)
+        return self._call(getattr(self.copies[side], callback, None), callback, *arguments)
+
+    def _call(self, function: Callable[..., Any] | None, callback: str, *arguments: Any) -> Any:
         result = function and function(*arguments)
         if not isinstance(result, AWAITABLE_TYPES):
             return result
@@ -95,6 +116,8 @@ class Twins:
         return None
 
     def on_start(self) -> None:
+        for stack in list(self.stacks.values()):
+            stack.start()
         for side in SIDES:
             self._run(side, "on_start")
 
@@ -106,28 +129,50 @@ class Twins:
 
     def on_message(self, sender: str, message: Any) -> None:
         side, content = self._route(sender, message)
-        self._run(side, "on_message", sender, content)
+        if is_layer_message(content):
+            self.stack_of(side).receive(sender, content)
+        else:
+            self._run(side, "on_message", sender, content)
 
     def on_timer(self, name: tuple[int, Hashable]) -> None:
-        self._run(name[0], "on_timer", name[1])
+        side, own_name = name
+        if side in self.stacks and self.stacks[side].owns_timer(own_name):
+            self.stacks[side].expire(own_name)
+        else:
+            self._run(side, "on_timer", own_name)
 
     def on_link(self, peer: str, is_up: bool) -> None:
+        for stack in list(self.stacks.values()):
+            stack.change_link(peer, is_up)
         for side in SIDES:
             self._run(side, "on_link", peer, is_up)
 
     def _on_call(self, sender: str, message: Any) -> Any:
         side, content = self._route(sender, message)
-        return self.copies[side].on_call(sender, content)
+        return self.answer(side, sender, content)
+
+    def answer(self, side: int, sender: str, message: Any) -> Any:
+        """Pass a call to one copy or to its layer. A call that neither can answer is lost."""
+        receiver = self.copies[side]
+        if is_layer_message(message):
+            receiver = self.stack_of(side).layers.get(path_of_message(message))
+            message = message[-1]
+        if not hasattr(receiver, "on_call"):
+            return TwinMe(self, side).time_out(None)
+        return receiver.on_call(sender, message)
 
     def _on_round(self, inbox: list[tuple[str, Any]]) -> bool:
-        wishes = [self._run(side, "on_round", self.inbox_of(side, inbox)) for side in SIDES]
+        wishes = []
+        for side, stack in list(self.stacks.items()):
+            for layer, function in stack.round_callbacks().items():
+                wishes.append(self._call(function, "on_round", self.inbox_of(side, inbox, layer)))
+        wishes += [self._run(side, "on_round", self.inbox_of(side, inbox)) for side in SIDES]
         return any(wishes)
 
     def __init_subclass__(cls) -> None:
-        # The mere presence of these two callbacks changes what a node does.
-        for name, callback in {"on_call": cls._on_call, "on_round": cls._on_round}.items():
+        for name in _TELLING_CALLBACKS:
             if hasattr(cls.honest, name):
-                setattr(cls, name, callback)
+                setattr(cls, name, getattr(cls, f"_{name}"))
 
 
 class TwinMe:
@@ -163,7 +208,7 @@ class TwinMe:
     async def call(self, to: str, message: Any, timeout_s: float | None = None) -> Any:
         to = self._name_of(to)
         if not self._reaches(to):
-            await self._time_out(timeout_s)
+            await self.time_out(timeout_s)
         return await self._node.me.call(to, self._addressed(to, message), timeout_s)
 
     async def quorum(
@@ -178,26 +223,26 @@ class TwinMe:
         needed = len(called) // 2 + 1 if count is None else count
         replies = {}
         if self.name in called:
-            own = self._node.copies[self._side].on_call(self.name, copy.deepcopy(message))
+            own = self._node.answer(self._side, self.name, copy.deepcopy(message))
             replies[self.name] = await own if isinstance(own, AWAITABLE_TYPES) else own
         peers = [node for node in called if node != self.name and self._reaches(node)]
         if peers:
             reachable = min(max(needed - len(replies), 1), len(peers))
             replies |= await self._node.me.quorum(message, reachable, timeout_s, nodes=peers)
         if len(replies) < needed:
-            await self._time_out(timeout_s)
+            await self.time_out(timeout_s)
         return replies
 
-    async def _time_out(self, timeout_s: float | None) -> NoReturn:
+    async def time_out(self, timeout_s: float | None) -> NoReturn:
         """Wait as a caller does whose messages are lost: until the timeout, or for ever."""
         while timeout_s is None:
             await self._node.me.sleep(_LONG_S)
         await self._node.me.sleep(timeout_s)
         raise TimeoutError(f"no reply within {timeout_s} s")
 
-    async def round(self) -> list[tuple[str, Any]]:
+    async def round(self, layer: LayerPath = ()) -> list[tuple[str, Any]]:
         inbox = await self._node.me.round()
-        return self._node.inbox_of(self._side, inbox)
+        return self._node.inbox_of(self._side, inbox, layer)
 
     def timer(self, name: Hashable, seconds: float) -> None:
         self._node.me.timer((self._side, name), seconds)
@@ -218,5 +263,70 @@ class TwinMe:
     def storage(self) -> Storage:
         return Storage(self._node.me, ("twin", self._side))
 
+    def use(self, cls: Any, /, on_deliver: Any = None, name: Hashable = None, **parameters: Any) -> Any:
+        return self._node.stack_of(self._side).use(LayerAddress(), cls, on_deliver, name, parameters)
+
     def _saved_values(self) -> list[Any]:
         return self._node.me.saved or [None for _ in SIDES]
+
+
+class TwinStack(LayerStack):
+    """The layers of one copy."""
+
+    def __init__(self, twin: TwinMe) -> None:
+        super().__init__(twin._node.me._core)
+        self._twin = twin
+
+    def _new_me(self, address: LayerAddress, on_deliver: Callable[[Any], object] | None) -> LayerMe:
+        return TwinLayerMe(self._twin, address, on_deliver)
+
+    def _outermost(self) -> Any:
+        return self._twin._node.copies[self._twin._side]
+
+    def _start(self, layer: Any) -> None:
+        node = self._twin._node
+        for name in _TELLING_CALLBACKS:
+            if hasattr(layer, name):
+                setattr(node, name, getattr(node, f"_{name}"))
+        super()._start(layer)
+
+    def _add_to_inbox(self, layer: Any, sender: str, message: list[Any]) -> None:
+        """Do nothing, because the core has put the message into the inbox of both copies."""
+
+
+class TwinLayerMe(LayerMe):
+    """The ``me`` of a layer of one copy. It acts through the ``me`` of that copy."""
+
+    __slots__ = ("_twin",)
+
+    def __init__(self, twin: TwinMe, address: LayerAddress, on_deliver: Callable[[Any], object] | None) -> None:
+        super().__init__(twin._node.me._core, address, on_deliver)
+        self._twin = twin
+
+    def send(self, to: str, message: Any) -> None:
+        self._twin.send(to, self._address.wrap(message))
+
+    def call(self, to: str, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
+        return self._twin.call(to, self._address.wrap(message), timeout_s)
+
+    def quorum(
+        self, message: Any, count: int | None = None, timeout_s: float | None = None, *,
+        nodes: Iterable[str] | None = None,
+    ) -> Awaitable[dict[str, Any]]:  # fmt: skip
+        return self._twin.quorum(self._address.wrap(message), count, timeout_s, nodes=nodes)
+
+    def round(self) -> Awaitable[list[tuple[str, Any]]]:
+        return self._twin.round(self._path)
+
+    def timer(self, name: Hashable, seconds: float) -> None:
+        self._twin.timer(self._address.timer_name(name), seconds)
+
+    def cancel(self, name: Hashable) -> None:
+        self._twin.cancel(self._address.timer_name(name))
+
+    @property
+    def storage(self) -> Storage:
+        return Storage(self._core.me, ("twin", self._twin._side, self._path))
+
+    def use(self, cls: Any, /, on_deliver: Any = None, name: Hashable = None, **parameters: Any) -> Any:
+        return self._twin._node.stack_of(self._twin._side).use(self._address, cls, on_deliver, name, parameters)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.durations import Draw, LabelOf, sampler_of
 from gostore.protocol.call_messages import CALL, is_call_message
 from gostore.protocol.driver import Timer
+from gostore.protocol.layer_messages import payload_of
 from gostore.protocol.values import unpack
 from gostore.sim.handles import PlainHandle
 from gostore.sim.placement import NodeSetting
@@ -63,8 +64,8 @@ class ServingWire(NodeWire):
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
         callback, message = "on_message", unpack(parts[4], self._cluster.classes)
         if is_call_message(message):
-            callback, message = "on_call" if message[0] == CALL else "reply", message[-1]
-        self._serve(callback, message, super()._take, parts, source, size)
+            callback = "on_call" if message[0] == CALL else "reply"
+        self._serve(callback, payload_of(message), super()._take, parts, source, size)
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
         return super().call_later(seconds, partial(self._serve, "on_timer", name, function), name)

@@ -21,6 +21,7 @@ from gostore.explore.model.copying.set_order import OrderProbe, has_set
 from gostore.explore.model.copying.state_copy import Constants, Frames, UncomparableValue, attribute_at_fault, key_of
 from gostore.explore.model.copying.state_recipes import FrozenState, StoredState
 from gostore.explore.model.fixed_random import FixedRandom
+from gostore.protocol.layers import LayerStack
 from gostore.protocol.node import Core
 from gostore.protocol.tasks import Wait
 from gostore.usercode.literals import is_plain
@@ -44,6 +45,12 @@ class HiddenStateFound(Exception):
     def __init__(self, what: tuple[str, str]) -> None:
         super().__init__(*what)
         self.what = what
+
+
+class _WholeState(tuple[Any, dict[tuple[str, str], Any], LayerStack | None]):
+    """A protocol object, the values of the variables that the search tracks, and the node's layers."""
+
+    __slots__ = ()
 
 
 class NodeInstance:
@@ -173,7 +180,7 @@ class NodeInstance:
         tasks, self._frames = self.core.tasks, None
         if self.must_reload or (tasks is not None and tasks.suspended):
             return None
-        quick = None if self._changing else self._quick.freeze()
+        quick = self._quick.freeze() if self._is_only_object() else None
         try:
             data = self._constants.freeze(self.state()) if quick is None else quick
         except UncomparableValue:
@@ -221,7 +228,7 @@ class NodeInstance:
         """Replace the sets of the live state by those that ``probe`` watches, and the constant ones within a block."""
         self.begin_callback()
         with probe.applied(self.core.cls, self._loaded.values()):
-            self.core.app = self._install(probe.watch(self.state()))
+            self._install(probe.watch(self.state()), self.core)
             try:
                 for namespace, name, value in self.constant_sets:
                     namespace.assign(name, probe.watch(value, name))
@@ -235,13 +242,14 @@ class NodeInstance:
         self.holds = self._frames = None
 
     def state(self) -> Any:
-        """Return the node's state: its protocol object, or the pair (object, variable values).
-
-        The pair is used if the search tracks global variables or class attributes that change.
-        """
-        if not self._changing:
+        """Return the node's state: its protocol object, or a :class:`_WholeState` if there is state outside it."""
+        if self._is_only_object():
             return self.core.app
-        return self.core.app, {key: namespace.values.get(key[1], Unset) for key, namespace in self._changing.items()}
+        variables = {key: namespace.values.get(key[1], Unset) for key, namespace in self._changing.items()}
+        return _WholeState((self.core.app, variables, self.core.layers))
+
+    def _is_only_object(self) -> bool:
+        return not self._changing and self.core.layers is None
 
     def test(self, value: Any, *, for_reading: bool = False) -> None:
         """Raise :class:`UncomparableValue` if ``value`` cannot be copied and compared as part of a state."""
@@ -265,9 +273,7 @@ class NodeInstance:
             self._inspect(self._load(), self._known_changing, self._answers)
             return
         core = self.core
-        core.app = (
-            self._quick.thaw(frozen.data) if frozen.is_quick else self._install(self._constants.thaw(frozen.data))
-        )
+        self._install(self._quick.thaw(frozen.data) if frozen.is_quick else self._constants.thaw(frozen.data), core)
         core.inbox = frozen.inbox
         if frozen.calls or core.tasks is not None:
             core.scheduler().reset(frozen.calls)
@@ -295,14 +301,15 @@ class NodeInstance:
                         owner.close()
         core.cancel_write()
 
-    def _install(self, state: Any) -> Any:
-        """Restore the tracked global variables and class attributes from ``state``, and return its protocol object."""
-        if not self._changing:
-            return state
-        node_object, values = state
+    def _install(self, state: Any, core: Core) -> None:
+        """Give ``core`` the object and the layers of ``state``, and restore the node's tracked variables."""
+        if type(state) is not _WholeState:
+            core.app = state
+            core.layers = None
+            return
+        core.app, values, core.layers = state
         for key, namespace in self._changing.items():
             namespace.assign(key[1], values.get(key, Unset))
-        return node_object
 
     def compare_with(self, other: NodeInstance) -> None:
         """Raise :class:`HiddenStateFound` if another instance of the class differs in a supposed constant."""
@@ -323,21 +330,22 @@ class NodeInstance:
             else self._definitions.get(other._labels.get(id(value), ""), value)
             for value in other._constants.found[2:]
         ]
-        self.core.app = self._install(Constants.thawed(frozen, [self.core, self.core.me, *constants]))
+        self._install(Constants.thawed(frozen, [self.core, self.core.me, *constants]), self.core)
         if other.calls or self.core.tasks is not None:
             self.core.scheduler().reset(other.calls)
 
-    def copy(self, frozen: FrozenState, core: Core) -> Any:
-        """Return a copy of the protocol object in the serialized state ``frozen``.
+    def copy(self, frozen: FrozenState, core: Core) -> None:
+        """Give ``core`` a copy of the protocol object and the layers in the serialized state ``frozen``.
 
         The node's tracked global variables and class attributes are also set to their values in that state.
         """
         if frozen.is_quick:
-            return self._quick.thaw(frozen.data, core)
+            self._install(self._quick.thaw(frozen.data, core), core)
+            return
         if self._changing:
             self._close_frames()
             self.holds = None
-        return self._install(self._constants.thaw(frozen.data, core))
+        self._install(self._constants.thaw(frozen.data, core), core)
 
 
 _NO_FRAMES: Final = Frames()

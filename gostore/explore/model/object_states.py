@@ -565,7 +565,7 @@ class LocalCallbacks:
         vars(core).update(vars(instance.core), life=life)
         core.saved = saved
         core.me = type(core.me)(core)
-        core.app = instance.copy(stored, core)
+        instance.copy(stored, core)
         return core.app
 
     def _note_stray_draw(self) -> None:

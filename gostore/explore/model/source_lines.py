@@ -8,6 +8,7 @@ from collections.abc import Callable
 from types import CodeType, FrameType
 from typing import Any, Final, NamedTuple
 
+from gostore.protocol.layers import LayerMe
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.tasks import Tasks
 
@@ -27,6 +28,7 @@ class TracedEffect(NamedTuple):
 
 _ACTS: Final[dict[CodeType, str]] = {
     Me.send.__code__: "send",
+    LayerMe.send.__code__: "send",
     Core._write.__code__: "save",
     Request._answer.__code__: "reply",
     Me.deliver.__code__: "deliver",

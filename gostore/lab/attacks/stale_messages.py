@@ -20,7 +20,7 @@ import msgpack
 
 from gostore.lab.attacks.steered_run import CALLBACK_S
 from gostore.lab.scripted_network import Message
-from gostore.protocol.call_messages import is_call_message
+from gostore.protocol.layer_messages import payload_of
 
 if TYPE_CHECKING:
     from gostore.lab.attacks.episode import Episode
@@ -39,9 +39,7 @@ FIELDS_MAX: Final = 12
 def outline_of(data: bytes) -> Hashable:
     """Return a message without its numbers and nested values, so that a granted vote differs from a refused one."""
     try:
-        value = msgpack.unpackb(data, strict_map_key=False)
-        if is_call_message(value):
-            value = value[-1]
+        value = payload_of(msgpack.unpackb(data, strict_map_key=False))
         if isinstance(value, msgpack.ExtType):
             value = msgpack.unpackb(value.data, strict_map_key=False)
     except (ValueError, TypeError):  # a sandbox process may send any bytes

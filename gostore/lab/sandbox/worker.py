@@ -342,7 +342,9 @@ class Runner:
 
     def ask_held(self, node: str) -> int:
         core = self._nodes[node]
-        return count_held_values(core.app, [] if core.tasks is None else core.tasks.coroutines())
+        coroutines = [] if core.tasks is None else core.tasks.coroutines()
+        layers = [] if core.layers is None else [*core.layers.layers.values(), *core.layers.early.values()]
+        return count_held_values(core.app, [*coroutines, *layers])
 
     def _packed(self, actions: list[Action]) -> list[Any]:
         return [
@@ -365,13 +367,13 @@ class Runner:
         return self._names[name]
 
 
-def count_held_values(app: Any, coroutines: Iterable[Any] = ()) -> int:
-    """Count the values in all collections that the protocol object ``app`` and its suspended ``coroutines`` reach.
+def count_held_values(app: Any, others: Iterable[Any] = ()) -> int:
+    """Count the values in all collections that the protocol object ``app`` and the node's ``others`` reach.
 
-    Counting stops at about :data:`HELD_MAX`.
+    These are its suspended coroutines and its layers. Counting stops at about :data:`HELD_MAX`.
     """
     count, seen = 0, {id(app)}
-    waiting: list[Any] = [coroutines, getattr(app, "__dict__", ())]
+    waiting: list[Any] = [others, getattr(app, "__dict__", ())]
     while waiting and count < HELD_MAX:
         value = waiting.pop()
         inside = [*value.keys(), *value.values()] if isinstance(value, Mapping) else list(value)

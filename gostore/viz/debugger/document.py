@@ -25,6 +25,7 @@ from typing import Any, Final
 
 from gostore.core.events import Event
 from gostore.protocol.call_messages import CALL, REPLY, is_call_message
+from gostore.protocol.layer_messages import payload_of
 from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.message_labels import label_of as type_of
 from gostore.protocol.state_observer import CHARACTERS_MAX, text_of_value
@@ -398,8 +399,8 @@ def _message_text(content: bytes | str) -> str:
         message = unpack_foreign(bytes.fromhex(content) if isinstance(content, str) else content)
         if is_call_message(message):
             kind, field = {CALL: ("call", "message"), REPLY: ("reply", "value")}.get(message[0], ("refusal", "by"))
-            return f"{kind}({field}={stable_repr(message[-1], CHARACTERS_MAX)}, number={message[2]})"
-        return stable_repr(message, CHARACTERS_MAX)
+            return f"{kind}({field}={stable_repr(payload_of(message), CHARACTERS_MAX)}, number={message[2]})"
+        return stable_repr(payload_of(message), CHARACTERS_MAX)
     except Exception:  # a journal file may contain arbitrary data
         return ""
 

@@ -32,6 +32,7 @@ from gostore.core.errors import PolicyError
 from gostore.explore.model.copying.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
 from gostore.explore.model.copying.set_order import WATCHED, unwatched
 from gostore.protocol.class_loading import is_node_module
+from gostore.protocol.layers import LayerMe
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.tasks import Wait
 from gostore.usercode.protocol_code import is_protocol_library
@@ -164,6 +165,8 @@ class _Freezer(pickle.Pickler):
                 return types.CellType, (), value.cell_contents, None, None, _fill
             except ValueError:
                 return types.CellType, ()
+        if isinstance(value, LayerMe):  # it refers to a method of the layer's owner
+            return NotImplemented
         if isinstance(value, _SHARED) or self._constants.has(value) or sentinel_name(value):
             return constant, (self._constants.place_of(value),)
         if type(value) is types.MethodType and not _is_found_by_name(value):
@@ -396,6 +399,8 @@ class _Keys:
             return "frozenset", *self._members(value, depth)
         if kind is types.BuiltinMethodType and _is_bound_builtin(value):
             return "method", value.__name__, self.of(value.__self__, depth)
+        if isinstance(value, LayerMe):
+            return "layer", value._address, self.of(value._on_deliver, depth)
         if isinstance(value, _SHARED):
             return "same", self._frames.name_of(value)
         if isinstance(value, enum.Enum):

@@ -8,11 +8,15 @@ import operator
 import types
 from collections import deque
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 
+from gostore.protocol.layers import LayerStack
 from gostore.protocol.node import Request
 from gostore.usercode.literals import ATOMS
 from gostore.usercode.protocol_code import is_foreign
+
+_HOLDERS: Final = (types.SimpleNamespace, LayerStack)
+"""The foreign classes whose attributes are a protocol's state."""
 
 
 class Substitution:
@@ -46,7 +50,7 @@ class Substitution:
                     value[key] = other
         elif kind is Request:
             value.args = self.apply(value.args, where)
-        if kind is not types.SimpleNamespace and (is_foreign(kind.__module__) or isinstance(value, type | enum.Enum)):
+        if kind not in _HOLDERS and (is_foreign(kind.__module__) or isinstance(value, type | enum.Enum)):
             return value
         state: Any = object.__getstate__(value)
         in_dict, in_slots = state if type(state) is tuple else (state, {})

@@ -1,0 +1,310 @@
+"""Layers: protocol objects that run inside another one, which creates them with ``me.use``.
+
+Theory of operation
+-------------------
+A layer is an ordinary protocol object whose ``me`` is a :class:`LayerMe`. That handle adds the layer's address to its
+messages, calls and timers (:mod:`gostore.protocol.layer_messages`), and keeps its saved value and storage in a scope of
+their own. The node's core passes each event that has an address to its :class:`LayerStack`, which finds the layer.
+Engines therefore see only the usual events and actions.
+
+All layers of a node run in one callback, like the methods of one class. ``me.deliver`` is a plain call of the owner,
+so it adds no step and no state to a search. A save of any layer holds back the later messages of all of them.
+
+A message may arrive before its layer exists, for instance from a node that has begun the next instance of consensus.
+The stack then keeps it under the outermost missing layer. When that layer has started, the message is dispatched again
+in the same event, after the running callback, by which time the owner has stored the result of ``me.use``.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Awaitable, Callable, Hashable, Iterable
+from typing import Any, Final, TypeVar
+
+from gostore.protocol.call_messages import is_call_message
+from gostore.protocol.layer_messages import (
+    LAYER_PREFIX,
+    LayerAddress,
+    LayerPath,
+    label_prefix,
+    path_of,
+    path_of_message,
+    path_of_timer,
+)
+from gostore.protocol.message_labels import label_of
+from gostore.protocol.node import Core, Flood, Inbox, Me, Send, new_action
+from gostore.protocol.roles import Role
+from gostore.protocol.storage import Storage, save_in_scope, saved_in_scope
+from gostore.protocol.value_classes import PLAIN_ONLY, ClassTable
+from gostore.protocol.value_walk import ATOMS
+from gostore.protocol.values import copy_value, pack, short, unpack
+from gostore.usercode.runtime.class_contract import has_constructor, instantiate
+
+EARLY_MESSAGES_MAX: Final = 100_000
+"""The number of messages and calls that may wait for layers that do not exist yet. One more terminates the node."""
+
+_IMMUTABLE_DEPTH_MAX: Final = 4
+"""A delivered value with more levels than this is copied without testing whether it is immutable."""
+
+T = TypeVar("T")
+
+Received = tuple[str, Any]
+"""The sender of a deserialized message, and that message with its envelopes."""
+
+
+class LayerMe(Me):
+    """The ``me`` of a layer. It never changes: a stack's state is in its objects and its :class:`LayerStack`."""
+
+    __slots__ = ("_address", "_header", "_on_deliver", "_path")
+
+    def __init__(self, core: Core, address: LayerAddress, on_deliver: Callable[[Any], object] | None) -> None:
+        super().__init__(core)
+        self._address = address
+        self._path = path_of(*address)
+        self._on_deliver = on_deliver
+        # msgpack writes the items of a list one after the other, and None as one byte.
+        self._header = pack(address.wrap(None))[:-1]
+
+    def send(self, to: str, message: Any) -> None:
+        core = self._core
+        if to not in core.known:
+            core.look_up(to)
+        label = label_prefix(self._address.classes) + (core.classes.labels.get(type(message)) or label_of(message))
+        core.do_later(new_action(Send, (to, label, self._header + pack(message, core.classes))))
+
+    def call(self, to: str, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
+        return self._core.scheduler().call(to, self._address.wrap(message), timeout_s)
+
+    def quorum(
+        self, message: Any, count: int | None = None, timeout_s: float | None = None, *,
+        nodes: Iterable[str] | None = None,
+    ) -> Awaitable[dict[str, Any]]:  # fmt: skip
+        return self._core.scheduler().quorum(self._address.wrap(message), count, timeout_s, nodes)
+
+    def round(self) -> Awaitable[list[tuple[str, Any]]]:
+        return self._core.scheduler().round(self._path)
+
+    def timer(self, name: Hashable, seconds: float) -> None:
+        super().timer(self._address.timer_name(name), seconds)
+
+    def cancel(self, name: Hashable) -> None:
+        super().cancel(self._address.timer_name(name))
+
+    def save(self, value: Any) -> None:
+        save_in_scope(self.storage, value)
+
+    @property
+    def saved(self) -> Any:
+        return saved_in_scope(self.storage)
+
+    @property
+    def storage(self) -> Storage:
+        return Storage(self._core.me, self._path)
+
+    def deliver(self, value: Any) -> None:
+        core = self._core
+        if not _is_immutable(value, core.classes, _IMMUTABLE_DEPTH_MAX):
+            value = copy_value(value, core.classes)
+        if self._on_deliver is not None and (result := self._on_deliver(value)) is not None:
+            core.continue_callback("on_deliver", result)
+
+    def __repr__(self) -> str:
+        return f"<{self.name}, layer {self._address.classes}>"
+
+
+class LayerStack:
+    """The layers of one incarnation of a node, at any depth, and the messages that wait for further ones."""
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self.layers: dict[LayerPath, Any] = {}
+        """The object of each layer. A layer precedes its owner if the owner's ``__init__`` has created it."""
+        self.unnamed: dict[tuple[LayerPath, str], int] = {}
+        """The number of unnamed layers that each owner has of each class."""
+        self.early: dict[LayerPath, list[Received]] = {}
+        """The messages and calls that wait, by the outermost layer of their address that does not exist."""
+        self.early_count = 0
+        self._unstarted: list[LayerPath] = []
+        self._constructors = 0
+        """The number of layers whose ``__init__`` is running."""
+
+    # creating layers
+
+    def use(
+        self, owner: LayerAddress, layer: type[T] | Role, on_deliver: Any, name: Any, parameters: dict[str, Any]
+    ) -> T:
+        """Implement :meth:`Me.use` for the protocol object at the address ``owner``."""
+        cls, parameters = _class_and_parameters(layer, parameters)
+        if on_deliver is not None and not callable(on_deliver):
+            raise TypeError(
+                f"me.use({cls.__name__}): on_deliver = {short(repr(on_deliver), 40)}: expected a function that takes "
+                "the delivered value, as in on_deliver=self.show"
+            )
+        address = self._free_address(owner, cls.__name__, name)
+        self._constructors += 1
+        try:
+            instance: T = instantiate(cls, "me", self._new_me(address, on_deliver), parameters)
+        finally:
+            self._constructors -= 1
+        path = path_of(*address)
+        self.layers[path] = instance
+        self._unstarted.append(path)
+        # A layer's on_start may deliver, so it waits until its owners are fully constructed.
+        if not self._constructors and self.core.app is not None:
+            self.start()
+        return instance
+
+    def _free_address(self, owner: LayerAddress, cls: str, name: Any) -> LayerAddress:
+        if name is None:
+            key = (path_of(*owner), cls)
+            self.unnamed[key] = self.unnamed.get(key, 0) + 1
+            return owner.below(cls, None, self.unnamed[key])
+        address = owner.below(cls, _plain_name(name), 1)
+        if path_of(*address) in self.layers:
+            raise ValueError(
+                f"me.use({cls}, name={short(repr(name), 40)}): this object already has a layer of that name; "
+                "keep the object that me.use has returned, or choose another name"
+            )
+        return address
+
+    def _new_me(self, address: LayerAddress, on_deliver: Callable[[Any], object] | None) -> LayerMe:
+        return LayerMe(self.core, address, on_deliver)
+
+    def start(self) -> None:
+        """Start the layers that have been constructed, and let them receive the messages that have waited for them."""
+        unstarted = self._unstarted
+        self._unstarted = []
+        for path in unstarted:
+            self._start(self.layers[path])
+            for received in self.early.pop(path, ()):
+                self.early_count -= 1
+                self.core.scheduler().spawn("on_message", self._receive_again(*received), None)
+
+    def _start(self, layer: Any) -> None:
+        if self.core.is_synchronous and hasattr(layer, "on_round"):
+            self.core.ask_for_round()
+        self._call(layer, "on_start")
+
+    async def _receive_again(self, sender: str, message: Any) -> None:
+        if is_call_message(message):
+            self.core.scheduler().answer(sender, message)
+        else:
+            self.receive(sender, message)
+
+    # events
+
+    def receive(self, sender: str, message: list[Any]) -> None:
+        """Pass a message with a layer's address to that layer, or keep it until the layer exists."""
+        path = path_of(message[1], message[2])
+        layer = self.layers.get(path)
+        if layer is None:
+            self.keep_early(path, sender, message)
+            return
+        if self.core.is_synchronous:
+            self._add_to_inbox(layer, sender, message)
+        self._call(layer, "on_message", sender, message[3])
+
+    def _add_to_inbox(self, layer: Any, sender: str, message: list[Any]) -> None:
+        core = self.core
+        if hasattr(layer, "on_round") or (core.tasks is not None and core.tasks.round_waits()):
+            core.inbox += ((sender, pack(message, core.classes)),)
+
+    def keep_early(self, path: LayerPath, sender: str, message: Any) -> None:
+        """Keep a message or call for the missing layer ``path``, and tell the owner that could create it."""
+        missing = next(path[:length] for length in range(1, len(path) + 1) if path[:length] not in self.layers)
+        if self.early_count >= EARLY_MESSAGES_MAX:
+            raise Flood(
+                f"{self.early_count:,} messages wait for layers that this node has not created, such as "
+                f"{label_of(message)} from {sender}; create the same layers on all nodes, or define on_unknown_layer"
+            )
+        self.early.setdefault(missing, []).append((sender, message))
+        self.early_count += 1
+        *owner, name = missing
+        if not isinstance(name, bytes):  # an unnamed layer has nothing by which its owner could recognize it
+            self._call(self.layers[tuple(owner)] if owner else self._outermost(), "on_unknown_layer", name)
+
+    def _outermost(self) -> Any:
+        return self.core.app
+
+    def has_early_calls(self) -> bool:
+        """Return whether a caller waits for a layer that does not exist yet."""
+        return any(is_call_message(message) for waiting in self.early.values() for _, message in waiting)
+
+    def owns_timer(self, name: Hashable) -> bool:
+        """Return whether a layer has set the node's timer ``name``."""
+        return path_of_timer(name) in self.layers
+
+    def expire(self, name: Any) -> None:
+        """Pass a timer for which :meth:`owns_timer` is true to its layer."""
+        self._call(self.layers[path_of_timer(name) or ()], "on_timer", name[-1])
+
+    def change_link(self, peer: str, is_up: bool) -> None:
+        """Tell each layer that a link has failed or works again."""
+        for layer in list(self.layers.values()):
+            self._call(layer, "on_link", peer, is_up)
+
+    def round_callbacks(self) -> dict[LayerPath, Callable[..., object]]:
+        """Return the ``on_round`` of each layer that has one."""
+        return {path: layer.on_round for path, layer in self.layers.items() if hasattr(layer, "on_round")}
+
+    def sort_inbox(self, inbox: Inbox) -> dict[LayerPath, Inbox]:
+        """Divide the messages of a round among the node's own class and its layers."""
+        by_layer: dict[LayerPath, list[tuple[str, bytes]]] = {}
+        for sender, data in inbox:
+            path = path_of_message(unpack(data)) if data.startswith(LAYER_PREFIX) else ()
+            by_layer.setdefault(path, []).append((sender, data))
+        return {path: tuple(messages) for path, messages in by_layer.items()}
+
+    def _call(self, layer: Any, callback: str, *arguments: Any) -> None:
+        function = getattr(layer, callback, None)
+        if function is not None and (result := function(*arguments)) is not None:
+            self.core.continue_callback(callback, result)
+
+
+def _class_and_parameters(layer: Any, parameters: dict[str, Any]) -> tuple[type, dict[str, Any]]:
+    """Return the class of the first argument of ``me.use``, and all arguments for its ``__init__``."""
+    if isinstance(layer, Role) and layer.count is None:
+        parameters = {**layer.parameters, **parameters}
+        layer = layer.protocol
+    if not isinstance(layer, type):
+        raise TypeError(
+            f"me.use({short(repr(layer), 40)}): expected a protocol class, or a gs.role of one without a count"
+        )
+    if parameters and not has_constructor(layer):
+        raise TypeError(
+            f"me.use({layer.__name__}): the class gets parameters, but has no __init__; "
+            f"write `def __init__(self, me, {', '.join(parameters)})`"
+        )
+    return layer, parameters
+
+
+def _plain_name(name: Any) -> Hashable:
+    """Return a layer's name as every node receives it, so that equal names have equal bytes."""
+    if isinstance(name, tuple):
+        return tuple(map(_plain_name, name))
+    if isinstance(name, str | int | float):
+        plain: str | int | float = copy_value(name, PLAIN_ONLY)
+        if isinstance(plain, str):
+            return plain
+        if math.isfinite(plain):
+            return int(plain) if plain == int(plain) else plain
+    raise TypeError(
+        f"me.use: {short(repr(name), 40)} cannot be the name of a layer, or a part of one; "
+        "use a string, a finite number or a tuple of these"
+    )
+
+
+def _is_immutable(value: Any, classes: ClassTable, depth: int) -> bool:
+    """Return whether a value can certainly be sent and cannot change, so that a copy of it would serve no purpose."""
+    kind = type(value)
+    if kind in ATOMS:
+        return True
+    if kind is tuple or kind is frozenset:
+        parts = value
+    elif kind in classes.labels and kind.__dataclass_params__.frozen and (encode := classes.encoders.get(kind)):
+        parts = encode(value)[1]
+    else:
+        return False
+    if ATOMS.issuperset(map(type, parts)):
+        return True
+    return depth > 0 and all(_is_immutable(part, classes, depth - 1) for part in parts)
