@@ -18,7 +18,7 @@ import inspect
 import math
 import warnings
 from collections import Counter
-from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -70,6 +70,9 @@ _CRASH_WEIGHTS: Final = {"kill": 2, "power_cut": 1, CRASH_STOP: 1}
 
 _BRIEF_SHARE: Final = 0.02
 """Half of the aimed crashes last this share of the usual time, so that the node is back before its peers give up."""
+
+_USUAL_DELAY_S_MAX: Final = 0.01
+"""A bound on the delay of a message in the default network."""
 
 _AFTER_EVENT_S: Final = 1e-6
 _NO_EXCEPTION: Final = "no unhandled exception"
@@ -454,9 +457,17 @@ def _specifications(system: Any, check: Any, always: Any, options: Mapping[str, 
         specs = [spec.replace(nodes=options["nodes"]) for spec in specs]
     if always is not None:
         specs.append(Specification(always=always))
-    for spec in specs:
-        refuse_unchecked_fields(spec, "search_faults")
     return specs
+
+
+def _respected_fields(spec: Specification, kinds: Collection[str], options: Mapping[str, Any]) -> list[str]:
+    """Return the assumptions of ``spec`` that a simulation with these ``kinds`` of fault and ``options`` keeps."""
+    punctual_kinds = {*_CRASH_WEIGHTS, "lose_disk"}
+    if spec.channels == "lossy":  # Reliable channels would deliver a dropped message late.
+        punctual_kinds |= {"loss", "partition", "one_way", "isolate"}
+    is_network_slow = any(options.get(name) is not None for name in ("latency", "bandwidth", "service_time", "net"))
+    is_bound_kept = (spec.max_delay_s or math.inf) >= _USUAL_DELAY_S_MAX and not is_network_slow
+    return ["max_delay_s"] if is_bound_kept and punctual_kinds.issuperset(kinds) else []
 
 
 def _seed_list(seeds: Any) -> list[int | str]:
@@ -509,6 +520,10 @@ def search_faults(
         ConfigError: The specification has a field that random faults do not respect, such as ``max_delay_s``.
     """
     specs = _specifications(system, check, always, options)
+    for spec in specs:
+        refuse_unchecked_fields(
+            spec, f"search_faults with {faults=}", _respected_fields(spec, kinds_of(faults), options)
+        )
     if not callable(workload) and (workload is not None or not specs):
         raise BadRequest(f"workload must be an async function of the cluster, got {workload!r:.60}")
     if isinstance(check, Specification) and not _has_hosts(system):

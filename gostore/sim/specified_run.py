@@ -45,11 +45,13 @@ ViolationKind = Literal["exception", "always", "check", "eventually", "deadlock"
 def refuse_unchecked_fields(spec: Specification, runner: str, respected: Collection[str] = ()) -> None:
     """Raise :class:`ConfigError` if ``spec`` sets a field that neither a run nor its ``runner`` takes into account."""
     known = {*_OF_CLUSTER, *_OF_RUN, *_OF_EXHAUSTIVE_SEARCH, *respected}
+    plain = Specification()
     for field in fields(spec):
-        if field.name not in known and getattr(spec, field.name) != field.default:
+        default = getattr(plain, field.name)
+        if field.name not in known and getattr(spec, field.name) != default:
             raise ConfigError(
                 f"{runner} cannot check a specification with {field.name}=; use gs.explore, or leave the field out "
-                f"with spec.replace({field.name}={field.default!r})"
+                f"with spec.replace({field.name}={default!r})"
             )
 
 

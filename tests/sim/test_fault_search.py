@@ -287,6 +287,10 @@ def test_a_field_that_random_faults_cannot_respect_is_refused(field):
         gs.search_faults(DOORS.replace(**field), both_enter)
 
 
+def test_a_bound_on_delays_is_accepted_with_faults_that_keep_it():
+    assert gs.search_faults(DOORS.replace(max_delay_s=1), both_enter, faults=["kill", "loss"]).outcome == "violated"
+
+
 def test_a_workload_cannot_silently_drop_the_requests_of_a_specification():
     with pytest.raises(BadRequest, match="sends no request"):
         gs.search_faults(DOORS.replace(ask={"n1": ["enter"]}), lambda cluster: asyncio.sleep(1))
