@@ -30,6 +30,26 @@ class ClusterArguments(NamedTuple):
     others: Mapping[str, Any] | None
     channels: str
 
+    @property
+    def _given_nodes(self) -> Any:
+        return self.nodes or node_names(roles_in(self.protocol)) or DEFAULT_NODES
+
+    @property
+    def size(self) -> int:
+        """The number of nodes, or 0 if the argument is invalid, which the cluster then reports."""
+        nodes = self._given_nodes
+        if isinstance(nodes, tuple):
+            return len(nodes)
+        return nodes if isinstance(nodes, int) else 0
+
+    def broken_assumptions(self, byzantine: int) -> list[str]:
+        """Return the assumptions of the class that these arguments and so many Byzantine nodes override."""
+        assumed = assumptions_of(self.protocol)
+        if assumed == Assumptions() or self.size < 1 or self.channels not in CHANNELS:
+            return []
+        by_network = assumed.broken_by_network(self._given_nodes, self.channels)
+        return by_network + assumed.broken_by_faults(self.size, byzantine=byzantine)
+
 
 def cluster_arguments(
     what: Any, nodes: Any, protocol: Any, others: Any, channels: str | None, byzantine: Any = None
@@ -42,7 +62,7 @@ def cluster_arguments(
     given = _normalized(what, nodes, protocol, others, channels, byzantine)
     for spec in filter(_is_specification, (what, protocol)):
         byzantine = byzantine or spec.byzantine
-    warn_of_broken(_broken_assumptions(given, len(byzantine or ())), stacklevel=3)
+    warn_of_broken(given.broken_assumptions(len(byzantine or ())), stacklevel=3)
     return given
 
 
@@ -84,17 +104,6 @@ def _with_assumptions(nodes: Any, protocol: Any, others: Any, channels: str | No
     if channels is None:
         channels = assumed.channels or DEFAULT_CHANNELS
     return ClusterArguments(assumed.connect(nodes, protocol), protocol, others, channels)
-
-
-def _broken_assumptions(given: ClusterArguments, byzantine: int) -> list[str]:
-    assumed = assumptions_of(given.protocol)
-    if assumed == Assumptions():
-        return []
-    nodes = given.nodes or node_names(roles_in(given.protocol)) or DEFAULT_NODES
-    if not isinstance(nodes, int | tuple) or given.channels not in CHANNELS:
-        return []  # the cluster reports the invalid argument
-    count = nodes if isinstance(nodes, int) else len(nodes)
-    return assumed.broken_by_network(nodes, given.channels) + assumed.broken_by_faults(count, byzantine=byzantine)
 
 
 def _with_byzantine(given: ClusterArguments, byzantine: Any) -> ClusterArguments:

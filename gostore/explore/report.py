@@ -24,7 +24,7 @@ from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.remedies import RANDOM_MODE, SearchOptions, valid_remedies
 from gostore.explore.result import Exploration
 from gostore.explore.search_config import Setup
-from gostore.protocol.assumptions import describe_broken
+from gostore.protocol.assumptions import OVERRIDDEN, describe_broken
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
 
@@ -212,7 +212,7 @@ def bounds_of(spec: Specification, budget: Budget) -> dict[str, Any]:
     if spec.prune is not None:
         bounds["prune"] = name_of(spec.prune)
     if spec.broken_assumptions:
-        bounds["overridden assumptions"] = spec.broken_assumptions
+        bounds[OVERRIDDEN] = spec.broken_assumptions
     return bounds | spec.assumptions
 
 

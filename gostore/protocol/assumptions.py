@@ -41,6 +41,9 @@ _SUFFICIENT_CHANNELS: Final = {
 }
 """The kinds of channel that guarantee at least as much as each kind."""
 
+OVERRIDDEN: Final = "overridden assumptions"
+"""The key under which the ``checked.bounds`` of a result list the assumptions that its runs break."""
+
 _ATTRIBUTE: Final = "_gostore_assumptions"
 
 

@@ -14,8 +14,10 @@ from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults import Nemesis, Step, draw
+from gostore.faults.assumed_faults import DEFAULT_PROFILE, FaultPlan
 from gostore.faults.generators import GAP_S, NETWORK, FaultKinds, kinds_of
 from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
+from gostore.protocol.assumptions import warn_of_broken
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import NoFaultWarning, SimulationError, seed_time_suffix
 from gostore.sim.latency import latency_of, table_in
@@ -140,7 +142,7 @@ class SimulatedCluster(Cluster):
     # process faults
 
     async def random_faults(
-        self, seconds: float, profile: FaultKinds = "swarm", *, max_down: int | None = None, clients: bool = False
+        self, seconds: float, profile: FaultKinds | None = None, *, max_down: int | None = None, clients: bool = False
     ) -> list[Step]:
         """Inject random faults for ``seconds``, then heal them all and restart the nodes. Return their schedule.
 
@@ -148,7 +150,8 @@ class SimulatedCluster(Cluster):
         ``crash``, ``network`` or ``swarm`` (both, and pauses, slow disks and skewed clocks). It may be a list of
         kinds, such as ``["kill", "loss"]``; after a ``crash_stop``, no restart follows. Run it beside your clients
         with ``asyncio.gather``. At most ``max_down`` nodes are down at a time: by default a minority, or a lone host.
-        With ``clients``, network faults also affect the test code of simulated hosts.
+        If a protocol class declares its fault model with ``gs.assumes``, that gives both defaults; otherwise the
+        profile is ``swarm``. With ``clients``, network faults also affect the test code of simulated hosts.
 
         Warns with :class:`NoFaultWarning` if no fault can have an effect. Raises :class:`BadRequest`.
         """
@@ -157,7 +160,9 @@ class SimulatedCluster(Cluster):
         if clients and not self._client_machines:
             raise NotSupported("clients=True needs gs.simulate_hosts; the requests of this cluster bypass its network")
         rng, machines = self.sim.rng(f"faults from {self.sim.now}"), self._client_machines if clients else ()
+        profile, max_down, broken = self._plan_faults(profile, max_down)
         schedule = self._draw_faults(rng, seconds, profile, max_down, machines)
+        warn_of_broken(broken, stacklevel=2)
         if kinds_of(profile) and not self._has_effect(schedule, machines):
             warnings.warn(
                 f"random_faults({seconds:g}, {profile!r}) injects no fault with seed {self.seed!r}: the first comes "
@@ -175,6 +180,10 @@ class SimulatedCluster(Cluster):
     def _client_machines(self) -> tuple[str, ...]:
         """The machines of clients that a network fault may name."""
         return ()
+
+    def _plan_faults(self, profile: FaultKinds | None, max_down: int | None) -> FaultPlan:
+        """Return the arguments for random faults, with the defaults of this cluster."""
+        return FaultPlan(DEFAULT_PROFILE if profile is None else profile, max_down)
 
     def _draw_faults(
         self, rng: Any, seconds: float, profile: FaultKinds, max_down: int | None, clients: Sequence[str],

@@ -19,7 +19,7 @@ import math
 import warnings
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import islice
@@ -31,6 +31,7 @@ from gostore.check.predicates import Invariant, Invariants, functions_in, subjec
 from gostore.check.property_names import describe_properties
 from gostore.check.shrinking import minimal_subset
 from gostore.check.specification import Specification, normalize_checks
+from gostore.cluster_arguments import cluster_arguments
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.core.verdict import (
@@ -43,9 +44,11 @@ from gostore.core.verdict import (
     outcome_of,
     verdict_line,
 )
+from gostore.faults.assumed_faults import DEFAULT_PROFILE, FaultPlan, plan_faults, punctual_kinds
 from gostore.faults.generators import LASTING_S, FaultKinds, kinds_of
 from gostore.faults.nemesis import CRASH_STOP, Step
 from gostore.faults.scripted_scenario import Schedule
+from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarning, assumptions_of, describe_broken
 from gostore.sim import simulate
 from gostore.sim.errors import DeterminismError
 from gostore.sim.faulty_run import FaultyRun, RunEnded
@@ -163,6 +166,9 @@ class FaultSearchResult(Verdict):
     @property
     def summary(self) -> str:
         """The verdict in one line."""
+        return f"{self._verdict_line()} {describe_broken(self.checked.bounds.get(OVERRIDDEN, ()))}".rstrip()
+
+    def _verdict_line(self) -> str:
         seen = self.checked.seen
         if self.outcome != HOLDS:
             properties = self._run.violated or self.checked.properties
@@ -462,12 +468,25 @@ def _specifications(system: Any, check: Any, always: Any, options: Mapping[str, 
 
 def _respected_fields(spec: Specification, kinds: Collection[str], options: Mapping[str, Any]) -> list[str]:
     """Return the assumptions of ``spec`` that a simulation with these ``kinds`` of fault and ``options`` keeps."""
-    punctual_kinds = {*_CRASH_WEIGHTS, "lose_disk"}
-    if spec.channels == "lossy":  # Reliable channels would deliver a dropped message late.
-        punctual_kinds |= {"loss", "partition", "one_way", "isolate"}
+    punctual = {*_CRASH_WEIGHTS, "lose_disk", *punctual_kinds(spec.channels)}
     is_network_slow = any(options.get(name) is not None for name in ("latency", "bandwidth", "service_time", "net"))
     is_bound_kept = (spec.max_delay_s or math.inf) >= _USUAL_DELAY_S_MAX and not is_network_slow
-    return ["max_delay_s"] if is_bound_kept and punctual_kinds.issuperset(kinds) else []
+    return ["max_delay_s"] if is_bound_kept and punctual.issuperset(kinds) else []
+
+
+def _fault_plan(system: Any, options: Mapping[str, Any], faults: FaultKinds | None, max_down: int | None) -> FaultPlan:
+    """Return the faults for the class's fault model, and all its assumptions that the arguments override."""
+    protocol = options.get("protocol") or system
+    spec = protocol if isinstance(protocol, Specification) else None
+    assumed = assumptions_of(spec.protocol if spec else protocol)
+    if assumed == Assumptions():
+        return FaultPlan(DEFAULT_PROFILE if faults is None else faults, max_down)
+    given = {name: options.get(name) for name in ("nodes", "protocol", "others", "channels", "byzantine")}
+    with warnings.catch_warnings(action="ignore", category=AssumptionWarning):
+        cluster = cluster_arguments(system, **given)
+    plan = plan_faults(assumed, faults, max_down, nodes=cluster.size, deviant=len(cluster.others or ()))
+    byzantine = given["byzantine"] or (spec and spec.byzantine) or ()
+    return plan._replace(broken_assumptions=[*cluster.broken_assumptions(len(byzantine)), *plan.broken_assumptions])
 
 
 def _seed_list(seeds: Any) -> list[int | str]:
@@ -485,7 +504,7 @@ def search_faults(
     *,
     always: Invariant | Sequence[Invariant] | None = None,
     seeds: int | Iterable[int | str] = 50,
-    faults: FaultKinds = "swarm",
+    faults: FaultKinds | None = None,
     max_down: int | None = None,
     schedule: Schedule | None = None,
     **options: Any,
@@ -506,8 +525,8 @@ def search_faults(
         always: An invariant, or a list of them, which is evaluated on the running nodes after every callback.
         seeds: The number of seeds, or a list of them.
         faults: A profile, or a list of kinds such as ``["kill", "loss"]``, as in ``cluster.random_faults``. The clients
-            of hosts are cut off too.
-        max_down: The most nodes that are down at a time; by default a minority.
+            of hosts are cut off too. The default is the fault model that the class declares, or else ``"swarm"``.
+        max_down: The most nodes that are down at a time; by default, what the class tolerates, or a minority.
         schedule: The only faults that each seed runs, which replays a result.
         options: Further arguments for the simulation, such as ``nodes``.
 
@@ -520,6 +539,7 @@ def search_faults(
         ConfigError: The specification has a field that random faults do not respect, such as ``max_delay_s``.
     """
     specs = _specifications(system, check, always, options)
+    faults, max_down, broken = _fault_plan(system, options, faults, max_down)
     for spec in specs:
         refuse_unchecked_fields(
             spec, f"search_faults with {faults=}", _respected_fields(spec, kinds_of(faults), options)
@@ -529,7 +549,11 @@ def search_faults(
     if isinstance(check, Specification) and not _has_hosts(system):
         check = None
     search = _Search(_cluster_factory(system, options), workload, check, specs)
-    result = search.over_seeds(_seed_list(seeds), faults, max_down, schedule)
+    with warnings.catch_warnings(action="ignore", category=AssumptionWarning) if broken else nullcontext():
+        result = search.over_seeds(_seed_list(seeds), faults, max_down, schedule)
+    if broken:
+        bounds = {**result.checked.bounds, OVERRIDDEN: list(broken)}
+        result = replace(result, checked=replace(result.checked, bounds=bounds))
     if search.false_earlier and not result.violation:
         warnings.warn(search.false_earlier, RuntimeWarning, stacklevel=2)
     return result

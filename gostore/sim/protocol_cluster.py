@@ -24,8 +24,11 @@ from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
 from gostore.core.events import Events
+from gostore.faults.assumed_faults import FaultPlan, plan_faults
+from gostore.faults.generators import FaultKinds
 from gostore.faults.injector import cover_new_nodes
 from gostore.protocol import auxiliary_programs, names_of, open_programs
+from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.driver import Driver, NodeCounters
 from gostore.protocol.message_labels import attributes_of
@@ -480,6 +483,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def _post(self, node: str, function: Callable[..., None], *args: Any) -> None:
         self.sim.node(node).loop.post(SimHandle((function, *args), Context()))
+
+    def _plan_faults(self, profile: FaultKinds | None, max_down: int | None) -> FaultPlan:
+        if self.origin is None:
+            return super()._plan_faults(profile, max_down)
+        assumed = assumptions_of(self.origin.protocol)
+        return plan_faults(assumed, profile, max_down, nodes=len(self.nodes), deviant=len(self.origin.others or ()))
 
     def _expects_errors(self) -> bool:
         return self._has_performed or super()._expects_errors()

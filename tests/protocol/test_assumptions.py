@@ -113,3 +113,32 @@ def test_shapes_are_recognized_as_by_networkx():
         assert has_shape(topology, "tree") == nx.is_tree(graph)
         assert has_shape(topology, "ring") == nx.is_isomorphic(graph, ring)
         assert has_shape(topology, "complete") == nx.is_isomorphic(graph, nx.complete_graph(count))
+
+
+@gs.assumes(channels="reliable", faults="crash-stop", tolerates=1)
+class OneLife:
+    """Fails when it restarts."""
+
+    def on_start(self):
+        assert self.me.life == 1
+
+
+def test_random_faults_follow_the_fault_model():
+    crashes = []
+    for seed in range(8):
+        with gs.simulate(OneLife, 5, seed=seed) as cluster:
+            cluster.random_faults_sync(60)
+            crashes.append(5 - len(cluster.instances()))
+    assert set(crashes) == {0, 1}
+
+
+def test_random_faults_warn_of_an_override():
+    with gs.simulate(Relay) as cluster, pytest.warns(AssumptionWarning, match="no fault of the kinds kill"):
+        cluster.random_faults_sync(10, ["kill", "delay"])
+
+
+def test_a_fault_search_follows_the_fault_model_and_names_an_override():
+    spec = gs.Specification(Relay, always=in_order)
+    assert "assumptions" not in gs.search_faults(spec, seeds=2).summary
+    result = gs.search_faults(spec, seeds=2, faults=["kill"], nodes=3)
+    assert result.summary.endswith("overridden: at least 4 nodes; no fault of the kinds kill.")
