@@ -6,8 +6,8 @@ import csv
 import io
 import json
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import asdict, replace
 from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
@@ -20,7 +20,9 @@ from gostore.lab.errors import NO_GRADE, GraderError, GraderUnavailable
 from gostore.lab.grading.grader import grade, zero_grade
 from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import SCHEDULES, Lab, load_lab
-from gostore.lab.results import Grade, GradedCheck
+from gostore.lab.results import GradedCheck
+from gostore.lab.student_records import Row as Row  # noqa: PLC0414
+from gostore.lab.student_records import StudentRecord
 from gostore.lab.submissions import extract_class_source, read_submission
 from gostore.system.files.output_files import FileKind, open_output, write_output
 from gostore.system.process_pool import LostJob, Pool
@@ -38,18 +40,6 @@ _NO_XML: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ff
 _Numbers = tuple[int, int | None, int | None]
 """The seed arguments for one submission: the first seed, the number of seeds, and the student's first individual seed.
 """
-
-
-@dataclass(frozen=True, slots=True)
-class Row:
-    """The grade of one submitted file.
-
-    ``error`` says why it could not be graded at all, in which case it has 0 points.
-    """
-
-    file: str
-    grade: Grade
-    error: str = ""
 
 
 def grade_file(
@@ -180,29 +170,26 @@ def as_figures(row: Row) -> dict[str, Any]:
             "remarks": list(row.grade.remarks)}  # fmt: skip
 
 
-def rows_by_student(rows: Iterable[Row], submitters: Mapping[str, str]) -> list[list[Row]]:
-    """Group rows by the submitter of their file. The first row of each group is the best one, which counts."""
-    groups: dict[str, list[Row]] = {}
-    for row in rows:
-        groups.setdefault(submitters[row.file], []).append(row)
-    return [sorted(group, key=lambda row: (-row.grade.points, bool(row.error))) for group in groups.values()]
+def write_csv(records: Sequence[StudentRecord], file: Path) -> None:
+    """Write a CSV file with a row for each student and a column for each check.
 
-
-def write_csv(rows: Sequence[Row], students: Mapping[str, str], file: Path) -> None:
-    """Write a CSV file with a row per submission and a column per check.
-
-    ``students`` maps a file to its submitter. The last column lists the inconclusive checks with their reasons.
+    Spreadsheets and scripts refer to the columns by position, so a new column goes last.
     """
     out = io.StringIO(newline="")
     table = csv.writer(out)
-    names = [check.name for check in rows[0].grade.checks]
-    table.writerow(["file", "points", "points_max", *names, "error", "student", "inconclusive"])
-    for row in rows:
-        points = [check.points for check in row.grade.checks]
+    names = [check.name for check in records[0].best.grade.checks]
+    table.writerow(["file", "points", "points_max", *names, "error", "student", "inconclusive", "remarks"])
+    for record in records:
+        row = record.best
+        points = [row.grade.points, row.grade.points_max, *(check.points for check in row.grade.checks)]
         reasons = [f"{check.name}: {check.reason}" for check in row.grade.checks if check.reason and not row.error]
-        notes = [row.error, students[row.file], " | ".join(" ".join(reason.split()) for reason in reasons)]
-        table.writerow([as_text(row.file), row.grade.points, row.grade.points_max, *points, *map(as_text, notes)])
+        notes = [row.error, record.student.name, _in_one_line(reasons), _in_one_line(record.remarks)]
+        table.writerow([as_text(row.file), *points, *map(as_text, notes)])
     replace_table(file, out.getvalue(), GRADE_TABLE)
+
+
+def _in_one_line(texts: Iterable[str]) -> str:
+    return " | ".join(" ".join(text.split()) for text in texts)
 
 
 def as_text(cell: str) -> str:
@@ -269,6 +256,8 @@ def write_junit(rows: Sequence[Row], file: Path, failure: str = "") -> None:
                 ElementTree.SubElement(case, "failure", message=_plain(check.message)).text = _plain(feedback(check))
             elif check.reason:
                 ElementTree.SubElement(case, "system-out").text = _plain(feedback(check))
+        if row.grade.remarks:
+            ElementTree.SubElement(suite, "system-out").text = _plain("\n".join(row.grade.remarks))
     if failure:
         suite = ElementTree.SubElement(suites, "testsuite", name="grader", tests="1", failures="0", errors="1")
         case = ElementTree.SubElement(suite, "testcase", classname="gostore", name="grader")

@@ -14,15 +14,15 @@ import os
 import re
 import sys
 import tokenize
-import zipfile
 from collections.abc import Sequence
 from importlib.util import find_spec
-from pathlib import Path
+from pathlib import Path, PurePath
 from typing import Any, Final
 
 from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.policy_slots import PolicySource
+from gostore.lab.archives import MAGIC, archive_of, members_of, open_archive
 from gostore.lab.sandbox.library_stand_ins import DISPLAY_HELPERS, DRAWING_LIBRARIES
 from gostore.usercode.capture.from_text import Cell, source_in_text
 from gostore.usercode.syntax_trees import parse
@@ -31,6 +31,9 @@ SIZE_BYTES_MAX: Final = 32 << 20
 """The maximum size of a submitted file, in bytes. It is generous because images make notebooks large."""
 
 CODE_BYTES_MAX: Final = 1 << 20
+
+MEMBERS_MAX: Final = 20
+"""The most notebooks and Python files in a student's archive. One with more probably holds a whole class."""
 
 NAMES_MAX: Final = 5
 """The maximum number of files or classes that an error message lists."""
@@ -50,21 +53,18 @@ Submission = Sequence[Cell]
 
 
 def read_submission(path: Path) -> Submission:
-    """Read the code cells of a notebook or Python file, which may be the only such file in a zip archive.
+    """Read the code cells of a notebook or Python file, which may be in a zip archive.
+
+    ``path`` is a path through the archive, or the archive itself if that has only one such file.
 
     Raises ``NotFound`` if the file cannot be read, and ``BadRequest`` if it is too large, empty or in another format.
     """
     if is_typed(path):  # Moodle's editor removes the indentation of code
         raise BadRequest(f"{path}: typed into Moodle's text box; hand in a notebook (.ipynb) or a Python file (.py)")
-    try:
-        with path.open("rb") as file:
-            data = file.read(SIZE_BYTES_MAX + 1)
-    except OSError as error:
-        raise NotFound(f"{path}: cannot be read: {error.strerror}") from None
-    if len(data) > SIZE_BYTES_MAX:
-        raise BadRequest(f"{path}: larger than {SIZE_BYTES_MAX >> 20} MiB; clear the notebook's outputs")
-    if data.startswith(b"PK\x03\x04"):
-        path, data = _unzipped(data, path)
+    handed_in = archive_of(path)
+    data = _read(handed_in)
+    if data.startswith(MAGIC):
+        path, data = _unzipped(data, handed_in, path.relative_to(handed_in))
     text = decoded(data)
     if "\0" in text or text.startswith("%PDF"):
         raise BadRequest(f"{path}: neither a notebook (.ipynb) nor a Python file (.py)")
@@ -77,27 +77,53 @@ def read_submission(path: Path) -> Submission:
     return cells
 
 
-def _unzipped(data: bytes, path: Path) -> tuple[Path, bytes]:
-    """Return the name and content of the only notebook or Python file in a zip archive."""
+def _read(path: Path) -> bytes:
     try:
-        with zipfile.ZipFile(io.BytesIO(data)) as archive:
-            parts = {entry: Path(entry.filename).parts for entry in archive.infolist() if not entry.is_dir()}
-            entries = [e for e, p in parts.items() if is_code(Path(*p)) and not any(map(is_hidden, p))]
-            if len(entries) != 1:
-                names = ", ".join(entry.filename for entry in entries[:NAMES_MAX]) or "no notebook and no Python file"
-                raise BadRequest(
-                    f"{path}: expected one notebook or Python file in this archive; it has {names}. Unpack it first"
-                )
-            if entries[0].file_size > SIZE_BYTES_MAX:
-                raise BadRequest(f"{path}: {entries[0].filename} is larger than {SIZE_BYTES_MAX >> 20} MiB")
-            return Path(entries[0].filename), archive.read(entries[0])
-    except BadRequest:
-        raise
-    except Exception as error:  # damaged or encrypted; each decompressor has exceptions of its own
-        raise BadRequest(f"{path}: this archive cannot be read ({error}); unpack it first") from None
+        with path.open("rb") as file:
+            data = file.read(SIZE_BYTES_MAX + 1)
+    except OSError as error:
+        raise NotFound(f"{path}: cannot be read: {error.strerror}") from None
+    if len(data) > SIZE_BYTES_MAX:
+        raise BadRequest(f"{path}: larger than {SIZE_BYTES_MAX >> 20} MiB; clear the notebook's outputs")
+    return data
 
 
-def is_code(path: Path) -> bool:
+def _unzipped(data: bytes, path: Path, member: Path) -> tuple[Path, bytes]:
+    """Return the name and content of an archive's ``member``, or else of its only notebook or Python file."""
+    with open_archive(data, path) as archive:
+        entries = [entry for name, entry in members_of(archive).items() if is_code(name) and _is_meant(name, member)]
+        if len(entries) != 1:
+            names = ", ".join(entry.filename for entry in entries[:NAMES_MAX]) or "no notebook and no Python file"
+            raise BadRequest(
+                f"{path}: expected one notebook or Python file in this archive; it has {names}. Unpack it first"
+            )
+        if entries[0].file_size > SIZE_BYTES_MAX:
+            raise BadRequest(f"{path}: {entries[0].filename} is larger than {SIZE_BYTES_MAX >> 20} MiB")
+        return Path(entries[0].filename), archive.read(entries[0])
+
+
+def _is_meant(name: PurePath, member: PurePath) -> bool:
+    return not member.parts or name.parts == member.parts
+
+
+def submissions_in_file(path: Path) -> list[Path]:
+    """Return a path for each notebook and Python file of a zip archive that has several, or else ``path`` itself.
+
+    An archive that cannot be graded is returned as it is, so that :func:`read_submission` gives the reason.
+    """
+    if path.suffix.lower() != ".zip":
+        return [path]
+    try:
+        with open_archive(_read(path), path) as archive:
+            members = [name for name in members_of(archive) if is_code(name)]
+    except GoStoreError:
+        return [path]
+    if not 1 < len(members) <= MEMBERS_MAX or any("_assignsubmission_" in str(name) for name in members):
+        return [path]  # Moodle's download of a whole class must not pass for one student.
+    return [path / name for name in sorted(members)]
+
+
+def is_code(path: PurePath) -> bool:
     """Return whether the name is that of a notebook or Python file, even if a browser or mailer has added a suffix."""
     return _CODE.search(path.name) is not None
 
@@ -105,19 +131,6 @@ def is_code(path: Path) -> bool:
 def is_typed(path: Path) -> bool:
     """Return whether Moodle created this file from text that a student typed into its text box."""
     return path.name.endswith(_TYPED)
-
-
-def is_packed(path: Path) -> bool:
-    """Return whether ``path`` is a zip archive that :func:`read_submission` can read."""
-    try:
-        return path.suffix.lower() == ".zip" and bool(read_submission(path))
-    except GoStoreError:
-        return False
-
-
-def is_hidden(part: str) -> bool:
-    """Return whether a path component marks a checkpoint, a cache, or metadata that macOS adds to a zip archive."""
-    return part.startswith((".", "__"))
 
 
 def decoded(data: bytes) -> str:

@@ -224,14 +224,14 @@ def _upload_instructions(zero: Sequence[str], graded: Sequence[str]) -> Iterator
 
 def _comment(row: Row) -> str:
     """Return the feedback comment that the student sees next to the grade."""
-    if row.grade.reason:  # do not reveal the path on the teacher's machine
-        return row.grade.reason.replace(row.file, Path(row.file).name)
+    if row.grade.reason:
+        return row.for_student(row.grade.reason)
     checks = [check for check in row.grade.checks if check.told]
     names: dict[str, list[str]] = {}
     for check in checks:  # group equal feedback: one error in the class fails them all
         names.setdefault(feedback(check), []).append(check.title)
     lines = [f"{', '.join(failed)}: {text}" for text, failed in names.items()]
-    return "\n".join([*lines, glossary_pointer(checks)]).strip()
+    return "\n".join([*lines, *row.grade.remarks, glossary_pointer(checks)]).strip()
 
 
 def _name(sheet: MoodleSheet, person: Person) -> str:

@@ -160,12 +160,14 @@ def _feedback_text(row: Row) -> str:
         f"Your class was graded again outside this notebook: {row.grade.points} of {row.grade.points_max} points.",
         "These results replace those of the cells below, unless your teacher has entered a score.",
     ]
-    if row.grade.reason:  # do not reveal the path on the teacher's machine
-        return "\n".join([*lines, "", row.grade.reason.replace(row.file, Path(row.file).name)])
+    if row.grade.reason:
+        return "\n".join([*lines, "", row.for_student(row.grade.reason)])
     for check in row.grade.checks:
         lines += [
             "",
             f"{check.title}: {check.points} of {check.points_max}",
             *feedback(check).splitlines(),
         ]
+    for remark in row.grade.remarks:
+        lines += ["", f"Remark: {remark}"]
     return "\n".join(lines)

@@ -2,28 +2,26 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Final
 
 from gostore.compat.lab_names import current_lab_name, current_lab_path
 from gostore.core.errors import BadRequest, NotFound
+from gostore.lab.archives import own_files
 from gostore.lab.lms.submitter_identity import (
     SUBMITTED,
     exported_folder,
     is_course,
     moodle_folder,
     nbgrader_place,
-    student_of,
+    submitter_key,
 )
-from gostore.lab.submissions import is_code, is_hidden, is_packed, is_typed
-
-_VENV_FOLDERS: Final = ("bin", "etc", "include", "lib", "lib64", "share", "Include", "Lib", "Scripts")
-"""The folders in which a virtual environment keeps installed code, which is not a student's work."""
+from gostore.lab.submissions import is_code, is_typed, submissions_in_file
 
 
 def submissions_in(paths: Sequence[Path], lab: str = "") -> list[Path]:
-    """Return the given files, and all notebooks and Python files in the given folders, including singly zipped ones.
+    """Return the given files, and all notebooks and Python files in the given folders, also inside zip archives.
 
     From an nbgrader course, only the submissions for the assignment ``lab`` are returned. If a Moodle or Gradescope
     student submitted neither a notebook nor a Python file, their other files are returned, so that the report names the
@@ -42,10 +40,11 @@ def submissions_in(paths: Sequence[Path], lab: str = "") -> list[Path]:
             raise NotFound(f"{path} does not exist")
     if not submissions:
         raise NotFound(f"no notebook and no Python file in {', '.join(map(str, paths))}")
-    return list({file.absolute(): file for file in submissions}.values())
+    distinct = {file.absolute(): file for file in submissions}
+    return [member for file in distinct.values() for member in submissions_in_file(file)]
 
 
-def left_out(paths: Sequence[Path], found: Sequence[Path]) -> list[Path]:
+def left_out(paths: Sequence[Path], found: Sequence[Path], pattern: re.Pattern[str] | None = None) -> list[Path]:
     """Return the files in these folders that belong to students who have no submission in ``found``.
 
     The result is empty for downloads from a learning platform, because :func:`submissions_in` already lists every
@@ -54,21 +53,18 @@ def left_out(paths: Sequence[Path], found: Sequence[Path]) -> list[Path]:
     files = [file for path in paths if path.is_dir() and not is_course(path) for file in _visible(path)]
     if any(_student(file) or nbgrader_place(file) for file in files):
         return []
-    served = {student_of(file, paths) for file in found}
-    return [file for file in files if file not in found and student_of(file, paths) not in served]
+    served = {submitter_key(file, paths, pattern) for file in found}
+    return [file for file in dict.fromkeys(files) if submitter_key(file, paths, pattern) not in served]
 
 
 def _visible(folder: Path) -> list[Path]:
-    files = [file for file in sorted(folder.rglob("*")) if file.is_file()]
-    environments = [file.parent for file in files if file.name == "pyvenv.cfg"]
-    installed = {environment / name for environment in environments for name in _VENV_FOLDERS}
-    files = [file for file in files if installed.isdisjoint(file.parents)]
-    return [file for file in files if not any(map(is_hidden, file.relative_to(folder).parts))]
+    files = [file.relative_to(folder) for file in sorted(folder.rglob("*")) if file.is_file()]
+    return [folder / file for file in own_files(files)]
 
 
 def _inside(folder: Path) -> list[Path]:
     files = _visible(folder)
-    code = [file for file in files if is_code(file) or (not _student(file) and is_packed(file))]
+    code = [file for file in files if is_code(file) or file.suffix.lower() == ".zip"]
     served = {_student(file) for file in code}
     return sorted([*code, *_others(files, served)])
 

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from gostore.compat.lab_names import released_lab_name
 from gostore.core.errors import BadRequest
+from gostore.lab.archives import archive_of
 
 SECRET_BYTES_MIN: Final = 16
 
@@ -102,22 +103,47 @@ def _plain(name: str) -> str:
     return " ".join(re.sub(r"\.\.+", "", text).split())
 
 
-def student_of(file: Path, given: Sequence[Path]) -> str:
+def student_pattern(text: str) -> re.Pattern[str]:
+    """Compile a regular expression whose only group is the student in a file's name. Raises :class:`BadRequest`."""
+    try:
+        pattern = re.compile(text)
+    except re.error as error:
+        raise BadRequest(f"--student-pattern {text}: not a regular expression: {error}") from None
+    if pattern.groups != 1:
+        raise BadRequest(
+            f"--student-pattern {text}: expected one group in parentheses, which is the student, as in '^([^_]+)_'"
+        )
+    return pattern
+
+
+def student_of(file: Path, given: Sequence[Path], pattern: re.Pattern[str] | None = None) -> str:
     """Return an identifier for the student or group that submitted ``file``.
 
-    This is Moodle's participant or group number, the nbgrader student name, or the e-mail addresses in a Gradescope
-    export. Otherwise it is the subfolder below the nearest ``given`` folder, or else the file's name without its
-    suffix.
+    This is what ``pattern`` finds, Moodle's participant or group number, the nbgrader student name, or the e-mail
+    addresses in a Gradescope export. Otherwise it is the subfolder below the nearest ``given`` folder, or else the name
+    of the file or its archive without the suffix.
     """
-    return _platform_identity(file) or _own_path(file, given).name
+    file = archive_of(file)
+    return matched_student(file, given, pattern) or _platform_identity(file) or _own_path(file, given).name
 
 
-def submitter_key(file: Path, given: Sequence[Path]) -> str:
+def submitter_key(file: Path, given: Sequence[Path], pattern: re.Pattern[str] | None = None) -> str:
     """Return a key that only the files of one student share.
 
     Unlike :func:`student_of`, it tells ``ann/clock.py`` from ``bo/clock.py`` if these files were given one by one.
     """
-    return _platform_identity(file) or str(_own_path(file, given).absolute())
+    file = archive_of(file)
+    return matched_student(file, given, pattern) or _platform_identity(file) or str(_own_path(file, given).absolute())
+
+
+def matched_student(file: Path, given: Sequence[Path], pattern: re.Pattern[str] | None) -> str:
+    """Return what ``pattern`` finds in the name of the student's folder, or else of the file; or an empty string."""
+    if pattern is None:
+        return ""
+    file = archive_of(file)
+    own = _own_path(file, given)
+    match = pattern.search(own.name if own in file.parents else file.name)
+    return (match[1] or "") if match else ""
 
 
 def _platform_identity(file: Path) -> str:

@@ -102,8 +102,11 @@ class OpenLab:
 
     def __repr__(self) -> str:
         width = max(len(check.shown_name) for check in self.lab.checks)
-        rows = "\n".join(f"  {check.points} {check.shown_name:<{width}}  {check.title}" for check in self.lab.checks)
-        return f"Lab {self.lab.name}: {self.lab.title}\n{rows}"
+        lines = [f"Lab {self.lab.name}: {self.lab.title}"]
+        for check in self.lab.checks:
+            column = "" if check.name == check.shown_name else f" (in tables of grades: {check.name})"
+            lines.append(f"  {check.points} {check.shown_name:<{width}}  {check.title}{column}")
+        return "\n".join(lines)
 
     def __dir__(self) -> list[str]:
         return ["break_it", "grade", "play", "show", "watch", *(check.shown_name for check in self.lab.checks)]

@@ -28,12 +28,15 @@ class FileKind(NamedTuple):
 
 def check_kind(path: str | os.PathLike[str], kind: FileKind) -> None:
     """Raise ``FileExistsError`` if ``path`` is a regular file that is neither empty nor of this kind."""
-    if not _has_content(path):
-        return
+    if _has_content(path) and not is_of_kind(path, kind):
+        reason = f"it exists and is not {kind.name}, so it was left unchanged; delete it or choose another name"
+        raise FileExistsError(errno.EEXIST, reason, os.fspath(path))
+
+
+def is_of_kind(path: str | os.PathLike[str], kind: FileKind) -> bool:
+    """Return whether the file ``path`` begins as files of this kind do. Raises ``OSError``."""
     with open(path, "rb") as file:
-        if not re.match(kind.head, file.read(HEAD_SIZE_BYTES), re.DOTALL):
-            reason = f"it exists and is not {kind.name}, so it was left unchanged; delete it or choose another name"
-            raise FileExistsError(errno.EEXIST, reason, os.fspath(path))
+        return re.match(kind.head, file.read(HEAD_SIZE_BYTES), re.DOTALL) is not None
 
 
 @contextmanager

@@ -100,8 +100,8 @@ def test_what_came_by_mail_is_graded_or_named(tmp_path: Path) -> None:
                 archive.writestr(each, "x = 1\n")
     given = [tmp_path, tmp_path / "late"]
     found = submissions_in(given)
-    assert [student_of(file, given) for file in found] == ["Ada", "Bob", "Cem", "Jo", "Kim"]
-    assert [file.name for file in left_out(given, found)] == ["Dan.zip", "e.docx"]
+    assert [student_of(file, given) for file in found] == ["Ada", "Bob", "Cem", "Dan", "Dan", "Jo", "Kim"]
+    assert [file.name for file in left_out(given, found)] == ["e.docx"]
 
 
 def test_an_archive_with_one_submission_is_read(tmp_path: Path) -> None:

@@ -1,0 +1,352 @@
+"""``gostore lab grade``: grades submissions, reports its progress, and writes the results in the chosen formats."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
+
+import click
+
+from gostore.cli.common import (
+    FILE,
+    FOLDER,
+    INPUT_FILE,
+    INTERRUPTED,
+    checking_command,
+    print_json,
+    say,
+    seed_option,
+    wants_json,
+)
+from gostore.core.errors import BadRequest, GoStoreError, NotFound
+from gostore.system.process.command_line import split_command
+
+if TYPE_CHECKING:
+    from gostore.lab.labs import Lab
+    from gostore.lab.student_records import ClassRecords, Row, StudentRecord, Submitter
+
+NAMES_MAX: Final = 10
+"""The maximum number of files that a warning lists by name."""
+
+labs_option = click.option("--labs", "folder", help="The folder of the labs.")
+seeds_option = click.option(
+    "--seeds", type=click.IntRange(1, 1_000_000), help="Number of seeds, from --seed on.  [default: set by the lab]"
+)
+
+
+secret_option = click.option(
+    "--secret", metavar="FILE", type=INPUT_FILE,
+    help="A file with your secret: each student is graded with different seeds.",
+)  # fmt: skip
+
+
+class _Outputs(NamedTuple):
+    """The files and the folder that the command writes. Each is None unless its option was given."""
+
+    table: Path | None
+    feedback: Path | None
+    gradescope: Path | None
+    junit: Path | None
+    moodle: Path | None
+    gradebook: Path | None
+
+
+@click.command("grade")
+@click.argument("name")
+@click.argument("files", type=click.Path(path_type=Path), nargs=-1)
+@click.option("--reference", is_flag=True, help="Grade the reference solution.")
+@click.option("--program", metavar="COMMAND", help="Grade a program in any language (docs/protocols/languages.md).")
+@click.option("--break-it", "schedules", is_flag=True, help="Grade the student's schedules that expose planted bugs.")
+@click.option(
+    "--jobs",
+    default=0,
+    type=click.IntRange(0, 256),
+    help="Number of processes; 0: one per CPU core, or per idle core for a single submission.",
+)
+@click.option("--csv", "table", type=FILE, help="Write a table with the points of each student's best file.")
+@click.option("--feedback", metavar="DIR", type=FOLDER, help="Write one HTML page for each student into this folder.")
+@click.option(
+    "--student-pattern", metavar="REGEX",
+    help="Finds the student in a file's name, as its one group. For Canvas: '_(\\d+)_\\d+_'.",
+)  # fmt: skip
+@click.option("--per-file", is_flag=True, help="Count every file, also in the table.")
+@click.option("--gradescope", type=FILE, help="Write Gradescope's results.json.")
+@click.option("--junit", type=FILE, help="Write JUnit XML, which every CI reads.")
+@click.option(
+    "--moodle", metavar="SHEET", type=INPUT_FILE,
+    help="Fill in the grading worksheet that was downloaded from Moodle.",
+)  # fmt: skip
+@click.option(
+    "--gradebook", metavar="FILE", type=INPUT_FILE,
+    help="Replace the automatic grades in nbgrader's gradebook.db, after `nbgrader autograde`.",
+)  # fmt: skip
+@secret_option
+@click.option("--student", metavar="NAME", help="The student's name, from which --secret derives the seeds.")
+@labs_option
+@seed_option
+@seeds_option
+@checking_command
+def lab_grade(
+    name: str, files: tuple[Path, ...], reference: bool, program: str | None, schedules: bool, jobs: int,
+    secret: Path | None, student: str | None, student_pattern: str | None, folder: str | None, seed: int,
+    seeds: int | None, per_file: bool, **written: Path | None,
+) -> None:  # fmt: skip
+    """Grade FILES: notebooks, Python files, zip archives, or folders of them.
+
+    The exit status is 0 if all get full marks, 1 if not, and 2 for a usage error or a failure of the grader. After such
+    a failure or Ctrl-C, the output files contain only the submissions that were graded.
+    """
+    from gostore.lab import reports
+    from gostore.lab.grading.break_it import schedules_lab
+    from gostore.lab.labs import find_lab
+    from gostore.lab.lms.submitter_identity import read_secret, seed_of
+    from gostore.lab.student_records import ClassRecords, Submitter
+
+    entry = find_lab(folder, name)
+    if schedules:
+        entry = schedules_lab(entry)
+    _check_one(files, reference, program)
+    if program is not None:
+        _grade_program(entry, program, seed, seeds)
+    outputs = _Outputs(**written)
+    if reference:
+        submitters = {str(_reference_of(entry)): Submitter("reference", "reference")}
+    else:
+        submitters = _find_submitters(entry, files, student_pattern, ignored=[*outputs, secret])
+    if (len(submitters) > 1 and (outputs.gradescope or student)) or (student and not secret):
+        raise BadRequest("--gradescope and --student are for one FILE only, and --student needs --secret")
+    for file, found in submitters.items():
+        submitters[file] = Submitter(student or found.name, file if per_file else found.key)
+    student_seeds = None
+    if secret is not None:
+        secret_value = read_secret(secret)
+        student_seeds = [seed_of(secret_value, submitter.name, entry.name) for submitter in submitters.values()]
+    records = ClassRecords(submitters)
+    writer = _ResultWriter(entry, records, outputs)
+    try:
+        reports.grade_files(
+            entry,
+            list(map(Path, submitters)),
+            seed=seed,
+            seeds=seeds,
+            jobs=jobs,
+            done=writer.add,
+            own=student_seeds,
+            told=_print_first_failure,
+        )
+    except KeyboardInterrupt:
+        say(f"stopped: {len(records.rows())} of {len(submitters)} submissions are graded")
+        if not records.rows():
+            sys.exit(INTERRUPTED)
+    except GoStoreError as error:
+        say(f"stopped: {len(records.rows())} of {len(submitters)} submissions are graded")
+        writer.finish(error.message)
+        raise
+    if len(submitters) == 1:
+        _show(records.rows()[0])
+    writer.finish()
+    _conclude(records)
+
+
+def _find_submitters(
+    entry: Lab, paths: Sequence[Path], pattern_text: str | None, ignored: Sequence[Path | None]
+) -> dict[str, Submitter]:
+    """Return the submitter of each file to grade. ``ignored`` has the instructor's own files and folders.
+
+    A student without a notebook or Python file is included too, so that the table says what was handed in.
+    """
+    from gostore.lab.lms.submission_folders import left_out, submissions_in
+    from gostore.lab.lms.submitter_identity import matched_student, student_of, student_pattern, submitter_key
+    from gostore.lab.student_records import Submitter
+
+    pattern = None if pattern_text is None else student_pattern(pattern_text)
+    files = submissions_in(paths, entry.name)
+    own = {path.resolve() for path in ignored if path is not None}
+    for file in left_out(paths, files, pattern):
+        if own.isdisjoint([file.resolve(), *file.resolve().parents]) and not _is_earlier_output(file):
+            files.append(file)
+    unmatched = [str(file) for file in files if pattern is not None and not matched_student(file, paths, pattern)]
+    if unmatched:
+        names = ", ".join(unmatched[:NAMES_MAX]) + (", ..." if len(unmatched) > NAMES_MAX else "")
+        say(f"--student-pattern finds no student in {names}; these are named as without the option")
+    return {
+        str(file): Submitter(student_of(file, paths, pattern), submitter_key(file, paths, pattern)) for file in files
+    }
+
+
+def _is_earlier_output(file: Path) -> bool:
+    """Return whether this command has written ``file``, as it has if an instructor keeps the table in the folder."""
+    from gostore.lab.feedback_pages import FEEDBACK_PAGE
+    from gostore.lab.reports import GRADE_TABLE, JUNIT_REPORT
+    from gostore.system.files.output_files import is_of_kind
+
+    try:
+        return any(is_of_kind(file, kind) for kind in (GRADE_TABLE, FEEDBACK_PAGE, JUNIT_REPORT))
+    except OSError:  # grading reports a file that cannot be read
+        return False
+
+
+class _ResultWriter:
+    """Prints the progress, and writes the outputs.
+
+    The table and a student's page are written as soon as possible, in case of an interrupt. The constructor opens or
+    checks every output, so that a wrong one is refused before grading starts.
+    """
+
+    def __init__(self, entry: Lab, records: ClassRecords, outputs: _Outputs) -> None:
+        from gostore.lab.feedback_pages import FeedbackFolder
+        from gostore.lab.lms.moodle import read_moodle
+        from gostore.lab.lms.nbgrader_gradebook import open_gradebook
+        from gostore.lab.reports import GRADE_TABLE, GRADESCOPE_RESULTS, JUNIT_REPORT
+        from gostore.system.files.output_files import check_kind
+
+        self._records = records
+        self._outputs = outputs
+        self._sheet = None if outputs.moodle is None else read_moodle(outputs.moodle)
+        self._book = None if outputs.gradebook is None else open_gradebook(outputs.gradebook)
+        kinds = [(outputs.table, GRADE_TABLE), (outputs.gradescope, GRADESCOPE_RESULTS), (outputs.junit, JUNIT_REPORT)]
+        for file, kind in kinds:
+            if file is not None:
+                file.parent.mkdir(parents=True, exist_ok=True)
+                check_kind(file, kind)
+        self._pages = None
+        if outputs.feedback is not None:
+            self._pages = FeedbackFolder(outputs.feedback, entry, records.submitters.values())
+        self._graded = 0
+        self._began_s = time.monotonic()
+
+    def add(self, row: Row) -> None:
+        """Take the grade of one file."""
+        from gostore.lab.reports import write_csv
+
+        self._graded += 1
+        record = self._records.add(row)
+        if record is not None and self._outputs.table is not None:
+            write_csv(self._records.final(), self._outputs.table)
+        if record is not None and self._pages is not None:
+            self._pages.write(record)
+        if len(self._records.submitters) > 1:
+            self._print_progress(row)
+
+    def _print_progress(self, row: Row) -> None:
+        count = len(self._records.submitters)
+        left_s = (time.monotonic() - self._began_s) / self._graded * (count - self._graded)
+        left = f", {left_s / 60:.0f} min left" if left_s >= 60 else ""
+        points = f"{row.grade.points:>3} of {row.grade.points_max}"
+        say(f"[{self._graded}/{count}{left}] {points}  {row.file}  {row.error}".rstrip())
+        for remark in row.grade.remarks:
+            say(f"    note: {remark}")
+
+    def finish(self, failure: str = "") -> None:
+        """Write the remaining outputs. ``failure`` says why the grader has stopped early."""
+        from gostore.lab import reports
+
+        rows, outputs = self._records.rows(), self._outputs
+        if outputs.gradescope is not None and failure:
+            reports.write_gradescope_failure(failure, outputs.gradescope)
+        elif outputs.gradescope is not None:
+            reports.write_gradescope(rows[0], outputs.gradescope)
+        if outputs.junit is not None:
+            reports.write_junit(rows, outputs.junit, failure)
+        self._fill_platforms()
+
+    def _fill_platforms(self) -> None:
+        """Write the grades into Moodle's worksheet and nbgrader's database, which choose among a student's files."""
+        from gostore.lab.lms.moodle import fill_moodle
+        from gostore.lab.lms.nbgrader_gradebook import fill_gradebook
+
+        # A platform has one grade for each name, also with --per-file. It is final when all files of that name are.
+        submitters = self._records.submitters
+        graded = {row.file: row for row in self._records.rows()}
+        waiting = {submitter.name for file, submitter in submitters.items() if file not in graded}
+        rows = [row for file, row in graded.items() if submitters[file].name not in waiting]
+        if self._sheet is not None and rows:
+            filled = fill_moodle(rows, self._sheet)
+            people = f"{filled.people} of {len(self._sheet.people)} people"
+            say("\n".join([f"{people} in {self._sheet.file} have a grade from this run", *filled.lost, *filled.upload]))
+        if self._book is not None:
+            say("\n".join(fill_gradebook(rows, self._book)))
+
+
+def _conclude(records: ClassRecords) -> None:
+    """Print the result for ``--json``, and exit with an error status unless every student has full marks."""
+    from gostore.lab import reports
+
+    rows, students = records.rows(), records.so_far()
+    _warn_not_counted(students)
+    if len(records.submitters) == 1:
+        print_json(reports.as_figures(rows[0]))
+    else:
+        counted = {record.best.file for record in students}
+        details = [
+            {"file": row.file, "error": row.error, "student": records.submitters[row.file].name}
+            | {"counts": row.file in counted}
+            | reports.as_figures(row)
+            for row in rows
+        ]
+        points = sum(row.grade.points for row in rows)
+        points_max = sum(row.grade.points_max for row in rows)
+        print_json({"points": points, "points_max": points_max, "checks": [], "submissions": details})
+    if len(rows) < len(records.submitters):
+        sys.exit(INTERRUPTED)
+    if any(record.best.grade.points < record.best.grade.points_max for record in students):
+        sys.exit(1)
+
+
+def _warn_not_counted(students: Sequence[StudentRecord]) -> None:
+    """Name the solutions that a better one has replaced, since a folder may hold the work of several students."""
+    for record in students:
+        if names := ", ".join(row.file for row in record.replaced):
+            say(f"{record.best.file} counts instead of {names}; if these are from different students, use --per-file")
+
+
+def _reference_of(entry: Lab) -> Path:
+    from gostore.lab.labs import NO_SOLUTIONS
+
+    file = entry.reference
+    if not file.is_file():
+        raise NotFound(f"lab {entry.name} has no reference.py. {NO_SOLUTIONS}")
+    return file
+
+
+def _print_first_failure(failed: Any) -> None:
+    """Print a submission's first failed check while the other checks are still running."""
+    say(f"{failed.title}: {failed.told[0]}\nRunning the remaining checks.")
+
+
+def _check_one(files: tuple[Path, ...], reference: bool, program: str | None) -> None:
+    if [bool(files), reference, program is not None].count(True) != 1:
+        raise BadRequest("name a FILE to grade, or pass --reference or --program")
+
+
+def _grade_program(entry: Lab, command: str, seed: int, seeds: int | None) -> NoReturn:
+    """Grade an external program instead of a class, print the result, and exit with the usual status."""
+    from gostore.lab import reports
+    from gostore.lab.grading.grader import grade
+    from gostore.programs.program import program
+
+    row = reports.Row(
+        command, grade(entry, program(split_command(command)), seed=seed, seeds=seeds, told=_print_first_failure)
+    )
+    _show(row)
+    print_json(reports.as_figures(row))
+    sys.exit(int(row.grade.points < row.grade.points_max))
+
+
+def _show(row: Row) -> None:
+    from gostore.lab import reports
+
+    for outcome in row.grade.checks:
+        value = f"   ({outcome.value:g})" if outcome.value is not None else ""
+        mark = "ok  " if outcome else "FAIL" if outcome.message else "part"
+        click.echo(f"{mark} {outcome.points}/{outcome.points_max}  {outcome.title}{value}")
+        if outcome.told:
+            click.echo("\n".join(f"     {line}" for line in reports.feedback(outcome).splitlines()))
+    for remark in row.grade.remarks:
+        click.echo(f"note: {remark}")
+    if not wants_json() and (line := reports.glossary_pointer(row.grade.checks)):
+        click.echo(line)
+    click.echo(f"{row.grade.points} of {row.grade.points_max} points")
