@@ -8,6 +8,8 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from tests.plain_installation import all_commands
+
 ROOT = Path(__file__).parent.parent
 
 
@@ -75,3 +77,11 @@ def test_the_quick_tests_cover_every_package():
     for package in packages:
         places = {Path("tests", package), Path("tests", f"test_{package.name}.py")}
         assert any(entry.is_relative_to(place) for entry in entries for place in places), package
+
+
+def test_ci_tries_every_command_in_an_installation_without_extras():
+    names = re.findall(r"^## `gostore (.+)`$", read("docs/reference/command-line.md"), re.M)
+    assert len(names) > 40
+    tried = [f"{command} " for command in all_commands()]
+    assert [name for name in names if not any(command.startswith(f"{name} ") for command in tried)] == []
+    assert "-m tests.plain_installation" in read(".ci/commands")

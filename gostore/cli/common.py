@@ -13,9 +13,10 @@ from typing import Any, Final
 import click
 
 from gostore.client.status import health
-from gostore.core.errors import GoStoreError, Timeout, Unavailable
+from gostore.core.errors import GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.glossary import pointer
 from gostore.core.verdict import USAGE_STATUS
+from gostore.system.extras import missing_extra
 from gostore.system.files.input_limits import LimitExceeded
 
 INTERRUPTED: Final = 130
@@ -89,7 +90,7 @@ def clear_errors(function: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(function)
     def run(*args: Any, as_json: bool = False, **kwargs: Any) -> Any:
         try:
-            return function(*args, **kwargs)
+            return _naming_missing_extras(function, *args, **kwargs)
         except GoStoreError as error:
             words = "" if as_json else pointer(error.message)
             print_json({"error": error.code, "message": error.message, "definite": error.definite})
@@ -103,6 +104,16 @@ def clear_errors(function: Callable[..., Any]) -> Callable[..., Any]:
             ) from None
 
     return run
+
+
+def _naming_missing_extras(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Call a command. If it imports an optional package that is missing, raise an error that says what to install."""
+    try:
+        return function(*args, **kwargs)
+    except ModuleNotFoundError as error:
+        if remedy := missing_extra(error):
+            raise NotSupported(f"this command {remedy}") from None
+        raise
 
 
 def wants_json() -> bool:

@@ -37,16 +37,15 @@ lab.add_command(lab_grade)
 @command
 def lab_list(folder: str | None) -> None:
     """List the labs with their points and titles."""
-    from gostore.lab import find_labs, labs_folder
+    from gostore.lab.labs import describe_labs, labs_folder
 
-    labs = find_labs(labs_folder(folder))
-    for entry in labs:
-        click.echo(f"{entry.name:<22} {entry.points_max:>3} points   {entry.title}")
-    rows = [
-        {"name": e.name, "title": e.title, "names": list(e.names), "slot": e.slot, "points_max": e.points_max}
-        | {"hours": e.hours, "requires": list(e.requires)}
-        for e in labs
-    ]
+    rows = describe_labs(labs_folder(folder))
+    for row in rows:
+        points = "?" if row["points_max"] is None else row["points_max"]
+        click.echo(f"{row['name']:<22} {points:>3} points   {row['title']}")
+    for row in rows:
+        if "error" in row:
+            say(row["error"])
     print_json({"labs": rows})
 
 

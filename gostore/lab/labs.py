@@ -35,11 +35,12 @@ from typing import Any, Final
 
 from gostore.check.specification import Specification
 from gostore.compat.lab_names import check_names, current_lab_name, released_lab_name
-from gostore.core.errors import BadRequest, NotFound
+from gostore.core.errors import BadRequest, NotFound, NotSupported
 from gostore.faults.generators import FaultModel
 from gostore.lab.checks import Check, checks_of, place_in
 from gostore.materials import folder
 from gostore.protocol.roles import roles_in
+from gostore.system.extras import missing_extra
 
 KINDS: Final = ("class", "protocol")
 
@@ -160,6 +161,24 @@ def _labs_at(directory: Path) -> Path | None:
 def find_labs(where: Path) -> list[Lab]:
     """Load all labs in a folder, sorted by name."""
     return [load_lab(where, name) for name in _folder_names(where)]
+
+
+def describe_labs(where: Path) -> list[dict[str, Any]]:
+    """Return the settings and the points of all labs in a folder, as ``gostore lab list --json`` prints them.
+
+    Only the points need a lab's checks. If these need a package that is missing, ``points_max`` is None and ``error``
+    says what to install.
+    """
+    rows = []
+    for name in _folder_names(where):
+        about = _about(where / name / "lab.toml")
+        row = {"name": name, **{key: about[key] for key in ("title", "names", "slot", "hours", "requires")}}
+        try:
+            row["points_max"] = load_lab(where, name).points_max
+        except NotSupported as error:
+            row |= {"points_max": None, "error": error.message}
+        rows.append(row)
+    return rows
 
 
 def find_lab(given: str | Path | None, name: str) -> Lab:
@@ -318,7 +337,8 @@ def load_module(lab: Path, name: str) -> ModuleType:
     """Execute one of a lab's Python files and return it as a module. Its top level can import the others.
 
     Its ``assert`` statements grade submissions, so they are kept even under ``PYTHONOPTIMIZE``. Raises ``NotFound`` if
-    the file is missing, and :class:`BadRequest`, with the line number, if executing it fails.
+    the file is missing, and :class:`BadRequest`, with the line number, if executing it fails. Raises
+    ``NotSupported`` if it imports an optional dependency of GoStore that is not installed.
     """
     file = lab / f"{name}.py"
     if not file.is_file():
@@ -329,6 +349,8 @@ def load_module(lab: Path, name: str) -> ModuleType:
         with _importing_from(lab):
             exec(_compiled(file.read_bytes(), str(file)), vars(module))
     except Exception as error:
+        if remedy := missing_extra(error):
+            raise NotSupported(f"lab {lab.name} {remedy}") from None
         text = error.msg if isinstance(error, SyntaxError) else str(error)
         raise BadRequest(f"{lab.name}/{place_in(str(file), error)}: {type(error).__name__}: {text}") from error
     return module
