@@ -40,7 +40,7 @@ EXTRAS = {
 LAB = [
     "jupyterlab",
     f"--ServerApp.root_dir={ROOT}",
-    "--LabApp.default_url=/lab/tree/notebooks/01_first_cluster.ipynb",
+    "--LabApp.default_url=/lab/tree/notebooks/00_contents.ipynb",
     "--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate",
     *(["--allow-root"] if hasattr(os, "geteuid") and os.geteuid() == 0 else []),
 ]

@@ -13,7 +13,6 @@ import pkgutil
 import re
 import sys
 import tokenize
-import tomllib
 import typing
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
@@ -355,25 +354,6 @@ def faults() -> str:
     return _with_table("protocols/faults.md", [("fault", "effect", *FAULT_INJECTORS), *rows])
 
 
-def teaching() -> str:
-    """Return teaching.md, with the hours and prerequisites in its course plans taken from each ``lab.toml``."""
-    text = (DOCS / "teaching/teaching.md").read_text(encoding="utf-8")
-    return re.sub(r"(?m)(?<=\| hours \| builds on \| reading \|\n)(?:\|.*\n)+", lambda table: _plan(table[0]), text)
-
-
-def _plan(table: str) -> str:
-    """Fill in the rows of a plan. A lab's hours are divided equally among the weeks that name it."""
-    labs = {file.parent.name[:2]: tomllib.loads(file.read_text("utf-8")) for file in ROOT.glob("labs/*/lab.toml")}
-    rule, *rows = table.splitlines()
-    weeks = [[cell.strip() for cell in row.split("|")[1:-1]] for row in rows]
-    numbers = [re.findall(r"\b\d\d\b", cells[3]) for cells in weeks]
-    for cells, named in zip(weeks, numbers, strict=True):
-        hours = sum(labs[number]["hours"] / sum(number in week for week in numbers) for number in named)
-        cells[4:6] = f"{hours:g}", ", ".join(one for number in named for one in labs[number].get("requires", ()))
-    rows = [f"| {' | '.join(cells)} |".replace("|  |", "| |") for cells in weeks]
-    return "\n".join([rule, *rows, ""])
-
-
 def _package_row(folder: str, counted: list[str]) -> str:
     about = _cell(_first_line(ROOT / "gostore" / folder / "__init__.py").partition(". ")[0].rstrip("."))
     about = about if folder else "Composes a node from its settings and its environment"
@@ -432,13 +412,24 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "reference/settings.md": settings,
     "reference/command-line.md": commands,
     "development/map.md": source_map,
-    "teaching/teaching.md": teaching,
     "reference/limits.md": limits,
     "protocols/faults.md": faults,
 }
+
+
+def write_course() -> None:
+    """Write the parts of notebooks, labs and pages that follow from ``course.toml``."""
+    sys.path.append(str(ROOT))  # as a script, this file is not in the package docs
+    from docs.course_pages import course_files
+
+    for file, text in course_files().items():
+        if not file.exists() or file.read_text(encoding="utf-8") != text:
+            file.write_text(text, encoding="utf-8")
+            sys.stdout.write(f"{file}\n")
 
 
 if __name__ == "__main__":
     for name, page in PAGES.items():
         (DOCS / name).write_text(page(), encoding="utf-8")
         sys.stdout.write(f"{DOCS / name}\n")
+    write_course()

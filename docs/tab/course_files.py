@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote
 
+from docs.course import CONTENTS, read_course
 from docs.links import LINK, headings_of, prose_of, target_of
 
 ROOT: Final = Path(__file__).resolve().parents[2]
@@ -61,9 +62,13 @@ def write_files(folder: Path) -> dict[str, list[tuple[str, str]]]:
 
 def _places() -> dict[Path, str]:
     """Map each file of the site to its path there: notebooks, tasks, the pages that they link to, and pictures."""
-    places = {file: file.name for file in sorted(ROOT.glob("notebooks/*.ipynb")) if file.name[:2] in NOTEBOOKS}
-    for book in sorted(ROOT.glob("labs/*/*.ipynb")):
-        places |= {file: f"{file.parent.name}/{file.name}" for file in (book, book.with_name("README.md"))}
+    places = {CONTENTS: CONTENTS.name}
+    for unit in read_course().units.values():
+        if unit.is_lab:
+            folder = unit.file.parent
+            places |= {file: f"{folder.name}/{file.name}" for file in (folder / f"{folder.name}.ipynb", unit.file)}
+        elif unit.number in NOTEBOOKS:
+            places[unit.file] = unit.file.name
     for page in _linked(places, (".md",)):
         if page.is_relative_to(ROOT / "docs"):
             places[page] = f"docs/{page.name}"
@@ -105,7 +110,8 @@ def _adapt(book: dict[str, Any], file: Path, places: Mapping[Path, str]) -> dict
         else:
             cell["source"] = _relink(source, file, places)
         cells.append(cell)
-    cells.insert(1, _markdown("in-a-tab", FIRST))
+    if file != CONTENTS:
+        cells.insert(1, _markdown("in-a-tab", FIRST))
     # A student's copy keeps this value, so busy.js can tell when the site has a corrected notebook.
     edition = hashlib.sha256(json.dumps([cell["source"] for cell in cells]).encode()).hexdigest()[:16]
     kernel = {"display_name": "Python (Pyodide)", "language": "python", "name": "python"}

@@ -9,7 +9,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-NOTEBOOK = "notebooks/01_first_cluster.ipynb"
+NOTEBOOK = "notebooks/00_contents.ipynb"
 START_TIMEOUT_S = 300
 POLL_S = 0.2
 

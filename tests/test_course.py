@@ -1,0 +1,54 @@
+"""The course has every notebook and lab, in a possible order, and what is generated from it is current."""
+
+import re
+
+import pytest
+
+from docs.course import CONTENTS, ROOT, read_course
+from docs.course_pages import course_files, lab_hours
+
+COURSE = read_course()
+
+
+def assert_prerequisites_come_first(names):
+    done = set()
+    for name in names:
+        assert set(COURSE.units[name].requires) <= done, name
+        done.add(name)
+
+
+def test_every_notebook_and_lab_is_in_the_course_once():
+    files = [unit.file for part in COURSE.parts for unit in part.units]
+    existing = {*ROOT.glob("notebooks/*.ipynb"), *ROOT.glob("labs/*/README.md")} - {CONTENTS}
+    assert sorted(files) == sorted(existing), "add the missing ones to docs/course.toml"
+
+
+def test_every_unit_comes_after_its_prerequisites_and_has_goals():
+    assert_prerequisites_come_first(COURSE.units)
+    assert [name for name, unit in COURSE.units.items() if not 2 <= len(unit.goals) <= 3] == []
+
+
+def test_the_learners_path_begins_the_course():
+    learn = COURSE.paths[0]["units"]
+    assert learn == list(COURSE.units)[: len(learn)]
+
+
+@pytest.mark.parametrize("schedule", COURSE.schedules, ids=lambda schedule: schedule["title"])
+def test_a_schedule_keeps_its_weekly_hours_and_has_prerequisites_first(schedule):
+    assert len(schedule["weeks"]) == (12 if "twelve" in schedule["title"] else 10)
+    for week in schedule["weeks"]:
+        assert 0 < lab_hours(COURSE, schedule, week) <= schedule["lab_hours_max"], week
+    assert_prerequisites_come_first(name for week in schedule["weeks"] for name in week["units"])
+
+
+def test_a_text_builds_only_on_the_labs_that_the_course_requires():
+    for unit in COURSE.units.values():
+        if unit.is_lab:
+            opening = unit.file.read_text(encoding="utf-8").partition("<!--")[0]
+            sentences = " ".join(one for one in opening.split(". ") if "builds" in one)
+            assert re.findall(r"\blab \d\d\b", sentences) == [name for name in unit.requires if name.startswith("lab")]
+
+
+def test_the_generated_parts_are_current():
+    old = [file.name for file, text in course_files().items() if file.read_text(encoding="utf-8") != text]
+    assert old == [], "run python docs/generate.py"
