@@ -16,6 +16,7 @@ from typing import Any, Final, cast
 
 from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_keywords
+from gostore.core.default_seed import choose_seed
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.explore.counterexample_token import budget_of
@@ -116,7 +117,7 @@ def search(
             with interrupts.allowed():
                 config = replace(setup_for(spec, start), reductions=reductions, simulations=options.simulations)
                 if is_random:
-                    parts = sample(config, budget, 0 if seed is None else seed, partial(limits_until, end_s))
+                    parts = sample(config, budget, choose_seed(seed), partial(limits_until, end_s))
                 elif mode == "simulation":
                     parts = list(simulate_properties(config, cast(int, seed), partial(limits_until, end_s)))
                 else:

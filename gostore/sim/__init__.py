@@ -41,7 +41,8 @@ DEFAULT_NODES: Final = 5
 @overload
 def simulate(
     what: int | None = ..., /, *, nodes: int | None = ..., protocol: None = ...,
-    seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
+    seed: int | str | None = ..., name: str = ..., timeout_s: float = ...,
+    latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
     callbacks_max: int = ..., hashed: bool = ..., service_time: None = ..., regions: Any = ..., bandwidth: Any = ...,
     placement: type | None = ..., policies: Mapping[str, type] | None = ...,
@@ -52,7 +53,8 @@ def simulate(
     what: ProtocolArgument | Specification, /, nodes: NodesArgument | None = ..., *,
     byzantine: Mapping[Any, type | Role | str] | None = ...,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
-    seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
+    seed: int | str | None = ..., name: str = ..., timeout_s: float = ...,
+    latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
     callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ..., regions: Any = ..., bandwidth: Any = ...,
     actions_per_s_max: float | None = ...,
@@ -63,7 +65,8 @@ def simulate(
     protocol: ProtocolArgument | Specification,
     byzantine: Mapping[Any, type | Role | str] | None = ...,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
-    seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
+    seed: int | str | None = ..., name: str = ..., timeout_s: float = ...,
+    latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
     callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ..., regions: Any = ..., bandwidth: Any = ...,
     actions_per_s_max: float | None = ...,
@@ -73,7 +76,8 @@ def simulate(
     *, nodes: Mapping[str, type | Role],
     byzantine: Mapping[Any, type | Role | str] | None = ...,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
-    seed: int | str = ..., name: str = ..., timeout_s: float = ..., latency: Any = ..., net: NetConfig | None = ...,
+    seed: int | str | None = ..., name: str = ..., timeout_s: float = ...,
+    latency: Any = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
     callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ..., regions: Any = ..., bandwidth: Any = ...,
     actions_per_s_max: float | None = ...,
@@ -83,7 +87,7 @@ def simulate(
     /,
     nodes: NodesArgument | Mapping[str, type | Role] | None = None,
     *,
-    seed: int | str = 0,
+    seed: int | str | None = None,
     protocol: ProtocolArgument | Specification | None = None,
     others: Mapping[str, type | Role] | None = None,
     byzantine: Mapping[Any, type | Role | str] | None = None,
@@ -110,15 +114,16 @@ def simulate(
 
     ``gs.simulate(Register, 3)`` runs your own class instead of the store. The cluster can also be started with
     ``async with``, ``with`` or ``start_sync()``. Time is virtual. ``seed`` and your calls determine everything that
-    happens, so every run is reproducible.
+    happens, so every run is reproducible. The default seed is 0 or, within a row of a sweep, the row's.
 
     ``byzantine``: a class, ``"silent"`` or ``"twins"`` for each Byzantine node; see :class:`~gostore.Specification`.
     ``what``, ``nodes``, ``protocol``, ``others``, ``channels``, ``placement``, ``policies``, ``services``, ``settings``
     and ``timeout_s`` have the same meaning as in :func:`gostore.launch.launch`.
 
     ``latency`` sets the delay of messages between nodes, in seconds. It is a number, a list of measured times, a
-    distribution of ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver`` and ``message``, or
-    a table of regions such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``. The defaults are in
+    distribution of ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver``, ``message``,
+    ``sender_label`` and ``receiver_label``, or a table of regions or of a graph's labels: a DataFrame, or a dictionary
+    such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``. The defaults are in
     ``docs/protocols/simulation.md``.
 
     ``regions`` places nodes in the regions of that table, and ``bandwidth`` limits the bytes per second that each node
@@ -149,12 +154,12 @@ def simulate(
     refuse_cluster()
     from gostore.cluster_arguments import cluster_arguments
     from gostore.config import refuse_misspelled
-    from gostore.core.user_arguments import from_numpy_scalar
+    from gostore.core.default_seed import choose_seed
     from gostore.sim.base import SimOptions
 
     refuse_misspelled(simulate, settings)
     given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels, byzantine)
-    count, seed = DEFAULT_NODES if given is None else given, from_numpy_scalar(seed)
+    count, seed = DEFAULT_NODES if given is None else given, choose_seed(seed)
     options = SimOptions(
         seed,
         name,

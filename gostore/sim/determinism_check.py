@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from itertools import zip_longest
 from typing import Any, Final, NamedTuple, NoReturn
 
+from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
 from gostore.protocol.value_walk import DEPTH_MAX, is_deeper, is_plain_value
@@ -105,7 +106,7 @@ class DeterminismResult(Verdict):
         return "\n".join([self.summary, *self.violation.splitlines()[1:]])
 
 
-def check_determinism(run: Callable[[Any], object], seed: int | str = 0) -> DeterminismResult:
+def check_determinism(run: Callable[[Any], object], seed: int | str | None = None) -> DeterminismResult:
     """Call ``run(seed)`` twice, and compare every callback, packet and fault of the simulations that it creates.
 
     If ``run`` returns plain values, such as numbers, strings and lists, these are compared too. Both calls happen in
@@ -114,6 +115,7 @@ def check_determinism(run: Callable[[Any], object], seed: int | str = 0) -> Dete
     """
     if not callable(run):
         raise BadRequest(f"run must be a function that simulates the given seed, got {run!r:.100}")
+    seed = choose_seed(seed)
     (first, first_result), (second, second_result) = _traced(run, seed), _traced(run, seed)
     violation = _first_difference(first, second, seed)
     is_comparable = not is_deeper([first_result], DEPTH_MAX) and is_plain_value(first_result)

@@ -32,6 +32,7 @@ from gostore.check.property_names import describe_properties
 from gostore.check.shrinking import minimal_subset
 from gostore.check.specification import Specification, normalize_checks
 from gostore.cluster_arguments import cluster_arguments
+from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.core.verdict import (
@@ -490,7 +491,10 @@ def _fault_plan(system: Any, options: Mapping[str, Any], faults: FaultKinds | No
 
 
 def _seed_list(seeds: Any) -> list[int | str]:
-    given = range(seeds) if type(seeds) is int else seeds
+    given = seeds
+    if type(seeds) is int:
+        first = seeds * int(choose_seed(None))  # the rows of a sweep share no seed
+        given = range(first, first + seeds)
     listed = list(islice(given, SEEDS_MAX + 1)) if isinstance(given, Iterable) and not isinstance(given, str) else []
     if not 1 <= len(listed) <= SEEDS_MAX:
         raise BadRequest(f"seeds must be a number from 1 to {SEEDS_MAX:,}, or a list of seeds, got {seeds!r:.60}")

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
 
 from gostore.check.history import Operation
 from gostore.client.nodes import NodeHandle, ProcessState
+from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported
 from gostore.core.events import Event, Events
 from gostore.core.sync_wrappers import sync_twin
-from gostore.core.user_arguments import from_numpy_scalar
 from gostore.faults.injector import cover_new_nodes
 from gostore.faults.scripted_scenario import Schedule
 from gostore.protocol.class_loading import Runnable
@@ -51,7 +51,7 @@ _is_scheduled: Final = ContextVar("is_scheduled", default=False)
 
 
 def simulate_hosts(
-    hosts: Mapping[str, Program | Host], *, seed: int | str = 0, model: str = "register",
+    hosts: Mapping[str, Program | Host], *, seed: int | str | None = None, model: str = "register",
     private_modules: Iterable[str] = (), name: str = "gostore", latency: Any = None, net: NetConfig | None = None,
     processor: Processor | None = None, virtual_s_max: float = VIRTUAL_S_MAX, callbacks_max: int = CALLBACKS_MAX,
     regions: Any = None, bandwidth: Any = None,
@@ -76,7 +76,7 @@ def simulate_hosts(
     for package in packages:
         check_private_package(package)
     options = SimOptions(
-        from_numpy_scalar(seed),
+        choose_seed(seed),
         name,
         net,
         processor,

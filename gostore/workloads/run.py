@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from gostore.check.history import History, Operation, Outcome
+from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, outcome_of
@@ -95,7 +96,7 @@ def workload(
     latency_dist: str = "constant",
     faults: Iterable[str] = (),
     interval_s: float = 10.0,
-    seed: int | str = 1,
+    seed: int | str | None = None,
     topology: str = "grid",
     consistency_model: str = "strict-serializable",
     key_count: int = 10,
@@ -151,6 +152,7 @@ def workload(
          "max_txn_length": max_txn_length, "max_writes_per_key": max_writes_per_key, "availability": availability},
     )  # fmt: skip
     net = network(latency_ms, latency_dist)
+    seed = choose_seed(seed, default=1)
 
     def once() -> Result:
         return _perform(simulate(nodes, protocol=node_program, seed=seed, name=name, net=net), kind, plan)

@@ -2,8 +2,8 @@
 
 An input has a name such as ``file:data.csv``, and a state, which is a hash of its content. Python's audit events (PEP
 578) report files, folders, processes and connections; tests for existence and ``os.environ`` are wrapped. Only a worker
-process is observed, because neither can be undone. A file that a compiled library opens by itself is not seen, so a row
-also lists the loaded libraries that may do so.
+process is observed, because neither can be undone. A file that compiled code opens by itself is not seen here;
+:mod:`gostore.experiments.sweeps.named_files` covers those whose names are known.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 from importlib.machinery import EXTENSION_SUFFIXES
 from os import getcwd, stat  # the originals, because a simulated host replaces the attributes of `os`
 from pathlib import Path
-from stat import S_IFMT, S_ISREG
+from stat import S_IFMT, S_ISDIR, S_ISREG
 from types import FrameType, ModuleType
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
@@ -34,24 +34,21 @@ UNKNOWN: Final = "unknown"
 """The kind of an input whose state cannot be determined. The rest of its name is the reason."""
 
 LIBRARY: Final = "library:"
-"""The prefix of a compiled library that may have read files unseen. A sweep names it when it reuses the row."""
+"""The prefix of a compiled library that a row has loaded. A sweep names it when it reuses the row."""
+
+READER: Final = "reader"
+"""The kind of a loaded module of :data:`_FILE_READERS`."""
+
+OUTPUT: Final = "output:"
+"""The prefix of a file that a row has written. It is no input merely because the function names it."""
 
 _FILE_READERS: Final = (
     *("h5py", "tables", "netCDF4", "polars", "duckdb", "lxml.etree", "cv2"),
     *("pyarrow.csv", "pyarrow.json", "pyarrow.feather", "pyarrow.parquet", "pyarrow.dataset"),
 )
-"""The modules that exist to read files, and do so unseen. A row that has loaded one is never reused."""
+"""The modules that exist to read files, and do so unseen. Their rows are reused only with ``inputs=``."""
 
-_UNDERSTOOD: Final = frozenset(
-    {
-        *("numpy", "pandas", "pyarrow", "scipy", "matplotlib", "contourpy", "kiwisolver", "PIL"),
-        *("msgpack", "uvloop", "greenlet", "psutil", "cryptography", "google_crc32c", "xxhash"),
-        *("aiohttp", "frozenlist", "multidict", "propcache", "pycares", "yarl", "tornado", "yaml", "markupsafe"),
-    }
-)
-"""The compiled packages that open a user's files through Python, if at all, apart from :data:`_FILE_READERS`."""
-
-_MISSING: Final = "missing"
+MISSING: Final = "missing"
 
 _READS: Final = {"open": "file", "os.listdir": "folder", "os.scandir": "folder"}
 _OPAQUE: Final = {
@@ -65,7 +62,7 @@ _MACHINERY: Final = (
 )
 """The modules whose reads are not inputs: they load code, which has its own hash, or run GoStore's own processes."""
 
-_SYSTEM_FOLDERS: Final = ("/proc/", "/sys/", "/dev/", *(folder + os.sep for folder in INSTALLED))
+SYSTEM_FOLDERS: Final = ("/proc/", "/sys/", "/dev/", *(folder + os.sep for folder in INSTALLED))
 
 _Signature = tuple[int, ...] | None
 
@@ -81,6 +78,8 @@ class InputRecorder:
         self.has_set_variable = False
         self._module_count = 0
         self._libraries: Inputs = {}
+        self._own_packages = _compiled_packages()
+        self._outputs: Inputs = {}
         self._hash_once = functools.lru_cache(INPUTS_MAX)(lambda name, signature: state_of(name))
         events = {*_READS, *_OPAQUE, "sqlite3.connect", "os.putenv", "os.unsetenv"}
 
@@ -98,13 +97,13 @@ class InputRecorder:
 
     def take(self) -> Inputs:
         """Return the recorded inputs, and begin a new record."""
-        states, paths = self._states, self._paths
-        self._states, self._paths, self._written = {}, {}, set()
+        states, paths, outputs = self._states, self._paths, self._outputs
+        self._states, self._paths, self._written, self._outputs = {}, {}, set(), {}
         self.has_set_variable = False
         for (kind, path), signature in paths.items():
             name = f"{kind}:{path}"
             if signature is None:
-                states[name] = _MISSING
+                states[name] = MISSING
             elif (now := _signature_of(path)) is None:
                 continue  # a temporary file
             elif kind == "path" or now == signature:
@@ -114,8 +113,10 @@ class InputRecorder:
         if len(states) > INPUTS_MAX:
             return unknown(f"the function reads more than {INPUTS_MAX:,} files")
         if self._module_count != len(sys.modules):
-            self._module_count, self._libraries = len(sys.modules), _unobserved_libraries()
-        return states | self._libraries
+            self._module_count = len(sys.modules)
+            self._libraries = {LIBRARY + name: "" for name in sorted(_compiled_packages() - self._own_packages)}
+            self._libraries |= {f"{READER}:{name}": "" for name in _FILE_READERS if name in sys.modules}
+        return states | outputs | self._libraries
 
     def add_path(self, kind: str, given: Any, flags: int = os.O_RDONLY) -> None:
         """Record an access to a path. It is hashed later, because a simulation may be running now."""
@@ -124,9 +125,11 @@ class InputRecorder:
         path = os.fsdecode(given)
         if getcwd() != self._folder:
             path = os.path.join(getcwd(), path)
+        if flags & (os.O_TRUNC | os.O_EXCL | os.O_WRONLY) and len(self._outputs) < INPUTS_MAX:
+            self._outputs[OUTPUT + path] = ""
         if flags & (os.O_TRUNC | os.O_EXCL):
             self._written.add(path)
-        elif not flags & os.O_WRONLY and path not in self._written and not path.startswith(_SYSTEM_FOLDERS):
+        elif not flags & os.O_WRONLY and path not in self._written and not path.startswith(SYSTEM_FOLDERS):
             self._paths.setdefault((kind, path), _signature_of(path))
 
     def _on_event(self, event: str, arguments: tuple[Any, ...]) -> None:
@@ -174,16 +177,13 @@ def unknown(reason: str) -> Inputs:
     return {f"{UNKNOWN}:{reason}": ""}
 
 
-def _unobserved_libraries() -> Inputs:
-    if reader := next((name for name in _FILE_READERS if name in sys.modules), None):
-        return unknown(f"{reader} reads files unseen; read the data before the sweep, and pass it as a setting")
+def _compiled_packages() -> set[str]:
     packages = {
         name.partition(".")[0]
         for name, module in list(sys.modules.items())
         if type(module) is ModuleType and str(vars(module).get("__file__")).endswith(tuple(EXTENSION_SUFFIXES))
     }
-    public = (name for name in packages - _UNDERSTOOD - sys.stdlib_module_names if not name.startswith("_"))
-    return {LIBRARY + name: "" for name in sorted(public)}
+    return {name for name in packages - sys.stdlib_module_names if not name.startswith("_")}
 
 
 def state_of(name: str) -> str:
@@ -195,12 +195,20 @@ def state_of(name: str) -> str:
         mode = stat(subject).st_mode
         if kind == "folder":
             return _hash_of(sorted(os.listdir(subject)))
-        if kind == "file" and S_ISREG(mode):
+        if kind == "input" and S_ISDIR(mode):
+            files = sorted(path for path in Path(subject).rglob("*") if path.is_file())
+            return _hash_of([(path.relative_to(subject).as_posix(), state_of(f"file:{path}")) for path in files])
+        if kind in ("file", "input") and S_ISREG(mode):
             with open(subject, "rb") as file:
                 return hashlib.file_digest(file, "sha256").hexdigest()[:16]
     except (OSError, ValueError):
-        return _MISSING
+        return MISSING
     return f"type {S_IFMT(mode):o}"
+
+
+def is_content(state: str) -> bool:
+    """Return whether the state of a file is the hash of its content, so that it exists and is a regular file."""
+    return state != MISSING and not state.startswith("type ")
 
 
 def states_of(names: Iterable[str]) -> Inputs:
@@ -210,13 +218,22 @@ def states_of(names: Iterable[str]) -> Inputs:
 
 def find_change(recorded: Inputs, present: Inputs) -> str:
     """Return why a row with the ``recorded`` inputs may be out of date, or an empty string if it is not."""
+    has_declared_inputs = any(name.startswith("input:") for name in recorded)
     for name, state in recorded.items():
         kind, _, subject = name.partition(":")
         if kind == UNKNOWN:
             return subject
-        if not name.startswith(LIBRARY) and present.get(name) != state:
+        if kind == READER and not has_declared_inputs:
+            return f"{subject} reads files unseen; name them with inputs="
+        if kind != READER and not name.startswith((LIBRARY, OUTPUT)) and present.get(name) != state:
             return f"the {kind} {subject} has changed"
     return ""
+
+
+def without_outputs(named: Inputs, recorded: Inputs) -> Inputs:
+    """Return the ``named`` files that a row with the ``recorded`` inputs has not written."""
+    outputs = {os.path.abspath(name.removeprefix(OUTPUT)) for name in recorded if name.startswith(OUTPUT)}
+    return {name: state for name, state in named.items() if os.path.abspath(name.partition(":")[2]) not in outputs}
 
 
 def _hash_of(value: object) -> str:

@@ -11,7 +11,7 @@ settings::
     nodes = [3, 5, 9]
     loss = [0, 0.1]
 
-    [plot]                           # optional: x, y, by, along, kind, width, and where to write the plot
+    [plot]                           # optional: x, y, by, along, kind, width, log, and where to write the plot
     x = "nodes"
     y = "messages"
     output = "reads.svg"
@@ -33,10 +33,10 @@ from gostore.experiments.sweeps import run
 from gostore.experiments.sweeps.plot import plot
 from gostore.usercode.reference_loading import load_reference
 
-KEYS: Final = ("function", "seeds", "file", "jobs", "timeout_s", "settings", "plot")
+KEYS: Final = ("function", "seeds", "file", "jobs", "timeout_s", "inputs", "settings", "plot")
 ERRORS_MAX: Final = 5
 """Maximum number of distinct errors listed in the summary of an experiment file's run."""
-PLOT_KEYS: Final = ("x", "y", "by", "along", "kind", "width", "output")
+PLOT_KEYS: Final = ("x", "y", "by", "along", "kind", "width", "log", "output")
 
 
 def run_file(path: Path) -> dict[str, Any]:

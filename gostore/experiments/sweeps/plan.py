@@ -51,14 +51,14 @@ class Plan:
         self.function, self.settings = function, settings
         self.name = str(getattr(function, "__qualname__", type(function).__name__))
         self._home = str(getattr(function, "__module__", None))
-        self._identity = ValueIdentity(function, self._home)
+        self.identity = ValueIdentity(function, self._home)
         self._portable: dict[Variant, str] = {}
         columns = [column_of(given, self._home) for given in settings.values()]
         combinations = [dict(zip(settings, values, strict=True)) for values in itertools.product(*columns)]
         choices = [tuple(item for item in each.items() if item[1].identity) for each in combinations]
         distinct = list(dict.fromkeys(choices))
 
-        identities = [self._identity, *(each.identity for column in columns for each in column if each.identity)]
+        identities = [self.identity, *(each.identity for column in columns for each in column if each.identity)]
         used = list({id(thing): thing for identity in identities for thing in identity.used}.values())
         cells = {file: lines for identity in identities for file, lines in identity.cells.items()}
         arguments = [{name: setting.value for name, setting in choice} for choice in distinct]
@@ -97,7 +97,7 @@ class Plan:
         return PortableIdentity(self.function, self._home).digest
 
     def _variant(self, settings: Mapping[str, Setting], pickled: bytes) -> Variant:
-        identities = {"": self._identity} | {name: each.identity for name, each in settings.items() if each.identity}
+        identities = {"": self.identity} | {name: each.identity for name, each in settings.items() if each.identity}
         source = ValueIdentity(sorted((name, identity.digest) for name, identity in identities.items())).digest
         missing = next((what for identity in identities.values() for what in identity.unknown), None)
         inputs = unknown(f"the function uses {missing}, which cannot be hashed") if missing else {}

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.confidence_intervals import percentile_name
 from gostore.core.errors import BadRequest
+from gostore.core.plural import plural
 from gostore.core.user_arguments import accepted_arguments
 from gostore.experiments.sweeps.columns import canonical, is_finite_number, is_missing, is_number, label_of, setting_of
 from gostore.experiments.sweeps.layers import (
@@ -73,6 +74,7 @@ def plot(
     ax: Axes | None = None,
     label: str | None = None,
     along: str | None = None,
+    log: str = "",
 ) -> Axes:
     """Plot column ``y`` against column ``x`` of a sweep's table, with one line for each value of ``by``.
 
@@ -99,6 +101,7 @@ def plot(
     ``theory`` is a function of columns, such as ``lambda nodes: 4 * nodes``. It is called once per point and drawn as a
     dashed line. ``published`` maps values of ``x`` (or, with ``by``, also ``(x, by)`` pairs) to published values, which
     are drawn as crosses. ``width="column"`` makes the plot 3.33 inches wide with small fonts, for a two-column paper.
+    ``log`` names the logarithmic axes: ``"x"``, ``"y"`` or ``"xy"``. The caption counts points at or below 0.
 
     Returns the matplotlib axes, which are ``ax`` if that is given. Axes created here also have ``save("figure.pdf")``
     and a suggested ``caption``. A further plot on the same axes continues the earlier ones: it shares their x axis,
@@ -108,6 +111,8 @@ def plot(
     the table's columns, if a named column does not exist.
     """
     value = _check(kind, width, x, y)
+    if log not in ("", "x", "y", "xy"):
+        raise BadRequest(f"log = {log!r:.60}: expected 'x', 'y' or 'xy'")
     percentiles = check_percentiles(percentile, kind)
     named = list(by) if isinstance(by, Iterable) and not isinstance(by, str) else [] if by is None else [by]
     columns = [x, value, *named, *([] if along is None else [along])]
@@ -135,8 +140,13 @@ def plot(
     layer.phrases += [f"a point for each value of {along}"] if along else []
     layer.phrases += [*omitted.words(), *(f"a line for each {name}" for name in unnamed)]
     layer.interruptions = [word for word in omitted.words() if word.startswith("interrupted")]
+    if "x" in log and categories_of([*([] if ax is None else layers_sharing_x(ax)), layer]) is not None:
+        raise BadRequest(f"log = {log!r}: this plot shows {x} as categories, which have no scale; use log='y'")
     ax = ax if ax is not None else _new_axes(look)
     layers = add_layer(ax, layer)
+    ax.set(**{f"{axis}scale": "log" for axis in log})
+    if hidden := _count_not_positive(layer, log):
+        layer.phrases.append(f"{plural(hidden, 'point')} at or below 0 not shown")
     if layer.open_ends:
         layer.phrases.append(f"too few runs for {layer.open_ends} of the confidence intervals")
     _finish(ax, layers, look)
@@ -180,10 +190,11 @@ def _groups(rows: pd.DataFrame, names: list[str], unnamed: list[str]) -> list[tu
 def _new_axes(look: PlotDimensions) -> Axes:
     import matplotlib.pyplot as plt
 
-    from gostore.viz.savable_axes import ReproducibleFigure, SavableAxes
+    from gostore.experiments.sweeps.log_axes import SweepAxes
+    from gostore.viz.savable_axes import ReproducibleFigure
 
     figure = plt.figure(figsize=(look.width, look.height), layout="constrained", FigureClass=ReproducibleFigure)
-    return figure.add_subplot(axes_class=SavableAxes)
+    return figure.add_subplot(axes_class=SweepAxes)
 
 
 def _new_layer(
@@ -264,9 +275,28 @@ def _to_float(value: Any) -> float | None:
         return None
 
 
+def _count_not_positive(layer: Layer, log: str) -> int:
+    """Return the number of a layer's points that have no place on its logarithmic axes."""
+    count = 0
+    for series in layer.series if log else ():
+        for x, runs in series.runs.items():
+            samples = [sample for run in runs for sample in drop_missing(run)]
+            if layer.kind == "cdf":
+                count += sum(sample <= 0 for sample in samples) if "x" in log else 0
+            elif "x" in log and x <= 0:
+                count += 1
+            elif "y" in log and layer.kind == "distribution":
+                count += sum(sample <= 0 for sample in samples)
+            elif "y" in log and samples:
+                count += sum(samples) <= 0
+    return count
+
+
 def _finish(ax: Axes, layers: list[Layer], look: PlotDimensions) -> None:
     """Set the axis labels, ticks and grid after the last of ``layers`` was added."""
     from matplotlib.ticker import AutoLocator, MaxNLocator
+
+    from gostore.experiments.sweeps.log_axes import style_log_axis
 
     labels = ([label_of(layer.x) for layer in layers], [layer.y_label for layer in layers])
     for number, (axis, names) in enumerate(zip((ax.xaxis, ax.yaxis), labels, strict=True)):
@@ -278,7 +308,8 @@ def _finish(ax: Axes, layers: list[Layer], look: PlotDimensions) -> None:
             axis.set_major_locator(MaxNLocator("auto", integer=True, steps=[1, 2, 5, 10]))
         elif integers[0] and not integers[-1] and type(locator) is MaxNLocator:
             axis.set_major_locator(AutoLocator())
-    ax.tick_params(labelsize=look.tick)
+        style_log_axis(axis)
+    ax.tick_params(which="both", labelsize=look.tick)
     ax.grid(alpha=0.3, lw=0.8 * look.line / PAGE.line)
     ax.set_axisbelow(True)
     ax.spines[["top", "right"]].set_visible(False)

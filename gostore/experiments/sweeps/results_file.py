@@ -21,6 +21,9 @@ from gostore.system.files.path_locks import locked
 
 FIELDS: Final = ("settings", "seed", "source", "values", "error", "token", "version", "cpu_s")
 
+SEEDS_ENGINES: Final = "seeds_engines"
+"""The field of a row whose seed was the default of the engines. The rows of earlier releases lack it."""
+
 VERSION: Final = f"python {sys.version_info.major}.{sys.version_info.minor}.{sys.version_info.micro}"
 
 Key = tuple[str, int, str]

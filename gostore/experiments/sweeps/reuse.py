@@ -7,10 +7,12 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from gostore.experiments.resumable import Row
-from gostore.experiments.sweeps.external_inputs import LIBRARY, Inputs, find_change
+from gostore.experiments.sweeps.external_inputs import LIBRARY, Inputs, find_change, without_outputs
 from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
-from gostore.experiments.sweeps.plan import Plan, PlannedRow
-from gostore.experiments.sweeps.results_file import VERSION, key_of
+from gostore.experiments.sweeps.named_files import NamedFiles
+from gostore.experiments.sweeps.omitted_seeds import may_omit_seed
+from gostore.experiments.sweeps.plan import Plan, PlannedRow, Variant
+from gostore.experiments.sweeps.results_file import SEEDS_ENGINES, VERSION, key_of
 
 CHANGED: Final = "the function, a setting, or code or a value that they use has changed"
 REASONS_MAX: Final = 5
@@ -20,11 +22,19 @@ class Reuse:
     """The stored rows that are still valid for a plan.
 
     ``rows`` has them by their number in the plan, and ``reasons`` counts the others that are stored. ``read_states``
-    returns the present states of external inputs.
+    returns the present states of external inputs, and ``named`` has the files that the sweep names.
     """
 
-    def __init__(self, plan: Plan, stored: Iterable[Row], read_states: Callable[[Collection[str]], Inputs]) -> None:
+    def __init__(
+        self,
+        plan: Plan,
+        stored: Iterable[Row],
+        read_states: Callable[[Collection[str]], Inputs],
+        named: NamedFiles | None = None,
+    ) -> None:
         self._plan = plan
+        self._named = named or NamedFiles(plan, None, None, read_states)
+        self._omits_seed: dict[Variant, bool] = {}
         self.rows: dict[int, Row] = {}
         self.reasons: Counter[str] = Counter()
         self._released = ReleasedFingerprints(plan.function, plan.settings.values())
@@ -56,12 +66,37 @@ class Reuse:
         if others := self.reasons.total() - sum(shown.values()):
             parts.append(f"{others:,} for other reasons")
         inputs = {name for row in self.rows.values() for name in row.get("inputs", ())}
-        if libraries := sorted(name.removeprefix(LIBRARY) for name in inputs if name.startswith(LIBRARY)):
-            parts.append(f"files that {', '.join(libraries)} may have opened were not checked")
+        libraries = sorted(name.removeprefix(LIBRARY) for name in inputs if name.startswith(LIBRARY))
+        if self.rows:
+            parts.append(
+                f"files that {', '.join(libraries) or 'compiled code'} may have opened were checked only if a "
+                "constant, a setting or inputs= names them"
+            )
         return "; ".join(parts)
 
     def _objection(self, planned: PlannedRow, row: Row) -> str:
         """Return why a stored row with the planned settings and seed cannot be reused, or an empty string."""
+        return self._find_change(planned, row) or self._find_new_input(planned, row)
+
+    def _find_new_input(self, planned: PlannedRow, row: Row) -> str:
+        """Name something that the row depends on today, but that it has not recorded."""
+        if SEEDS_ENGINES not in row and self._may_omit_seed(planned.variant):
+            return "an earlier release gave all rows the same default seed"
+        recorded = row.get("inputs", {})
+        for name in without_outputs(self._named.of(planned), recorded) | self._named.declared:
+            if name not in recorded:
+                return f"{name.partition(':')[2]} was not among their inputs"
+        return ""
+
+    def _may_omit_seed(self, variant: Variant) -> bool:
+        if variant not in self._omits_seed:
+            settings = variant.settings.values()
+            identities = [self._plan.identity, *(setting.identity for setting in settings if setting.identity)]
+            reached = [thing for identity in identities for thing in identity.reached]
+            self._omits_seed[variant] = may_omit_seed([[setting.value for setting in settings], *reached])
+        return self._omits_seed[variant]
+
+    def _find_change(self, planned: PlannedRow, row: Row) -> str:
         if "inputs" not in row:
             return self._objection_to_released(planned, row)
         if row["source"] == planned.variant.source or (

@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgpack
 
 from gostore.core import replay_token
+from gostore.core.default_seed import seed_of_row
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.replay_token import TokenKind
 from gostore.core.user_arguments import from_numpy_scalar
@@ -30,11 +31,13 @@ from gostore.experiments.code_version import commit
 from gostore.experiments.resumable import Row
 from gostore.experiments.sweeps.columns import NODE_FAILURES
 from gostore.experiments.sweeps.dask_backend import run_on_dask, states_on_dask
-from gostore.experiments.sweeps.external_inputs import states_of
+from gostore.experiments.sweeps.external_inputs import states_of, without_outputs
 from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
+from gostore.experiments.sweeps.interrupted_script import exit_if_interrupted, note_interrupt
+from gostore.experiments.sweeps.named_files import NamedFiles
 from gostore.experiments.sweeps.plan import Plan, PlannedRow
 from gostore.experiments.sweeps.progress import Progress
-from gostore.experiments.sweeps.results_file import VERSION, Records, python_of
+from gostore.experiments.sweeps.results_file import SEEDS_ENGINES, VERSION, Records, python_of
 from gostore.experiments.sweeps.reuse import Reuse
 from gostore.experiments.sweeps.settings import count_combinations, decode, is_name, size_of
 from gostore.experiments.sweeps.worker import Job, Outcome, finish, load_job_runner, seed_everything
@@ -88,9 +91,12 @@ def sweep(
     ``gs.plot`` and ``gs.compare`` treat as its samples. A setting given as a list, tuple, range or array is varied; any
     other value is constant. To pass a list as a constant, write ``[[1, 2]]``.
 
-    - ``seeds``: the number of seeds, counting from 1, or the seeds themselves.
+    - ``seeds``: the number of seeds, counting from 1, or the seeds themselves. A row's seed is also the default of
+      ``gs.simulate`` and the other engines within that row.
     - ``file``: a file that stores every finished row, so that a repeated call runs only the missing and outdated ones.
       ``table.attrs["reused"]`` counts the others, and ``table.attrs["recomputed"]`` the outdated ones by reason.
+    - ``inputs``: further files and folders whose change makes stored rows outdated. It is needed only if compiled code
+      opens a path that the function computes. If the function has a parameter of this name, it is a setting instead.
     - ``jobs``: the number of processes, by default one per CPU.
     - ``client``: a ``dask.distributed.Client`` whose workers run the calls instead.
     - ``timeout_s``: the time limit for one row.
@@ -101,15 +107,20 @@ def sweep(
     results of such calls, and describes the failures in the column ``node_failures``.
 
     An interrupt (Ctrl-C, or a notebook's stop button) stops the sweep and returns the finished rows with an extra
-    column ``interrupted``. Raises :class:`BadRequest` or :class:`ConfigError` for invalid arguments.
+    column ``interrupted``. A script then exits with status 130, at its next sweep or at its end. Raises
+    :class:`BadRequest` or :class:`ConfigError` for invalid arguments.
     """
+    exit_if_interrupted()
     pandas = _pandas()
+    declared = None if _takes(function, "inputs") else settings.pop("inputs", None)
     plan = _plan(function, settings, _seeds(from_numpy_scalar(seeds)))
     jobs = from_numpy_scalar(jobs)
     if jobs is not None and (not isinstance(jobs, int) or jobs < 1):
         raise ConfigError(f"jobs = {jobs!r}: expected a number of processes, 1 or more")
+    read_states = states_of if client is None else partial(states_on_dask, client)
+    named = NamedFiles(plan, declared, file, read_states)
     with Records(file) as records:
-        reuse = Reuse(plan, records.rows.values(), states_of if client is None else partial(states_on_dask, client))
+        reuse = Reuse(plan, records.rows.values(), read_states, named)
         if records.rows:
             print(f"{Path(str(file)).name}: {reuse}", file=sys.stdout if is_notebook() else sys.stderr)
         already_interrupted = any(not table.attrs["complete"] for tables in _collected for table in tables)
@@ -117,7 +128,11 @@ def sweep(
         todo = [] if already_interrupted else list(map(plan.job, missing))
         outcomes = _outcomes(plan.parcel, todo + _doubles(todo), jobs, client, timeout_s)
         bar = Progress(len(plan.keys), len(plan.keys) - len(todo), shown=progress)
-        computed, second_results, interrupted = _gather(plan, records, outcomes, bar, allow_failures=allow_failures)
+        computed, second_results, interrupted = _gather(
+            plan, named, records, outcomes, bar, allow_failures=allow_failures
+        )
+    if interrupted and not _collected:
+        note_interrupt()
     rows = [row for _, row in sorted((reuse.rows | computed).items())]
     unseeded = _differences(second_results, computed)
     if interrupted or (already_interrupted and len(rows) < len(plan.keys)):
@@ -166,6 +181,14 @@ def collect_tables(tables: list[Any]) -> Iterator[None]:
         _collected.remove(tables)
 
 
+def _takes(function: Callable[..., Any], keyword: str) -> bool:
+    try:
+        inspect.signature(function).bind_partial(**{keyword: None})
+    except (TypeError, ValueError):
+        return False
+    return True
+
+
 def _plan(function: Callable[..., Any], settings: Mapping[str, Any], seeds: Sequence[int]) -> Plan:
     """Validate the arguments of a sweep, and return its plan."""
     if taken := [name for name in settings if name in RESERVED]:
@@ -184,14 +207,17 @@ def _check_names(plan: Plan, values: Mapping[str, Any]) -> None:
         raise BadRequest(f"the function returns {clash!r}, which is already the name of a column; rename it")
 
 
-def _row(plan: Plan, number: int, outcome: Outcome) -> Row:
+def _row(plan: Plan, named: NamedFiles, number: int, outcome: Outcome) -> Row:
     planned = plan.rows[number]
+    observed = outcome.get("inputs", {})
+    files = without_outputs(named.of(planned), observed) | named.declared
     return {
         "settings": planned.labels,
         "seed": planned.seed,
         "source": planned.variant.source,
         **outcome,
-        "inputs": outcome.get("inputs", {}) | planned.variant.unknown_inputs,
+        "inputs": files | observed | planned.variant.unknown_inputs,
+        SEEDS_ENGINES: True,
         "token": _token(plan.name, planned),
         "version": _version(),
         "text": plan.portable_source(planned.variant),
@@ -200,6 +226,7 @@ def _row(plan: Plan, number: int, outcome: Outcome) -> Row:
 
 def _gather(
     plan: Plan,
+    named: NamedFiles,
     records: Records,
     outcomes: Generator[tuple[Job, Outcome | LostJob]],
     bar: Progress,
@@ -221,7 +248,7 @@ def _gather(
                 if job.number < 0:
                     second_results[-1 - job.number] = outcome
                 else:
-                    rows[job.number] = _row(plan, job.number, outcome)
+                    rows[job.number] = _row(plan, named, job.number, outcome)
                     if not isinstance(result, LostJob):
                         records.add([rows[job.number]])
                 bar.step(failed=bool(_error_of(outcome, allow_failures=allow_failures)))
@@ -276,7 +303,8 @@ def _call_copy(plan: Plan) -> Iterator[Any]:
         if hasattr(main, "__file__"):  # the source of a script's classes is found through it
             sys.modules["__main__"].__file__ = main.__file__
         seed_everything(job.seed)
-        yield function(seed=job.seed, **arguments)
+        with seed_of_row(job.seed):
+            yield function(seed=job.seed, **arguments)
     finally:
         sys.modules["__main__"] = main
 

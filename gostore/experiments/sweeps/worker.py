@@ -24,6 +24,7 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any, Final
 
+from gostore.core.default_seed import seed_of_row
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.experiments.sweeps.columns import is_missing
 from gostore.experiments.sweeps.external_inputs import InputRecorder, Inputs, unknown
@@ -77,6 +78,7 @@ class _JobRunner:
 
     def __init__(self, parcel: PickledFunction) -> None:
         self._parcel = parcel
+        seed_everything(0)  # this imports NumPy, which is then not reported as a library that the function has loaded
         self._recorder = InputRecorder()
         self._garbage_bytes = 0
         self._folder = os.getcwd()
@@ -179,7 +181,7 @@ def compute(function: Callable[..., Any], settings: dict[str, Any], seed: int) -
     values: dict[str, Any] = {}
     error = ""
     inputs: Inputs = {}
-    with collecting() as failures:
+    with collecting() as failures, seed_of_row(seed):
         try:
             values = to_json_row(finish(function(seed=seed, **settings)))
         except BaseException as raised:

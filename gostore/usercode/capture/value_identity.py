@@ -58,7 +58,7 @@ class ValueIdentity:
     """The hash of ``value`` and of all that it uses, in ``digest``.
 
     ``home`` names a module that is hashed as ``__main__``, so that a file is the same as a script and when imported.
-    ``unknown`` names the types of the values whose content is missing from the hash.
+    ``unknown`` names the types of the values whose content is missing from the hash, and ``strings`` has all strings.
     """
 
     def __init__(self, value: object, home: str = "__main__") -> None:
@@ -66,12 +66,15 @@ class ValueIdentity:
         self.unknown: list[str] = []
         self.reached: list[Any] = []
         """The objects that the hash covers, except atoms and tuples. Holding them keeps their ids unique."""
+        self.strings: set[str] = set()
         numbers: dict[int, int] = {}
         hashed = hashlib.sha256()
         waiting = [value]
         while waiting:
             item = waiting.pop()
             if type(item) in ATOMS:
+                if type(item) is str:
+                    self.strings.add(item)
                 data = _bytes_of(item)
                 hashed.update(b"%s %d:" % (type(item).__name__.encode(), len(data)))
                 hashed.update(data)

@@ -6,6 +6,7 @@ import itertools
 import json
 import linecache
 import os
+import re
 import sqlite3
 import subprocess
 import sys
@@ -350,7 +351,7 @@ def test_rows_follow_the_write_ahead_log_of_a_database(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_resumed_sweep_names_only_the_unknown_compiled_libraries(tmp_path, capsys):
+def test_a_resumed_sweep_names_the_loaded_compiled_libraries(tmp_path, capsys):
     def measure(seed):
         import zmq
 
@@ -359,4 +360,4 @@ def test_a_resumed_sweep_names_only_the_unknown_compiled_libraries(tmp_path, cap
 
     for _ in range(2):
         gs.sweep(measure, seeds=1, file=tmp_path / "rows.jsonl")
-    assert "reused 1 of 1 rows; files that zmq may have" in "".join(capsys.readouterr())
+    assert re.search(r"reused 1 of 1 rows; files that .*pandas, .*zmq may have", "".join(capsys.readouterr()))

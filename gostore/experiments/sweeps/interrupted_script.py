@@ -1,0 +1,67 @@
+"""Ends a script whose sweep was interrupted, after it has had the chance to keep the finished rows.
+
+In a notebook or a shell, the user decides what follows an interrupt. A script would carry on by itself, and report
+success to make or to a batch system.
+"""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import gc
+import inspect
+import io
+import os
+import sys
+import traceback
+from typing import Final
+
+from gostore.system.progress_line import is_notebook
+from gostore.usercode.module_origin import is_library
+
+EXIT_STATUS: Final = 130
+"""The status by which shells report Ctrl-C: 128 plus the number of SIGINT."""
+
+_interrupted_process: list[int] = []
+"""Holds the id of this process after an interrupt. A child that it forks later has another."""
+
+
+def note_interrupt() -> None:
+    """If a script has called the sweep, let it start no further sweep, and exit with :data:`EXIT_STATUS`."""
+    if _is_called_by_script():
+        _interrupted_process[:] = [os.getpid()]
+        atexit.register(_replace_exit_status)
+
+
+def exit_if_interrupted() -> None:
+    """Raise ``SystemExit`` if an earlier sweep of this script was interrupted."""
+    if os.getpid() in _interrupted_process:
+        print("An earlier sweep was interrupted, so this script starts no further one.", file=sys.stderr)
+        raise SystemExit(EXIT_STATUS)
+
+
+def _is_called_by_script() -> bool:
+    """Return whether the main program has called, and no installed program, such as a test runner, is in between."""
+    if is_notebook() or hasattr(sys, "ps1") or sys.flags.inspect:
+        return False
+    for frame, _ in traceback.walk_stack(inspect.currentframe()):
+        module = str(frame.f_globals.get("__name__"))
+        if module == "__main__":
+            return True
+        package = module.partition(".")[0]
+        if is_library(module) and package != "gostore" and package not in sys.stdlib_module_names:
+            return False
+    return False
+
+
+def _replace_exit_status() -> None:
+    """Exit at once, which is the only way to change the status here, after doing what Python would still have done."""
+    if os.getpid() not in _interrupted_process:
+        return
+    atexit.unregister(_replace_exit_status)
+    atexit._run_exitfuncs()
+    files = [thing for thing in gc.get_objects() if issubclass(type(thing), io.IOBase)]
+    for file in (*files, sys.stdout, sys.stderr):
+        with contextlib.suppress(Exception):  # it is closed, or cannot be written
+            file.flush()
+    os._exit(EXIT_STATUS)
