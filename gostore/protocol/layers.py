@@ -68,7 +68,7 @@ class LayerMe(Me):
     def send(self, to: str, message: Any) -> None:
         core = self._core
         if to not in core.known:
-            core.look_up(to)
+            to = core.look_up(to)
         label = label_prefix(self._address.classes) + (core.classes.labels.get(type(message)) or label_of(message))
         core.do_later(new_action(Send, (to, label, self._header + pack(message, core.classes))))
 

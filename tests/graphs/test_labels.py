@@ -82,6 +82,17 @@ def test_every_call_and_result_accepts_a_label(labels):
         assert (cluster.process_state(last), cluster.why_ended(last)) == ("killed", "is killed")
 
 
+class Layered:
+    def __init__(self, me):
+        self.hello = me.use(Hello)
+
+
+def test_a_layer_sends_to_labels_too():
+    with gs.simulate(Layered, nx.path_graph(2), latency=1) as cluster:
+        cluster.wait_settled_sync()
+        assert cluster.instances()[0].hello.took == {1: 1.0}
+
+
 def test_a_label_that_is_no_neighbour_is_refused():
     with gs.simulate(Hello, nx.path_graph(3)) as cluster, pytest.raises(gs.GoStoreError, match="n0 has no link to n2"):
         cluster.ask_sync(0, "call", 2)

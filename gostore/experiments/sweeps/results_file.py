@@ -3,7 +3,8 @@
 A row has the fields ``settings``, ``seed``, ``source``, ``values``, ``error``, ``token``, ``version`` and ``cpu_s``.
 The first three identify it. It may also have ``text``, a hash of the source that all versions of Python share, and
 ``failures`` if nodes of its clusters failed. ``inputs`` has the states of the files and environment variables that it
-read; the rows of earlier releases lack this field. :mod:`gostore.experiments.resumable` defines the file format.
+read; the rows of earlier releases lack this field. ``libraries`` names the compiled packages that it loaded.
+:mod:`gostore.experiments.resumable` defines the file format.
 """
 
 from __future__ import annotations

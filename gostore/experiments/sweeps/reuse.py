@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from gostore.experiments.resumable import Row
-from gostore.experiments.sweeps.external_inputs import LIBRARY, Inputs, find_change, without_outputs
+from gostore.experiments.sweeps.external_inputs import Inputs, find_change, without_outputs
 from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
 from gostore.experiments.sweeps.named_files import NamedFiles
 from gostore.experiments.sweeps.omitted_seeds import may_omit_seed
@@ -65,8 +65,7 @@ class Reuse:
         parts += [f"{count:,} computed again because {reason}" for reason, count in shown.items()]
         if others := self.reasons.total() - sum(shown.values()):
             parts.append(f"{others:,} for other reasons")
-        inputs = {name for row in self.rows.values() for name in row.get("inputs", ())}
-        libraries = sorted(name.removeprefix(LIBRARY) for name in inputs if name.startswith(LIBRARY))
+        libraries = sorted({name for row in self.rows.values() for name in row.get("libraries", ())})
         if self.rows:
             parts.append(
                 f"files that {', '.join(libraries) or 'compiled code'} may have opened were checked only if a "

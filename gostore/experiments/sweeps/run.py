@@ -31,7 +31,7 @@ from gostore.experiments.code_version import commit
 from gostore.experiments.resumable import Row
 from gostore.experiments.sweeps.columns import NODE_FAILURES
 from gostore.experiments.sweeps.dask_backend import run_on_dask, states_on_dask
-from gostore.experiments.sweeps.external_inputs import states_of, without_outputs
+from gostore.experiments.sweeps.external_inputs import LIBRARY, states_of, without_outputs
 from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
 from gostore.experiments.sweeps.interrupted_script import exit_if_interrupted, note_interrupt
 from gostore.experiments.sweeps.named_files import NamedFiles
@@ -209,7 +209,10 @@ def _check_names(plan: Plan, values: Mapping[str, Any]) -> None:
 
 def _row(plan: Plan, named: NamedFiles, number: int, outcome: Outcome) -> Row:
     planned = plan.rows[number]
-    observed = outcome.get("inputs", {})
+    observed = dict(outcome.get("inputs", {}))
+    libraries = [name for name in observed if name.startswith(LIBRARY)]
+    for name in libraries:
+        del observed[name]
     files = without_outputs(named.of(planned), observed) | named.declared
     return {
         "settings": planned.labels,
@@ -217,6 +220,7 @@ def _row(plan: Plan, named: NamedFiles, number: int, outcome: Outcome) -> Row:
         "source": planned.variant.source,
         **outcome,
         "inputs": files | observed | planned.variant.unknown_inputs,
+        "libraries": [name.removeprefix(LIBRARY) for name in libraries],
         SEEDS_ENGINES: True,
         "token": _token(plan.name, planned),
         "version": _version(),
