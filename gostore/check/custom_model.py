@@ -35,13 +35,11 @@ from typing import Any, Final, Self
 from gostore.check.history import Operation, Outcome
 from gostore.check.models import REFUSED, Call, Model, RefusedType, State, show_operation, show_value
 from gostore.core.errors import BadRequest
+from gostore.protocol.object_attributes import own_attributes
+from gostore.protocol.value_walk import EXACT_ATOMS
 
 REMEMBERED_MAX: Final = 100_000
 """The size limit of the cache of ``step`` results. A search applies the same operation to the same state many times."""
-
-
-_PLAIN: Final = frozenset({type(None), int, str, bytes})
-"""The immutable types whose values are equal only to values of the same type."""
 
 
 class _HashableState:
@@ -70,7 +68,7 @@ def _content(value: Any) -> Any:
     Python's equality is too coarse for that: it ignores the order of a dictionary, and equates 1, 1.0 and True.
     """
     kind = type(value)
-    if kind in _PLAIN:
+    if kind in EXACT_ATOMS:
         return value
     parts: Any
     if isinstance(value, list | tuple | deque | bytearray):
@@ -85,14 +83,7 @@ def _content(value: Any) -> Any:
         parts = None
     else:
         return kind, value
-    return kind, parts, tuple((name, _content(item)) for name, item in _attributes(value).items())
-
-
-def _attributes(value: Any) -> dict[str, Any]:
-    """Return the attributes of an instance, from its dictionary and from its slots."""
-    state = object.__getstate__(value)
-    in_dict, in_slots = state if isinstance(state, tuple) else (state, None)
-    return {**(in_dict or {}), **(in_slots or {})}
+    return kind, parts, tuple((name, _content(item)) for name, item in own_attributes(value).items())
 
 
 def _is_record(value: Any) -> bool:
@@ -112,7 +103,7 @@ def _is_mutable(value: Any) -> bool:
 
 
 def _is_plain(value: Any) -> bool:
-    return type(value) in _PLAIN or (type(value) is tuple and all(map(_is_plain, value)))
+    return type(value) in EXACT_ATOMS or (type(value) is tuple and all(map(_is_plain, value)))
 
 
 def _kept(state: Any) -> State:

@@ -1,71 +1,259 @@
-"""Copies the attributes of a node's protocol object to another process, so that a predicate can read them there.
+"""Copies the state of a node's protocol object to another process, so that a predicate can read it there.
 
-Each attribute travels as a value if it can be sent, and otherwise as the attributes of the object that it holds.
+The copy is a dictionary with the packed value of each attribute. A message would turn a ``Counter`` into a dictionary
+and refuse a ``deque``, so an attribute that is not a plain value is also described exactly, under ``_EXACT``. That
+description is a table with one row for each object, in which ``[7]`` refers to row 7, so aliases and cycles are kept.
+It has no code: the reader creates only containers, and instances of the classes that its own program defines.
+
+Earlier releases read and write the dictionary without the table.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from typing import Any, Final
+import dataclasses
+import enum
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Callable, Mapping
+from typing import Any, Final, NoReturn
 
-from gostore.protocol.node import Me
+from gostore.core.errors import NotSupported
+from gostore.protocol.node import Me, Request
+from gostore.protocol.object_attributes import (
+    Handle,
+    UncopiedAttribute,
+    class_attributes,
+    is_opaque,
+    own_attributes,
+    slots_of,
+)
+from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import ClassTable
+from gostore.protocol.value_walk import ATOMS, is_plain_value
 from gostore.protocol.values import pack, unpack
 
 DEPTH_MAX: Final = 3
-"""The number of levels of nested objects whose attributes are copied."""
+"""The number of levels of nested objects that earlier releases get."""
 
+_EXACT: Final = "__exact__"
 _CLASS_NAME: Final = "__class_name__"
-"""The entry that names the class of a nested object. To an earlier release, it is one more attribute."""
+"""Two entries that are no attributes. To a release that does not know them, they are harmless ones."""
+
+_CONTAINERS: Final[dict[str, Any]] = {
+    kind.__name__: kind for kind in (defaultdict, Counter, OrderedDict, dict, deque, list, tuple, set, frozenset)
+}
+"""The built-in containers, each before its base class."""
+
+_FACTORIES: Final = _CONTAINERS | {kind.__name__: kind for kind in ATOMS}
+_OF_ME: Final = ("name", "peers", "life", "label", "data", "predecessors")
+_OF_REQUEST: Final = ("kind", "args", "number", "id", "answered")
+
+Fields = dict[str, list[Any]]
+"""Maps each attribute to ``[reference]``, or to ``[None, reason]`` if it cannot be copied."""
 
 
-def pack_attributes(holder: Any, depth: int = DEPTH_MAX) -> dict[str, Any]:
-    """Map each attribute of ``holder`` to its packed value, to such a map, or to None if it cannot be copied."""
-    if isinstance(holder, Me):
-        return {
-            name: pack(getattr(holder, name)) for name in ("name", "peers", "life", "label", "data", "predecessors")
-        }
-    slots = (name for cls in type(holder).__mro__ for name in getattr(cls, "__slots__", ()) if hasattr(holder, name))
-    names = [*getattr(holder, "__dict__", ()), *(name for name in slots if not name.startswith("__"))]
-    return {name: _packed(getattr(holder, name), depth) for name in names}
+def pack_attributes(holder: Any) -> dict[str, Any]:
+    """Return the state of ``holder`` in a form that can be sent."""
+    attributes = _attributes_to_copy(holder)
+    writer = _TableWriter(holder)
+    fields = writer.fields({name: value for name, value in attributes.items() if not is_plain_value(value)})
+    # A constant of the class, such as a compiled pattern, is equal in the reader's class.
+    constants = {name for name in fields.keys() - own_attributes(holder) if name.isupper() and len(fields[name]) > 1}
+    packed = {name: _packed(value, DEPTH_MAX) for name, value in attributes.items() if name not in constants}
+    return packed | {_EXACT: pack([{name: fields[name] for name in fields if name not in constants}, writer.rows])}
+
+
+def _attributes_to_copy(holder: Any) -> dict[str, Any]:
+    if isinstance(holder, Me | Request):
+        return {name: getattr(holder, name) for name in (_OF_ME if isinstance(holder, Me) else _OF_REQUEST)}
+    return class_attributes(type(holder)) | own_attributes(holder)
 
 
 def _packed(value: Any, depth: int) -> bytes | dict[str, Any] | None:
+    """Return the packed value, a map of the packed attributes of an object, or None."""
     try:
         return pack(list(value) if isinstance(value, deque) else value)
     except (TypeError, ValueError):
-        is_object = not isinstance(value, list | tuple | dict | set | frozenset | deque) and not callable(value)
-        has_attributes = hasattr(value, "__dict__") or hasattr(value, "__slots__")
-        if not (is_object and has_attributes and depth):
+        if not depth or callable(value) or not (attributes := _attributes_to_copy(value)):
             return None
-        return pack_attributes(value, depth - 1) | {_CLASS_NAME: pack(type(value).__name__)}
+        packed = {name: _packed(part, depth - 1) for name, part in attributes.items()}
+        return packed | {_CLASS_NAME: pack(type(value).__name__)}
+
+
+class _UncopyableError(Exception):
+    """Raised for a value that cannot be copied. The text is a noun phrase for it."""
+
+
+class _TableWriter:
+    """Describes the objects that ``root`` refers to. The root itself has row 0."""
+
+    def __init__(self, root: object) -> None:
+        self.rows: list[Any] = [None]
+        self._indexes = {id(root): 0}
+        self._visited: list[Any] = []
+        """Keeps the visited objects alive, so that their ``id`` is not reused."""
+
+    def fields(self, attributes: Mapping[str, Any]) -> Fields:
+        fields: Fields = {}
+        for name, value in attributes.items():
+            try:
+                fields[name] = [self._reference(value)]
+            except _UncopyableError as error:
+                fields[name] = [None, str(error)]
+            except RecursionError:
+                fields[name] = [None, "a value that is nested too deeply"]
+        return fields
+
+    def _reference(self, value: Any) -> Any:
+        if type(value) in ATOMS:
+            return value
+        if id(value) not in self._indexes:
+            index = self._indexes[id(value)] = len(self.rows)
+            self._visited.append(value)
+            self.rows.append(None)
+            try:
+                self.rows[index] = self._row(value)
+            except (_UncopyableError, RecursionError):
+                del self._indexes[id(value)]  # another attribute that refers to it must fail too
+                raise
+        return [self._indexes[id(value)]]
+
+    def _row(self, value: Any) -> list[Any]:
+        cls = type(value)
+        if callable(value) and (isinstance(value, type) or cls.__module__ in ("builtins", "functools")):
+            return ["function", getattr(value, "__name__", cls.__name__)]
+        base = next((name for name, kind in _CONTAINERS.items() if isinstance(value, kind)), None)
+        has_attributes = hasattr(value, "__dict__") or hasattr(value, "__slots__")
+        if _is_immutable_record(value) or not (base or has_attributes) or isinstance(value, tuple(ATOMS)):
+            try:
+                return ["value", pack(value)]
+            except (TypeError, ValueError):
+                if not (base or has_attributes):
+                    raise _UncopyableError(f"a {cls.__name__}") from None
+        if is_opaque(cls) and not base and not isinstance(value, Me | Request):
+            raise _UncopyableError(f"a {cls.__name__}")
+        items, option = _contents_of(value) if base else ([], None)
+        fields = {} if cls in _CONTAINERS.values() else self.fields(_attributes_to_copy(value))
+        name = Me.__name__ if isinstance(value, Me) else cls.__name__
+        return ["object", name, base, [self._reference(item) for item in items], self._reference(option), fields]
+
+
+def _contents_of(container: Any) -> tuple[list[Any], Any]:
+    """Return the items of a container, with each key before its value, and the argument that it was created with."""
+    if isinstance(container, dict):
+        return [part for pair in container.items() for part in pair], getattr(container, "default_factory", None)
+    return list(container), getattr(container, "maxlen", None)
+
+
+def _is_immutable_record(value: Any) -> bool:
+    """Return whether ``value`` is of a kind that a message carries with its class, and that does not change."""
+    if dataclasses.is_dataclass(value):
+        return bool(value.__dataclass_params__.frozen)  # type: ignore[union-attr]
+    return isinstance(value, enum.Enum | StandIn) or (isinstance(value, tuple) and type(value) is not tuple)
 
 
 def unpack_attributes(packed: dict[str, Any], classes: ClassTable, cls: type = object) -> Any:
     """Return an object with the attributes of :func:`pack_attributes`, and with the methods of ``cls``.
 
     A nested object gets the user's class of its name, so that ``isinstance`` works. Reading an attribute that could not
-    be copied raises an ``AttributeError`` that says so.
+    be copied raises an ``AttributeError`` that says why.
     """
     from gostore.usercode.copied_names import definitions_seen_by  # only clients need it
 
     known = {one.__name__: one for _, one in definitions_seen_by(cls) if isinstance(one, type)}
-    return _rebuilt(packed, classes, cls, known)
+    return _TableReader(classes, known).root(packed, cls)
 
 
-def _rebuilt(packed: dict[str, Any], classes: ClassTable, cls: type, known: dict[str, type]) -> Any:
-    def refuse(_: object) -> None:
-        raise AttributeError("this attribute cannot be copied from a node's process; use peek=, or gs.simulate(...)")
+class _TableReader:
+    """Rebuilds objects. ``known`` has the user's classes by name."""
 
-    missing = {name: property(refuse) for name, value in packed.items() if value is None}
+    def __init__(self, classes: ClassTable, known: Mapping[str, type]) -> None:
+        self._classes = classes
+        self._known = known
+        self._rows: list[Any] = []
+        self._objects: dict[int, Any] = {}
+
+    def root(self, packed: dict[str, Any], cls: type) -> Any:
+        fields: Fields = {}
+        if _EXACT in packed:
+            fields, self._rows = unpack(packed[_EXACT])
+        plain = {
+            name: data for name, data in packed.items() if name not in fields and name not in (_EXACT, _CLASS_NAME)
+        }
+        missing = {name: [None, "a value of an unknown kind"] for name, data in plain.items() if data is None}
+        copy = self._objects[0] = _empty_instance(cls, object, missing | fields, [*plain, *fields])
+        for name, data in packed.items():
+            if name in fields and len(fields[name]) == 1:
+                object.__setattr__(copy, name, self._value(fields[name][0]))
+            elif name in plain and isinstance(data, dict):
+                inner = self._known.get(unpack(data[_CLASS_NAME]), object) if _CLASS_NAME in data else object
+                object.__setattr__(copy, name, self.root(data, inner))
+            elif name in plain and data is not None:
+                object.__setattr__(copy, name, unpack(data, self._classes))
+        return copy
+
+    def _value(self, reference: Any) -> Any:
+        if not isinstance(reference, list):
+            return reference
+        (index,) = reference
+        if index not in self._objects:
+            match self._rows[index]:
+                case ["value", data]:
+                    self._objects[index] = unpack(data, self._classes)
+                case ["function", name]:
+                    self._objects[index] = self._known.get(name) or _FACTORIES.get(name) or _missing_function(name)
+                case ["object", *parts]:
+                    self._build(index, *parts)
+                case _:  # a part of a cycle whose other part could not be copied
+                    self._objects[index] = _missing_function("of a cycle")
+        return self._objects[index]
+
+    def _build(
+        self, index: int, name: str, base_name: str | None, items: list[Any], option: Any, fields: Fields
+    ) -> None:
+        base = _CONTAINERS[base_name] if base_name else object
+        cls = base if name == base_name else self._known.get(name) or _stand_in_class(name, base)
+        if base in (tuple, frozenset):
+            copy = self._objects[index] = base.__new__(cls, map(self._value, items))
+        else:
+            # The object is registered while it is empty, because its parts may refer back to it.
+            copy = self._objects[index] = _empty_instance(cls, base, fields, list(fields))
+            self._fill(copy, base, items, self._value(option))
+        for attribute, (reference, *reason) in fields.items():
+            if not reason:
+                object.__setattr__(copy, attribute, self._value(reference))
+
+    def _fill(self, copy: Any, base: Any, items: list[Any], option: Any) -> None:
+        parts = [self._value(item) for item in items]
+        if base is deque:
+            deque.__init__(copy, parts, option)
+        elif base in (list, set):
+            base.__init__(copy, parts)
+        elif base is not object:
+            for key, value in zip(parts[::2], parts[1::2], strict=True):
+                base.__setitem__(copy, key, value)
+        if base is defaultdict:
+            copy.default_factory = option
+
+
+def _stand_in_class(name: str, base: type) -> type:
+    """Return a class for an object whose own class the reader lacks. That of ``me`` is still no part of the state."""
+    return type(name, (Handle,) if name == Me.__name__ else (base,), {})
+
+
+def _empty_instance(cls: type, base: Any, fields: Fields, names: list[str]) -> Any:
+    """Return an instance that can hold the attributes ``names``, and that reports those of ``fields`` that it lacks."""
+    uncopied = {name: UncopiedAttribute(name, field[1]) for name, field in fields.items() if len(field) > 1}
+    has_room = cls.__dictoffset__ != 0 or set(names) <= set(slots_of(cls))
     try:
-        copy: Any = object.__new__(type(cls.__name__, (cls,), missing) if missing or cls is object else cls)
+        return base.__new__(
+            cls if has_room and not uncopied and cls is not object else type(cls.__name__, (cls,), uncopied)
+        )
     except TypeError:  # The class is abstract, or has a built-in base such as Exception.
-        copy = type(cls.__name__, (), missing)()
-    for name, value in packed.items():
-        if isinstance(value, dict):
-            inner = known.get(unpack(value[_CLASS_NAME]), object) if _CLASS_NAME in value else object
-            object.__setattr__(copy, name, _rebuilt(value, classes, inner, known))
-        elif value is not None and name != _CLASS_NAME:
-            object.__setattr__(copy, name, unpack(value, classes))
-    return copy
+        return base.__new__(type(cls.__name__, (base,), uncopied))
+
+
+def _missing_function(name: str) -> Callable[..., NoReturn]:
+    def refuse(*args: object, **keywords: object) -> NoReturn:
+        raise NotSupported(f"the function {name} cannot be copied from a node's process; use peek=, or gs.simulate")
+
+    return refuse

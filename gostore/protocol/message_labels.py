@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import enum
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import islice
 from typing import Any, Final
 
 from gostore.protocol.call_messages import call_label, call_text, is_call_message
 from gostore.protocol.layer_messages import is_layer_message, label_prefix, sender_text
+from gostore.protocol.object_attributes import Handle, own_attributes
 from gostore.protocol.stand_ins import EnumStandIn
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import pack, short, unpack
@@ -132,8 +133,7 @@ class _Beginning:
 
 def attributes_of(app: Any) -> list[list[str]]:
     """Return the attributes of a protocol class's instance as pairs of name and shortened value, in creation order."""
-    attributes: Mapping[str, Any] = getattr(app, "__dict__", {})
-    shown = [(name, value) for name, value in attributes.items() if type(value).__name__ != "Me"]
+    shown = [(name, value) for name, value in own_attributes(app).items() if not isinstance(value, Handle)]
     return [[str(name), short(value)] for name, value in shown[:ATTRIBUTES_MAX]]
 
 

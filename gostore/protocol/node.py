@@ -46,6 +46,7 @@ from gostore.protocol.neighbourhood import (
     destinations,
     on_graph,
 )
+from gostore.protocol.object_attributes import Handle
 from gostore.protocol.request_identity import RequestId, identity_of
 from gostore.protocol.roles import Role, nodes_of
 from gostore.protocol.rounds import NEEDED_S, OPTIONAL_S, ROUND_TIMER
@@ -170,7 +171,7 @@ class Flood(RuntimeError):
     """Raised in a callback when a node exceeds the limits on messages, timers and other actions."""
 
 
-class Me:
+class Me(Handle):
     """A protocol's handle to its node: identity, clock, randomness, messaging, timers and persistent state.
 
     The node creates it and passes it to ``__init__``; a class without ``__init__`` finds it in ``self.me``. Annotate it

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest
 from gostore.protocol.by_node import ByNode
+from gostore.protocol.object_attributes import own_attributes, state_of
 from gostore.protocol.topology import Topology, topology_in
 
 if TYPE_CHECKING:
@@ -56,7 +58,7 @@ def pointer_graph(topology: Topology, objects: Mapping[str, Any], attribute: str
         if not hasattr(instance, attribute):
             if any(hasattr(other, attribute) for other in objects.values()):
                 continue  # this node has another role, or has not set it yet
-            known = ", ".join(_state_of(instance)) or "none"
+            known = ", ".join(shown_state(instance)) or "none"
             raise BadRequest(f"edges = {attribute!r}: no node has this attribute; those of {name} are {known}")
         for target in _targets(topology, f"{name}.{attribute}", getattr(instance, attribute)):
             if target != name:  # a root often names itself as its parent
@@ -94,21 +96,19 @@ def _nodes_of(topology: Topology, objects: Mapping[str, Any], *, is_directed: bo
 
     graph = nx.DiGraph() if is_directed else nx.Graph()
     for name, label in topology.labels.items():
-        state = {key: _labelled(value, topology) for key, value in _state_of(objects.get(name)).items()}
+        state = {key: _labelled(value, topology) for key, value in shown_state(objects.get(name)).items()}
         # The input may be the result of an earlier cluster, whose "alive" says nothing about this one.
         graph.add_nodes_from([(label, {"name": name, **topology.data[name], "alive": name in objects, **state})])
     return graph
 
 
-def _state_of(instance: Any) -> dict[str, Any]:
+def shown_state(instance: Any) -> dict[str, Any]:
     """Return the attributes of a protocol object, including the defaults in its class. A reply to ``peek`` is one."""
     if type(instance).__module__ == "builtins":
         return {} if instance is None else {"reply": instance}
-    names = [name for cls in type(instance).__mro__[:-1] for name in vars(cls) if not name.startswith("_")]
-    names = [name for name in names if not isinstance(getattr(type(instance), name), property)]
-    names += getattr(instance, "__dict__", ())
-    values = {name: getattr(instance, name) for name in names if name != "me" and hasattr(instance, name)}
-    return {name: value for name, value in values.items() if not callable(value) and type(value).__name__ != "Me"}
+    own = own_attributes(instance)
+    state = {name: value for name, value in state_of(instance).items() if name != "me" and not callable(value)}
+    return {name: value for name, value in state.items() if name in own or not name.startswith("_")}
 
 
 def _labelled(value: Any, topology: Topology, depth: int = DEPTH_MAX) -> Any:
@@ -117,6 +117,8 @@ def _labelled(value: Any, topology: Topology, depth: int = DEPTH_MAX) -> Any:
         return topology.labels.get(value, value)
     if depth and isinstance(value, dict):
         return {_labelled(key, topology): _labelled(item, topology, depth - 1) for key, item in value.items()}
+    if depth and type(value) is deque:
+        return deque((_labelled(item, topology, depth - 1) for item in value), value.maxlen)
     for kind in _COLLECTIONS if depth else ():
         if isinstance(value, kind) and not hasattr(value, "_fields"):
             return kind(_labelled(item, topology, depth - 1) for item in value)

@@ -17,16 +17,17 @@ from collections import deque
 from collections.abc import Callable, Hashable, Mapping
 from functools import partial
 from operator import is_
-from types import FrameType, MemberDescriptorType, ModuleType
+from types import FrameType, ModuleType
 from typing import Any, Final, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
 from gostore.protocol.durable_state import readable_form
 from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer, Write
+from gostore.protocol.object_attributes import class_attributes, is_opaque, own_attributes
 from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import fields_of
+from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import short
-from gostore.usercode.protocol_code import is_protocol_library
 
 T = TypeVar("T")
 
@@ -47,12 +48,11 @@ WRITTEN_BYTES_MAX: Final = 2_000
 LINES_MAX: Final = 50_000
 """Tracing stops after a callback has executed this many lines, so that an endless loop stays cheap."""
 
-_ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
 _BRACKETS: Final[dict[type, tuple[str, str]]] = {list: ("[", "]"), tuple: ("(", ")"), deque: ("deque[", "]")}
 _CONTAINERS: Final = (list, dict, set, deque)
-_OPAQUE: Final = frozenset({"gostore", "random", "asyncio", "_asyncio", "logging"})
-"""Objects of these packages are shown by their ``repr``, because their fields are not the protocol's state."""
 _ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+")
+
+_shared: Final[WeakKeyDictionary[type, tuple[str, ...]]] = WeakKeyDictionary()
 
 
 class Observation(NamedTuple):
@@ -87,7 +87,7 @@ class StateTracker:
         """
         own = _fields_of(app) or {}
         inherited = {
-            name: value for name, value in _class_attributes(type(app)).items() if not self._is_constant(name, value)
+            name: value for name, value in class_attributes(type(app)).items() if not self._is_constant(name, value)
         }
         values = {str(name): value for name, value in (inherited | own).items() if not isinstance(value, Me)}
         if saved is not None:
@@ -111,7 +111,7 @@ class StateTracker:
 
     def _is_constant(self, name: str, value: Any) -> bool:
         """Return whether a class attribute is named like a constant, is immutable, and has kept its first value."""
-        is_immutable = type(value) in _ATOMS or (type(value) is tuple and all(type(part) in _ATOMS for part in value))
+        is_immutable = type(value) in ATOMS or (type(value) is tuple and all(type(part) in ATOMS for part in value))
         is_unchanged = (
             is_immutable and name not in self._attributes and self._constants.setdefault(name, value) == value
         )
@@ -234,7 +234,7 @@ class _Shadow:
             self.kind, self.items, self.members = kind, [], {}
         elif _equal(self.copy, value):
             return False
-        if kind in _ATOMS:
+        if kind in ATOMS:
             self.copy, self.text = value, _repr(value)
         elif kind is _Names:
             self.copy, self.text = value, f"{{{', '.join(value)}}}"
@@ -332,7 +332,7 @@ def _repr(value: Any) -> str:
     try:
         if isinstance(value, enum.Enum):
             return f"{type(value).__name__}.{value.name}"
-        return repr(value) if type(value) in _ATOMS else _ADDRESS.sub("", repr(value))
+        return repr(value) if type(value) in ATOMS else _ADDRESS.sub("", repr(value))
     except Exception as error:  # a user-defined __repr__ may raise anything, and so does a huge integer
         return f"<{type(value).__name__}: repr raised {type(error).__name__}>"
 
@@ -344,28 +344,23 @@ def _fields_of(value: Any) -> dict[str, Any] | None:
         return fields_of(value)
     if isinstance(value, enum.Enum | type | ModuleType | int | str | float | bytes):
         return None
-    if _is_opaque(kind) or hasattr(kind, "__get__") or hasattr(value, "__self__"):
+    if is_opaque(kind) or hasattr(kind, "__get__") or hasattr(value, "__self__"):
         return None
-    if (fields := _own_fields(value)) is None:
+    if not (fields := own_attributes(value)) and not hasattr(value, "__dict__"):
         return None
-    shared = {name: getattr(kind, name) for name in _layout_of(kind).shared}
+    shared = {name: getattr(kind, name) for name in _shared_containers(kind)}
     content = next(({"items": base(value)} for base in _CONTAINERS if isinstance(value, base)), {})
     return content | shared | fields if content or shared else fields
-
-
-def _own_fields(value: Any) -> dict[str, Any] | None:
-    """Return the slots and the ``__dict__`` of an object, or None if it has neither."""
-    fields: dict[str, Any] | None = getattr(value, "__dict__", None)
-    if not (slots := _layout_of(type(value)).slots):
-        return fields
-    return ({name: getattr(value, name) for name in slots if hasattr(value, name)} | (fields or {})) or None
 
 
 def _is_extended(value: Any) -> bool:
     """Return whether a value is a container of the user's own subclass, with fields besides its items."""
     kind = type(value)
     return (
-        kind not in _CONTAINERS and isinstance(value, _CONTAINERS) and not _is_opaque(kind) and bool(_own_fields(value))
+        kind not in _CONTAINERS
+        and isinstance(value, _CONTAINERS)
+        and not is_opaque(kind)
+        and bool(own_attributes(value))
     )
 
 
@@ -374,38 +369,8 @@ def _is_hashed_by_identity(value: Any) -> bool:
     return value is not None and method is object.__hash__
 
 
-def _is_opaque(kind: type) -> bool:
-    return str(kind.__module__).partition(".")[0] in _OPAQUE and not is_protocol_library(kind.__module__)
-
-
-class _Layout(NamedTuple):
-    """The names of a class's slots, and of the class attributes that an instance can change in place."""
-
-    slots: tuple[str, ...]
-    shared: tuple[str, ...]
-
-
-_layouts: Final[WeakKeyDictionary[type, _Layout]] = WeakKeyDictionary()
-
-
-def _layout_of(kind: type) -> _Layout:
-    if (layout := _layouts.get(kind)) is None:
-        members = [
-            item for owner in reversed(kind.__mro__) if "__slots__" in vars(owner) for item in vars(owner).items()
-        ]
-        layout = _layouts[kind] = _Layout(
-            tuple(name for name, member in members if type(member) is MemberDescriptorType),  # with mangled names
-            tuple(name for name, value in _class_attributes(kind).items() if isinstance(value, _CONTAINERS)),
-        )
-    return layout
-
-
-def _class_attributes(kind: type) -> dict[str, Any]:
-    """Return the data that the user's class and its bases define, such as ``log = []``, without methods."""
-    owners = [owner for owner in reversed(kind.__mro__[:-1]) if not _is_opaque(owner)]
-    members = {name: value for owner in owners for name, value in vars(owner).items()}
-    return {
-        name: value for name, value in members.items()
-        if not name.startswith(("__", "_abc_", "_is_protocol", "_is_runtime_protocol"))
-        and not (callable(value) or hasattr(type(value), "__get__") or isinstance(value, ModuleType))
-    }  # fmt: skip
+def _shared_containers(kind: type) -> tuple[str, ...]:
+    """Return the names of the class attributes that an instance can change in place."""
+    if kind not in _shared:
+        _shared[kind] = tuple(name for name, value in class_attributes(kind).items() if isinstance(value, _CONTAINERS))
+    return _shared[kind]

@@ -16,7 +16,9 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.protocol.node import Me, Request
+from gostore.protocol.object_attributes import class_attributes
 from gostore.protocol.state_observer import _fields_of
+from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import short
 
 if TYPE_CHECKING:
@@ -37,7 +39,7 @@ TARGETS_MAX: Final = 1_000
 WIRE_PARTS: Final = 6
 """The number of a field's parts that a node sends. Released clients expect exactly these."""
 
-_SCALARS: Final = (str, int, float, bytes, enum.Enum, type(None))
+_SCALARS: Final = (*ATOMS, enum.Enum)
 
 
 class Field(NamedTuple):
@@ -143,12 +145,7 @@ def _last_cells(entries: Sequence[Any]) -> tuple[tuple[int, str, str], ...]:
 
 def _attributes(holder: Any) -> dict[str, Any]:
     """Return an object's attributes, including the defaults in its class but not the constants there."""
-    defaults = {
-        name: value
-        for owner in type(holder).__mro__[-2::-1]
-        for name, value in vars(owner).items()
-        if name[0].islower() and not hasattr(value, "__get__")
-    }
+    defaults = {name: value for name, value in class_attributes(type(holder)).items() if name[0].islower()}
     return defaults | (_fields_of(holder) or {})
 
 

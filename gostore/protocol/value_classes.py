@@ -26,6 +26,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from gostore.protocol.dataclass_code import compile_decoder, compile_encoder
+from gostore.protocol.object_attributes import own_attributes, slots_of
 from gostore.protocol.stand_ins import StandIn, stand_in, values_of
 from gostore.protocol.value_headers import (
     DATACLASS,
@@ -353,7 +354,7 @@ def _encoder(code: int, name: str, cls: type) -> Encoder:
             f"a value of type {cls.__name__} cannot be sent, because a {base.__name__} cannot arrive together with its "
             f"fields: {_remedy(base)}"
         )
-    has_other_slots = not words.keys() >= set(_slots_of(cls))
+    has_other_slots = not words.keys() >= set(slots_of(cls))
 
     def encode(value: Any) -> Encoded:
         parts = {word: getattr(value, field) for field, word in words.items() if hasattr(value, field)}
@@ -384,16 +385,9 @@ def _remedy(base: type) -> str:
 def _attributes_of(value: Any) -> dict[str, Any]:
     """Return the attributes in an object's slots and ``__dict__``, sorted by name, without cached properties."""
     cls = type(value)
-    found = {name: getattr(value, name) for name in _slots_of(cls) if hasattr(value, name)}
-    found |= getattr(value, "__dict__", {})
+    found = own_attributes(value)
     names = sorted(filter(is_field_name, found))
     return {name: found[name] for name in names if not isinstance(getattr(cls, name, None), functools.cached_property)}
-
-
-def _slots_of(cls: type) -> list[str]:
-    """Return the names of the slots that a class and its bases declare."""
-    members = (item for base in cls.__mro__ if "__slots__" in vars(base) for item in vars(base).items())
-    return [name for name, member in members if isinstance(member, types.MemberDescriptorType)]
 
 
 def _builtin_base(cls: type) -> Any:
@@ -464,7 +458,7 @@ def _dataclass_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[]
     # A __new__ that the user wrote may require arguments. That of a built-in base, such as Exception, is needed.
     new = _builtin_base(cls).__new__
     extras = {name for name, mark in zip(header.fields, header.marks, strict=True) if mark == EXTRA}
-    if not extras <= set(_slots_of(cls)) and not hasattr(new(cls), "__dict__"):
+    if not extras <= set(slots_of(cls)) and not hasattr(new(cls), "__dict__"):
         raise _changed(header, "has slots for its fields only")
     build = compile_decoder(header.fields)(cls, new)
 

@@ -20,6 +20,7 @@ from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.request_identity import RequestNumber
 from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import NodeClasses
+from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import pack, unpack
 from gostore.recordings.input_log import SUSPENDED
 from gostore.recordings.rng_state import packed_state, restored_state
@@ -27,7 +28,7 @@ from gostore.recordings.rng_state import packed_state, restored_state
 VALUES_MAX: Final = 100_000
 """The maximum number of values in a checkpoint. Copying more would take so long that the node's timers fire late."""
 
-_ATOMS: Final = (bool, float, str, bytes, type(None))
+_ATOMS: Final = ATOMS - {int}
 _INTS: Final = range(-(1 << 63), 1 << 63)
 _FACTORIES: Final[dict[str, Any]] = {
     kind.__name__: kind for kind in (list, dict, set, int, float, str, tuple, bool, frozenset, deque, Counter)

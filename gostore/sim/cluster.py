@@ -25,6 +25,7 @@ from gostore.core.events import Event, Events
 from gostore.core.policy_slots import SERVICE_PREFIX
 from gostore.faults.injector import cover_new_nodes
 from gostore.node import Node
+from gostore.protocol.value_walk import ATOMS
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.cloned_cluster_fault import ClusterCopies
@@ -51,15 +52,12 @@ LOOK_GAP_S_MAX: Final = 2.0
 _RESERVED: Final = ("name", "data_dir", "cluster", "join", "host", "tcp_port", "udp_port", "policies", "secret")
 
 
-_SCALARS: Final = frozenset((int, float, str, bytes, bool, type(None)))
-
-
 def _serialized_copy(event: Event) -> Event:
     """Return a copy of the event as if it had been serialized and sent by a real node.
 
     The copy has the same types as in a real cluster, and shares no mutable object with the node.
     """
-    if _SCALARS.issuperset(map(type, event.data.values())):  # a fast path with the same result
+    if ATOMS.issuperset(map(type, event.data.values())):  # a fast path with the same result
         return Event(event.node, event.seq, event.kind, event.stamp, event.time_s, event.cause, dict(event.data))
     return Event.from_wire(msgpack.unpackb(msgpack.packb(event.to_wire())))
 

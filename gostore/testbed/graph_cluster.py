@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import warnings
 from abc import abstractmethod
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, Final
 
-from gostore.core.errors import BadRequest, NotSupported, Timeout
+from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout
 from gostore.core.sync_wrappers import sync_twin
 from gostore.protocol.graph_attributes import copy_attributes, warn_of_unsendable
+from gostore.protocol.object_attributes import uncopied_attributes
 from gostore.protocol.rounds import SYNCHRONOUS
-from gostore.protocol.state_graph import plain_graph, pointer_graph, state_graph
+from gostore.protocol.state_graph import plain_graph, pointer_graph, shown_state, state_graph
 from gostore.protocol.topology import Topology
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import Cluster, check_number
@@ -166,15 +168,18 @@ class GraphCluster(Cluster):
 
         On a graph, the result has your labels and the working links. A node has its original attributes, ``name``,
         ``alive``, and the attributes of its protocol object, with labels in place of node names. An edge also has
-        ``messages``, the number sent over it. Without a graph, the result is that of a cluster of the store.
+        ``messages``, the number sent over it. Without a graph, the result is that of a cluster of the store, to
+        which each node's attributes are added. A ``RuntimeWarning`` names an attribute that is called like one of the
+        graph's own, or that cannot be copied from a real process.
 
         ``edges="parent"`` returns a directed graph instead, with an edge from each node to the nodes that this
         attribute names. With ``plain``, all values are numbers or strings, as ``networkx.write_graphml`` requires.
         """
         if self.topology is None and edges is None:
-            return super().graph(plain=plain)
-        topology = self.topology or Topology.build([(name, name, {}) for name in self.nodes], (), is_directed=False)
+            return self._add_state(super().graph(plain=plain), plain=plain)
+        topology = self.topology or self._unlinked_nodes()
         objects, sent = self._graph_state()
+        _warn_of_gaps(objects, {name: {"name": name, "alive": True} for name in objects}, "replaces")
         if edges is not None:
             graph = pointer_graph(topology, objects, edges)
         else:
@@ -184,9 +189,40 @@ class GraphCluster(Cluster):
                 graph.edges[topology.labels[source], topology.labels[target]]["messages"] = messages
         return plain_graph(graph) if plain else graph
 
+    def _unlinked_nodes(self) -> Topology:
+        return Topology.build([(name, name, {}) for name in self.nodes], (), is_directed=False)
+
+    def _add_state(self, graph: Any, *, plain: bool) -> Any:
+        """Add the nodes' attributes to the graph of a snapshot, whose own keys keep their meaning."""
+        try:
+            objects, _ = self._graph_state()
+        except NotSupported:  # hosts have no protocol objects
+            return graph
+        except GoStoreError as error:
+            warnings.warn(f"the graph lacks the nodes' attributes: {error.message}", RuntimeWarning, stacklevel=3)
+            return graph
+        _warn_of_gaps(objects, graph.nodes, "is hidden by")
+        with_state = state_graph(self._unlinked_nodes(), objects)
+        for name, state in (plain_graph(with_state) if plain else with_state).nodes(data=True):
+            graph.nodes[name].update(state | graph.nodes[name])
+        return graph
+
     @abstractmethod
     def _graph_state(self) -> tuple[Mapping[str, Any], Mapping[str, Mapping[str, int]]]:
         """Return the running nodes' protocol objects, and how many messages each node has sent to each neighbour."""
+
+
+def _warn_of_gaps(objects: Mapping[str, Any], own_keys: Mapping[str, Mapping[str, Any]], relation: str) -> None:
+    """Warn of attributes that are missing in the copies of real nodes, or that collide with the graph's own keys."""
+    gaps = []
+    for name, instance in objects.items():
+        gaps += [attribute.message for attribute in uncopied_attributes(instance)]
+        state = shown_state(instance)
+        for key, value in own_keys[name].items():
+            if key in state and not (type(state[key]) is type(value) and state[key] == value):
+                gaps.append(f"the attribute {key} {relation} the graph's own key {key!r}; rename it to have both")
+    for gap in dict.fromkeys(gaps):
+        warnings.warn(f"graph: {gap}", RuntimeWarning, stacklevel=3)
 
 
 def changed_topology(

@@ -11,12 +11,11 @@ from typing import Any, Final, NamedTuple
 from gostore.check.history import History, Operation
 from gostore.core.events import Event
 from gostore.protocol.request_identity import RequestId, RequestIds
+from gostore.protocol.value_walk import ATOMS
 
 PRINTED_MAX: Final = 200
 """Maximum number of the nodes' outputs that are shown under the cell. Later ones appear only in diagrams."""
 
-_ATOMS: Final = frozenset({str, int, float, bool, bytes, type(None)})
-"""Immutable types, whose values need not be copied for the history."""
 
 _log = logging.getLogger("gostore.protocol")
 
@@ -59,9 +58,9 @@ class RequestRecorder:
 
 def copy_for_history(value: Any) -> Any:
     """Return a deep copy of a value, which the client may later modify, or the value if it cannot be copied."""
-    if type(value) in _ATOMS:
+    if type(value) in ATOMS:
         return value
-    if type(value) is list and _ATOMS.issuperset(map(type, value)):
+    if type(value) is list and ATOMS.issuperset(map(type, value)):
         return value.copy()
     try:
         return copy.deepcopy(value)

@@ -14,6 +14,7 @@ from typing import Any, Final
 from gostore.explore.model.global_state import Rules, ViolationFound
 from gostore.explore.model.step import StepKind
 from gostore.protocol.message_labels import text_of
+from gostore.protocol.object_attributes import is_opaque, own_attributes
 from gostore.protocol.values import unpack
 
 STEPS: Final = 600
@@ -76,9 +77,9 @@ def _sizes(objects: dict[str, Any]) -> dict[tuple[str, str], tuple[float, str]]:
 
 def _attributes(path: str, holder: Any, depth: int) -> Iterator[tuple[str, Any]]:
     """Yield the dotted path and the value of each attribute of ``holder`` and of the objects nested in it."""
-    for name, value in getattr(holder, "__dict__", {}).items():
+    for name, value in own_attributes(holder).items():
         yield f"{path}.{name}", value
-        if depth < DEPTH and not isinstance(value, type | ModuleType):
+        if depth < DEPTH and not isinstance(value, type | ModuleType) and not is_opaque(type(value)):
             yield from _attributes(f"{path}.{name}", value, depth + 1)
 
 

@@ -15,6 +15,7 @@ from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from gostore.protocol.object_attributes import own_attributes
 from gostore.protocol.stand_ins import StandIn
 
 DEPTH_MAX: Final = 12
@@ -88,4 +89,4 @@ def attributes_in(value: Any) -> Mapping[str, Any]:
         return {}
     if dataclasses.is_dataclass(value):
         return {one.name: getattr(value, one.name, None) for one in dataclasses.fields(value)}
-    return getattr(value, "__dict__", {})
+    return own_attributes(value)

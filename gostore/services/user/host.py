@@ -17,6 +17,7 @@ from gostore.env import Env
 from gostore.protocol.attribute_values import pack_attributes
 from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.message_labels import attributes_of
+from gostore.protocol.object_attributes import class_attributes, own_attributes
 from gostore.protocol.state_outline import Outline, fields_in
 from gostore.protocol.value_classes import NodeClasses
 from gostore.services.user.decorators import name_of
@@ -74,13 +75,18 @@ class ServiceHost:
 
     def packed_attributes(self) -> dict[str, Any]:
         """Return a serialized copy of each service's attributes, by the name of the service."""
-        return {name: pack_attributes(SimpleNamespace(**_state_of(life.app))) for name, life in self.lives.items()}
+        return {name: pack_attributes(_without_handles(life.app)) for name, life in self.lives.items()}
+
+
+def _without_handles(app: Any) -> SimpleNamespace:
+    variables = {name: value for name, value in class_attributes(type(app)).items() if not name.isupper()}
+    return SimpleNamespace(**(variables | _state_of(app)))
 
 
 def _state_of(app: Any) -> dict[str, Any]:
     """Return a service's attributes, with GoStore's handles as text: through them, the whole node is reachable."""
     state = {}
-    for name, value in getattr(app, "__dict__", {}).items():
+    for name, value in own_attributes(app).items():
         if type(value).__module__.startswith(("gostore.client", "asyncio")) and not isinstance(value, tuple):
             state[name] = f"<{type(value).__name__}>"
         elif not isinstance(value, ServiceNode):

@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from gostore.compat import released_name
+from gostore.usercode import literals
 from gostore.usercode.capture.clock_readings import is_clock_reading
 from gostore.usercode.capture.fingerprint import is_written, without_comments
 from gostore.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
@@ -36,7 +37,7 @@ from gostore.usercode.module_origin import is_library, is_own
 from gostore.usercode.syntax_trees import parse
 
 DIGITS: Final = 32
-ATOMS: Final = frozenset({bool, int, float, complex, str, bytes, type(None), type(Ellipsis)})
+ATOMS: Final = frozenset(literals.ATOMS)
 
 _BOOKKEEPING: Final = frozenset(
     {"__dict__", "__weakref__", "__module__", "__firstlineno__", "__static_attributes__", "__slotnames__", "_abc_impl"}

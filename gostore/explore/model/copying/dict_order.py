@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
 from gostore.explore.model.copying.set_uses import REFLECTION
+from gostore.protocol.value_walk import EXACT_ATOMS
 from gostore.usercode.syntax_trees import parse
 
 LEVELS_MAX: Final = 8
@@ -20,7 +21,7 @@ LEVELS_MAX: Final = 8
 
 _DICTS: Final = (dict, defaultdict, Counter)
 _EMPTY_DEFAULTS: Final = (set, list, dict, Counter, int, frozenset, tuple)
-_ORDERED_KEYS: Final = (int, str, bytes, bool, type(None))
+_ORDERED_KEYS: Final = EXACT_ATOMS | {bool}
 
 
 class DictUse(NamedTuple):

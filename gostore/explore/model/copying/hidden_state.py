@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
 from typing import Any, Final, NamedTuple
 
+from gostore.protocol.value_walk import ATOMS
 from gostore.usercode.free_names import names_in
 from gostore.usercode.protocol_code import is_protocol_code, is_protocol_library
 from gostore.usercode.runtime.original_classes import sentinel_name
@@ -26,7 +27,7 @@ DEFINITIONS: Final = (type, types.FunctionType, types.ModuleType, property, clas
                       types.GetSetDescriptorType)  # fmt: skip
 """The types of values that are code. A variable that holds one changes only if it is assigned again."""
 
-_IMMUTABLE: Final = (bool, int, float, complex, str, bytes, range, type(None), Enum)
+_IMMUTABLE: Final = (*ATOMS, complex, range, Enum)
 _LIBRARIES: Final = frozenset({"gostore", "typing", "types", "__future__", "re", "logging", "struct", "_struct"})
 """Objects whose types come from these packages are assumed to hold no state of the protocol."""
 

@@ -35,6 +35,7 @@ from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.layers import LayerMe
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.tasks import Wait
+from gostore.protocol.value_walk import EXACT_ATOMS
 from gostore.usercode.protocol_code import is_protocol_library
 from gostore.usercode.runtime.bounded_iterators import LimitSlice
 from gostore.usercode.runtime.original_classes import sentinel_name
@@ -42,7 +43,6 @@ from gostore.usercode.runtime.original_classes import sentinel_name
 DEPTH_MAX: Final = 200
 """The maximum nesting depth of the values in a node's state."""
 
-_ATOMS: Final = frozenset({int, str, bytes, type(None)})
 _MUTABLE: Final = frozenset({list, dict, set})
 _SHARED: Final = (type, types.BuiltinFunctionType, types.ModuleType, types.CodeType, types.MethodDescriptorType,
                   types.WrapperDescriptorType, functools._lru_cache_wrapper, Core, Me)  # fmt: skip
@@ -365,7 +365,7 @@ class _Keys:
 
     def of(self, value: Any, depth: int) -> Any:
         kind = type(value)
-        if kind in _ATOMS:
+        if kind in EXACT_ATOMS:
             return value
         if kind is bool or kind is float:
             return kind.__name__, repr(value)
@@ -391,7 +391,7 @@ class _Keys:
         return self._frames.name_of(kind), *self._inside(value, depth)
 
     def _items(self, items: Collection[Any], depth: int) -> Collection[Any]:
-        return items if _ATOMS.issuperset(map(type, items)) else [self.of(item, depth) for item in items]
+        return items if EXACT_ATOMS.issuperset(map(type, items)) else [self.of(item, depth) for item in items]
 
     def _without_identity(self, value: Any, kind: type, depth: int) -> Any:
         """Return the key of a value that is immutable or shared by all states, else None."""
@@ -415,7 +415,7 @@ class _Keys:
         if self._is_in_frame and type(members) not in WATCHED:
             return [self.of(member, depth) for member in members]
         members = unwatched(members)
-        if _ATOMS.issuperset(map(type, members)):
+        if EXACT_ATOMS.issuperset(map(type, members)):
             return sorted(members, key=repr)
         was_in_set, self._is_in_set = self._is_in_set, True
         seen, owners, has_identities, keyed = len(self._seen), len(self._frames.owners), False, []
