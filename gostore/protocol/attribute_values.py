@@ -65,6 +65,8 @@ def pack_attributes(holder: Any) -> dict[str, Any]:
 def _attributes_to_copy(holder: Any) -> dict[str, Any]:
     if isinstance(holder, Me | Request):
         return {name: getattr(holder, name) for name in (_OF_ME if isinstance(holder, Me) else _OF_REQUEST)}
+    if isinstance(holder, tuple):  # The class of a named tuple has only data about its fields.
+        return own_attributes(holder)
     return class_attributes(type(holder)) | own_attributes(holder)
 
 
