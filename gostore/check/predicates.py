@@ -1,4 +1,4 @@
-"""Evaluates a user's invariants (``always``) and predicates (``sometimes``, ``eventually``, ``prune``) over the nodes.
+"""Evaluates a user's invariants (``always``) and predicates (such as ``sometimes`` and ``eventually``) over the nodes.
 
 Every engine calls :class:`Invariants` and :func:`satisfies`, so that a function means the same in all of them.
 
@@ -26,6 +26,10 @@ Predicate = Callable[..., object]
 
 Invariant = Callable[..., object]
 """A function of the nodes' objects by name and, if it has a second parameter, of the messages in flight."""
+
+EVENTUALLY: Final = "eventually"
+EVENTUALLY_ALWAYS: Final = "eventually_always"
+"""The arguments of the two liveness properties. A predicate of either is called a *goal*."""
 
 _MESSAGE_PARAMETERS: Final = ("messages", "in_flight")
 """The names by which a second parameter with a default asks for the messages in flight."""
@@ -182,6 +186,18 @@ def normalize_functions(argument: str, given: Any) -> Any:
     return tuple(named)
 
 
+def lasting_goal(predicate: Predicate) -> Predicate:
+    """Return ``predicate`` in a form that :func:`argument_of` recognizes as one of ``eventually_always``."""
+    goal = update_wrapper(partial(predicate), predicate, updated=())
+    vars(goal).update(__name__=name_of(predicate), given_as=EVENTUALLY_ALWAYS)
+    return goal
+
+
+def argument_of(goal: Predicate) -> str:
+    """Return the argument as which the user has passed one of :attr:`Specification.goals`."""
+    return getattr(goal, "given_as", EVENTUALLY)
+
+
 def name_of(function: Callable[..., object]) -> str:
     """Return the name by which results and replay tokens refer to a user's function."""
     return str(getattr(function, "__name__", type(function).__name__))
@@ -194,8 +210,8 @@ def subject_of(argument: str, predicate: Predicate) -> str:
 
 
 def open_predicate(argument: str, predicate: Predicate) -> str:
-    """Return why a run that has not satisfied ``sometimes`` or ``eventually`` is inconclusive: another one may."""
-    when = "at the end of this run, but may become so later" if argument == "eventually" else "in this run"
+    """Return why a run that has not satisfied ``sometimes`` or a goal is inconclusive: another one may."""
+    when = "in this run" if argument == "sometimes" else "at the end of this run, but may become so later"
     return f"{subject_of(argument, predicate)} was not seen to be true {when}"
 
 

@@ -15,6 +15,7 @@ _SUBJECTS: Final = {
     "always": ("invariant", "the invariant"),
     "sometimes": ("reachability of", "reachability"),
     "eventually": ("liveness property", "the liveness property"),
+    "eventually_always": ("liveness property", "the liveness property"),
 }
 """The words before the name of a user's function, and those for a lambda."""
 

@@ -17,7 +17,15 @@ from gostore.check.consistency.hierarchy import NAMES, validate_consistency
 from gostore.check.custom_model import CustomModel, is_custom_model
 from gostore.check.deliveries import BROADCAST_CHECKS, Delivered, is_delivery_check
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.predicates import Invariant, Predicate, functions_in, name_of, normalize_functions, reads_messages
+from gostore.check.predicates import (
+    Invariant,
+    Predicate,
+    functions_in,
+    lasting_goal,
+    name_of,
+    normalize_functions,
+    reads_messages,
+)
 from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
@@ -62,6 +70,12 @@ TICKS_MAX: Final = 1_000
 
 RESOLUTIONS_S: Final = (1e-4, 1_000_000)
 """The range of ``clock_resolution_s``, in which the microsecond that a callback takes is neither large nor lost."""
+
+PREDICATES: Final = ("sometimes", "eventually", "eventually_always")
+"""The fields whose functions state a property by returning True."""
+
+_NODE_FUNCTIONS: Final = ("always", *PREDICATES, "prune")
+"""The fields whose functions receive the nodes."""
 
 _LISTS: Final = (list, tuple, set, frozenset)
 
@@ -109,8 +123,9 @@ class Specification:
     * ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
       their condition holds. ``sometimes`` must be true in some reachable state. ``eventually`` must become true once
       faults stop; with ``fair_draws``, it must do so with probability 1, whatever the order of the steps is.
-      ``sometimes`` and ``prune`` may have a second parameter for the messages in flight.
-    * Each of ``always``, ``sometimes`` and ``eventually`` may be a list of functions, which are checked separately.
+      ``eventually_always`` must also stay true from some point on, as convergence and self-stabilization require.
+    * Each of these four may be a list of functions, which are checked separately. Every predicate, ``prune`` included,
+      may have a second parameter for the messages in flight.
     * ``deadlock=False`` checks the safety of ``check`` alone: a request may then wait for ever.
 
     Raises :class:`ConfigError` for an invalid argument.
@@ -133,6 +148,7 @@ class Specification:
     peek: str | None = None
     sometimes: Predicate | Sequence[Predicate] | None = None
     eventually: Predicate | Sequence[Predicate] | None = None
+    eventually_always: Predicate | Sequence[Predicate] | None = None
     partition: Sequence[Sequence[str]] | None = None
     prune: Predicate | None = None
     symmetric: str | Collection[str | Collection[str]] | None = None
@@ -150,7 +166,7 @@ class Specification:
         self._apply_assumptions()
         self._resolve_graph()
         check, always = normalize_checks(self.check, self.always)
-        given = {"always": always, "sometimes": self.sometimes, "eventually": self.eventually}
+        given = {"always": always, **self.predicates}
         functions = {name: normalize_functions(name, value) for name, value in given.items()}
         numbers = {
             name: from_numpy_scalar(getattr(self, name)) for name in ("nodes", "timers", "crashes", *ASSUMPTIONS)
@@ -262,7 +278,7 @@ class Specification:
         if self.peek is not None and not self.reads_nodes:
             raise ConfigError(
                 f"peek = {self.peek!r}: no predicate reads the replies; add one of `always`, `sometimes`, "
-                "`eventually` and `prune`"
+                "`eventually`, `eventually_always` and `prune`"
             )
         if self.kinds is not None and not (
             isinstance(self.kinds, Mapping) and all(isinstance(kind, str | None) for kind in self.kinds.values())
@@ -272,11 +288,6 @@ class Specification:
         self._validate_messages()
 
     def _validate_messages(self) -> None:
-        for predicate in filter(reads_messages, functions_in(self.eventually)):
-            raise ConfigError(
-                f"eventually = {name_of(predicate)} has two parameters, but only always=, sometimes= and prune= "
-                "receive the messages in flight; let it take the nodes alone"
-            )
         for argument in ("partition", "symmetric"):
             if getattr(self, argument) and self.message_functions:
                 raise ConfigError(
@@ -432,23 +443,27 @@ class Specification:
     @property
     def reads_nodes(self) -> bool:
         """Whether a user's function receives the nodes' objects, or their replies to ``peek``."""
-        return any(one is not None for one in (self.always, self.sometimes, self.eventually, self.prune))
+        return any(getattr(self, name) is not None for name in _NODE_FUNCTIONS)
 
     @property
     def predicates(self) -> dict[str, Predicate | Sequence[Predicate]]:
-        """Those of ``sometimes`` and ``eventually`` that are given, by field name."""
-        given = {"sometimes": self.sometimes, "eventually": self.eventually}
-        return {name: predicate for name, predicate in given.items() if predicate is not None}
+        """Those of the fields in :data:`PREDICATES` that are given, by name."""
+        return {name: getattr(self, name) for name in PREDICATES if getattr(self, name) is not None}
+
+    @property
+    def goals(self) -> tuple[Predicate, ...]:
+        """The functions of ``eventually`` and ``eventually_always``, which ``argument_of`` tells apart."""
+        return *functions_in(self.eventually), *map(lasting_goal, functions_in(self.eventually_always))
 
     @property
     def single_predicates(self) -> list[tuple[str, Predicate]]:
-        """Each function of ``sometimes`` and ``eventually``, after the name of its field."""
+        """Each function of the fields in :data:`PREDICATES`, after the name of its field."""
         return [(name, predicate) for name, given in self.predicates.items() for predicate in functions_in(given)]
 
     @property
     def has_property(self) -> bool:
         """Whether there is anything to check."""
-        return any(one is not None for one in (self.check, self.always, self.sometimes, self.eventually))
+        return self.check is not None or self.always is not None or bool(self.predicates)
 
     @property
     def check_name(self) -> str:
@@ -492,13 +507,12 @@ class Specification:
     @property
     def message_functions(self) -> tuple[Invariant, ...]:
         """The invariants and predicates that read the messages in flight."""
-        return tuple(
-            filter(reads_messages, (*self.invariants, *functions_in(self.sometimes), *functions_in(self.prune)))
-        )
+        functions = (function for name in _NODE_FUNCTIONS for function in functions_in(getattr(self, name)))
+        return tuple(filter(reads_messages, functions))
 
     def without(self, *functions: str) -> Self:
         """Return a copy without the named functions of the nodes, and without ``peek`` if no other one is left."""
-        others = {"always", "sometimes", "eventually", "prune"} - set(functions)
+        others = set(_NODE_FUNCTIONS) - set(functions)
         peek = self.peek if any(getattr(self, name) is not None for name in others) else None
         return self.replace(**dict.fromkeys(functions), peek=peek)
 

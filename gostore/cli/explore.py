@@ -68,6 +68,10 @@ from gostore.system.extras import how_to_install
     "May be repeated.",
 )  # fmt: skip
 @click.option(
+    "--eventually-always", multiple=True, metavar="FUNCTION",
+    help="The same, but the function must also keep returning True from some point on, as convergence requires.",
+)  # fmt: skip
+@click.option(
     "--peek",
     metavar="REQUEST",
     help="A request that reads a node's state. It is sent to every node, and predicates such as --always "
@@ -147,6 +151,7 @@ def explore(
     always: tuple[str, ...],
     sometimes: tuple[str, ...],
     eventually: tuple[str, ...],
+    eventually_always: tuple[str, ...],
     peek: str | None,
     timers: str | None,
     crashes: int,
@@ -183,7 +188,7 @@ def explore(
     from gostore.usercode.reference_loading import load_reference
 
     module, protocol = load_reference(where, "protocol", context=where)
-    named = {"always": always, "sometimes": sometimes, "eventually": eventually}
+    named = {"always": always, "sometimes": sometimes, "eventually": eventually, "eventually_always": eventually_always}
     functions: dict[str, Any] = {
         option: [_function(where, module, option, name) for name in dict.fromkeys(names)]
         for option, names in named.items()
@@ -253,7 +258,7 @@ def _network(nodes: int, graph: Path | None, *, is_directed: bool) -> Any:
 def _function(where: str, module: Any, option: str, name: str) -> Any:
     """Return the function of the protocol's file that an option names. Raises :class:`BadRequest`."""
     if not callable(function := getattr(module, name, None)):
-        raise BadRequest(f"--{option} {name}: {where.rpartition(':')[0]} has no such function")
+        raise BadRequest(f"--{option.replace('_', '-')} {name}: {where.rpartition(':')[0]} has no such function")
     return function
 
 

@@ -48,6 +48,7 @@ def explore(
     always: Invariant | Sequence[Invariant] | None = None,
     sometimes: Predicate | Sequence[Predicate] | None = None,
     eventually: Predicate | Sequence[Predicate] | None = None,
+    eventually_always: Predicate | Sequence[Predicate] | None = None,
     peek: str | None = None,
     timers: int | Mapping[str, int] = DEFAULT_TIMERS,
     crashes: int = 0,
@@ -94,9 +95,9 @@ def explore(
     ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
     their condition holds. ``sometimes`` must be true in some reachable state, and the result's ``witness`` leads there.
     ``eventually`` must become true in every fair execution once faults stop; a counterexample is a stuck state or a
-    cycle. The manual states the fairness assumption. Each of ``always``, ``sometimes`` and ``eventually`` may
-    be a list of functions. An invariant with a second parameter also receives the messages in flight, as a list of
-    ``(sender, receiver, value)``; so do ``sometimes`` and ``prune``.
+    cycle. The manual states the fairness assumption. ``eventually_always`` must also stay true from some point on, as
+    convergence and self-stabilization require. Each of these four may be a list of functions. A function with a second
+    parameter also receives the messages in flight, as a list of ``(sender, receiver, value)``; so does ``prune``.
 
     Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
     crashes, summed over all nodes; executions with fewer are tried first. ``others``, ``byzantine`` and
@@ -152,6 +153,7 @@ def explore(
             eventually=eventually, partition=partition, prune=prune, consistency=consistency, clock_drift=clock_drift,
             clock_resolution_s=clock_resolution_s, clock_ticks=clock_ticks, deadlock=deadlock, start=start, mode=mode,
             max_delay_s=max_delay_s, fair_draws=fair_draws, reductions=reductions, simulations=simulations,
+            eventually_always=eventually_always,
             seed=seed, limit_s=limit_s, max_states=max_states, max_memory=max_memory, interrupts=interrupts,
         )  # fmt: skip
 

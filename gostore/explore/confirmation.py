@@ -127,8 +127,8 @@ def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
 
 def _violated_property(config: Setup, kind: FailureKind, failure: Failure) -> str:
     spec = config.spec
-    if kind is FailureKind.LIVENESS and callable(spec.eventually):
-        return name_of(spec.eventually)
+    if kind is FailureKind.LIVENESS and len(spec.goals) == 1:
+        return name_of(spec.goals[0])
     if kind is FailureKind.INVARIANT:
         return violated_invariant(failure.what) or spec.invariant_name
     return NO_EXCEPTION if kind is FailureKind.EXCEPTION else spec.check_name

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 import msgpack
 
 from gostore.check.planned_requests import PlannedRequest
-from gostore.check.predicates import Predicate, functions_in, name_of
+from gostore.check.predicates import Predicate, argument_of, functions_in, name_of
 from gostore.check.specification import Specification
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
@@ -36,14 +36,14 @@ if TYPE_CHECKING:
 
 PREFIX: Final = TokenKind.COUNTEREXAMPLE.value
 TOKEN_SIZE_BYTES_MAX: Final = 256 * 1024
-_ARGUMENT_OF: Final = {
-    "always": "always",
-    "check": "check",
-    "waits": "check",
-    "sometimes": "sometimes",
-    "eventually": "eventually",
+_ARGUMENTS_OF: Final = {
+    "always": ("always",),
+    "check": ("check",),
+    "waits": ("check",),
+    "sometimes": ("sometimes",),
+    "eventually": ("eventually", "eventually_always"),
 }
-"""Maps a kind of violation to the argument that gives the violated property."""
+"""Maps a kind of violation to the arguments that may give the violated property."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,9 +87,11 @@ class Token:
 
     def predicates_in(self, spec: Specification) -> tuple[Predicate, ...]:
         """Return the predicate of ``spec`` that this token violates or reaches, or all of its kind for another name."""
-        given = functions_in(spec.predicates.get(self.kind))
-        stored = self.properties.sometimes if self.kind == "sometimes" else self.properties.eventually
-        return tuple(predicate for predicate in given if name_of(predicate) == stored) or given
+        if self.kind == "sometimes":
+            given = functions_in(spec.sometimes)
+            return tuple(one for one in given if name_of(one) == self.properties.sometimes) or given
+        goals = spec.goals
+        return tuple(one for one in goals if name_of(one) == getattr(self.properties, argument_of(one))) or goals
 
     def specification(self, given: Specification) -> Specification:
         """Return the specification stored in this replay token, with the classes and user code from ``given``.
@@ -110,7 +112,7 @@ class Token:
             missing.setdefault("always", "an invariant")
         elif self.kind in ("check", "waits") and spec.check is None:
             missing.setdefault("check", "a user-defined model or check of deliveries")
-        if "initial" in missing or _ARGUMENT_OF.get(self.kind) in missing:
+        if missing.keys() & {"initial", *_ARGUMENTS_OF.get(self.kind, ())}:
             raise BadRequest(f"this token contains no code, and its search had {describe_missing(missing)}")
         return spec
 

@@ -16,7 +16,17 @@ from typing import Any, Final
 
 from gostore.check.deliveries import is_delivery_check
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.predicates import Predicate, functions_in, name_of, reads_messages, satisfies, subject_of
+from gostore.check.predicates import (
+    EVENTUALLY,
+    EVENTUALLY_ALWAYS,
+    Predicate,
+    argument_of,
+    functions_in,
+    name_of,
+    reads_messages,
+    satisfies,
+    subject_of,
+)
 from gostore.explore.confirmation import confirm, confirm_witness
 from gostore.explore.findings import Counterexample, FailureKind, Findings, Violation
 from gostore.explore.limits import INTERRUPTED, SearchLimits
@@ -60,7 +70,7 @@ def check_properties(
     spec = config.spec
     parts = [partial(_check_safety, config, searched, search) for searched in _safety_configs(config)]
     parts += [partial(_check_reachability, config, search, predicate) for predicate in functions_in(spec.sometimes)]
-    parts += [partial(_check_liveness, config, predicate) for predicate in functions_in(spec.eventually)]
+    parts += [partial(_check_liveness, config, goal) for goal in spec.goals]
     for part in parts:
         now_s = time.monotonic()
         findings = part(partial(limits_until, end_s if part is parts[-1] else now_s + (end_s - now_s) * TIME_SHARE))
@@ -96,8 +106,8 @@ def _safety_configs(config: Setup) -> Iterator[Setup]:
 def simulate_properties(config: Setup, seed: int, limits: NewLimits) -> Iterator[Findings]:
     """Repeat the simulation ``seed`` that follows each search of ``config``, up to the first violation."""
     runs: list[tuple[Setup, Setup, Predicate | None]] = [(config, one, None) for one in _safety_configs(config)]
-    for goal in functions_in(config.spec.eventually):
-        whole = with_predicate(config, "eventually", goal)
+    for goal in config.spec.goals:
+        whole = with_goal(config, goal)
         runs.append((whole, _without_check(whole, always=None), goal))
     for whole, searched, predicate in runs or [(config, config, None)]:
         findings = repeat_simulation(searched, predicate, seed, limits())
@@ -126,8 +136,14 @@ def with_all_id_orders(
 
 
 def with_predicate(config: Setup, argument: str, predicate: Predicate) -> Setup:
-    """Return ``config`` with ``predicate`` as its only function for ``sometimes`` or ``eventually``."""
+    """Return ``config`` with ``predicate`` as its only function for ``argument``."""
     return replace(config, spec=config.spec.replace(**{argument: predicate}))
+
+
+def with_goal(config: Setup, goal: Predicate) -> Setup:
+    """Return ``config`` with ``goal`` as its only liveness property."""
+    fields = {EVENTUALLY: None, EVENTUALLY_ALWAYS: None, argument_of(goal): goal}
+    return replace(config, spec=config.spec.replace(**fields))
 
 
 def with_covered_time(findings: Findings, search: TimedSearch) -> Findings:
@@ -145,12 +161,13 @@ class WatchedPredicate:
 
     def __init__(self, argument: str, predicate: Predicate) -> None:
         self.__name__, self.subject = name_of(predicate), subject_of(argument, predicate)
-        self._given = self._predicate = predicate
+        self.given_as = argument
+        self.__wrapped__ = self._predicate = predicate
         self._is_always_none = True
 
     def watch_ids(self, config: Setup) -> None:
         """Let the search of ``config`` that is about to begin record how the predicate depends on unique IDs."""
-        self._predicate = config.watched(self._given)
+        self._predicate = config.watched(self.__wrapped__)
 
     def __call__(self, nodes: Mapping[str, Any], messages: Any = None) -> object:
         result = self._predicate(nodes) if messages is None else self._predicate(nodes, messages)
@@ -218,8 +235,8 @@ def _check_reachability(config: Setup, search: SafetySearch, function: Predicate
 
 
 def _check_liveness(config: Setup, function: Predicate, limits: NewLimits) -> Findings:
-    config = with_predicate(config, "eventually", function)
-    predicate, derived = WatchedPredicate("eventually", function), _without_check(config, always=None)
+    config = with_goal(config, function)
+    predicate, derived = WatchedPredicate(argument_of(function), function), _without_check(config, always=None)
 
     def search(searched: Setup) -> Findings:
         return confirm(config, searched.settled(lambda: _search_liveness(searched, predicate, limits())))
@@ -277,7 +294,8 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
         return findings.cut_off(limits.stopped) if is_cut_off else findings
     if isinstance(reached, TimedSearch):
         findings = with_covered_time(findings, reached)
-    remark = f"Once faults stop, {predicate.subject} becomes true in every fair execution."
+    claim = "becomes true and stays true" if model.must_last else "becomes true"
+    remark = f"Once faults stop, {predicate.subject} {claim} in every fair execution."
     return replace(findings, covered=Network(search.covered)).with_remark("" if findings.approximations else remark)
 
 

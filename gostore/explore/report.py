@@ -233,4 +233,4 @@ def _requests_in(spec: Specification) -> int:
 
 def _universal_subjects(spec: Specification) -> list[str]:
     """Return the words for the properties that must hold in every execution."""
-    return describe_properties(spec, "check", "always", "eventually")
+    return describe_properties(spec, "check", "always", "eventually", "eventually_always")

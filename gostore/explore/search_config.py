@@ -10,7 +10,7 @@ from gostore.check.consistency.hierarchy import LINEARIZABLE
 from gostore.check.custom_model import CustomModel
 from gostore.check.deliveries import BROADCAST_CHECKS, Delivered
 from gostore.check.planned_requests import REQUESTS_MAX, PlannedRequest, parse_client_requests
-from gostore.check.predicates import Invariants, SkippedState
+from gostore.check.predicates import Invariants, SkippedState, argument_of
 from gostore.check.specification import Specification
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.user_properties import Replied
@@ -274,8 +274,8 @@ def validate_combination(spec: Specification, start: SimProtocolCluster | None) 
     timed = "max_delay_s" if spec.clock_drift is None else "clock_drift"
     if spec.is_timed and spec.symmetric_groups:
         raise ConfigError(f"{timed} cannot be combined with symmetric; leave out one of the two, or search twice")
-    if spec.has_ticks and (spec.eventually is not None or spec.max_delay_s is not None):
-        other = "max_delay_s" if spec.eventually is None else "eventually"
+    if spec.has_ticks and (spec.goals or spec.max_delay_s is not None):
+        other = argument_of(spec.goals[0]) if spec.goals else "max_delay_s"
         raise ConfigError(f"{other}= needs continuous time; leave out clock_resolution_s= and clock_ticks=")
     if spec.channels == SYNCHRONOUS and (spec.symmetric_groups or spec.is_timed):
         other = "symmetric" if spec.symmetric_groups else timed

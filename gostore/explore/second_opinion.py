@@ -19,7 +19,7 @@ from itertools import islice
 from random import Random
 from typing import Final, NamedTuple
 
-from gostore.check.predicates import Predicate, subject_of
+from gostore.check.predicates import Predicate, argument_of, subject_of
 from gostore.check.specification import TIMERS_MAX
 from gostore.core.errors import PolicyError
 from gostore.explore.diagnosis.shortening import shrink_counterexample
@@ -237,7 +237,7 @@ class _Simulations:
 
     def _failure_at_end(self, rules: Rules, run: SimulatedRun) -> Failure | None:
         if self._goal is not None and FairModel(rules, self._goal).stays_false(run.state.nodes):
-            text = Stall(len(run.steps), 0).describe(subject_of("eventually", self._goal))
+            text = Stall(len(run.steps), 0).describe(subject_of(argument_of(self._goal), self._goal))
             return Failure(text, "eventually", run.steps)
         if run.is_calm and rules.checks_end and rules.is_stuck(run.state):
             return Failure(rules.clients.at_end(run.state.clients), "waits", run.steps)

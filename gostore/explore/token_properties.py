@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 from gostore.check.deliveries import Delivered
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.predicates import functions_in, name_of
-from gostore.check.specification import ASSUMPTIONS, Specification
+from gostore.check.specification import ASSUMPTIONS, PREDICATES, Specification
 from gostore.check.user_properties import Replied
 from gostore.protocol.topology import topology_in
 from gostore.protocol.value_classes import PLAIN_ONLY
@@ -30,9 +30,9 @@ class TokenProperties:
     None means that the search had none.
 
     ``model``, ``delivery_check`` and ``invariant`` are the names of the user's code. ``initial`` is the packed initial
-    value; if that value cannot be packed, ``initial_text`` describes it instead. ``sometimes`` and ``eventually`` are
-    the names of these predicates. ``timers`` is the budget of each node, if they had their own. ``assumptions`` is
-    as in the specification.
+    value; if that value cannot be packed, ``initial_text`` describes it instead. ``sometimes``, ``eventually`` and
+    ``eventually_always`` are the names of these predicates. ``timers`` is the budget of each node, if they had their
+    own. ``assumptions`` is as in the specification.
     """
 
     model: str | None = None
@@ -50,6 +50,7 @@ class TokenProperties:
     assumptions: Mapping[str, Any] | None = None
     graph: Mapping[str, Any] | None = None
     """The serialized topology."""
+    eventually_always: str | None = None
 
     @classmethod
     def of(cls, spec: Specification) -> Self:
@@ -68,6 +69,7 @@ class TokenProperties:
             initial_text=short(spec.initial) if initial is None and spec.initial is not FROM_HISTORY else None,
             sometimes=_names_of(spec.sometimes),
             eventually=_names_of(spec.eventually),
+            eventually_always=_names_of(spec.eventually_always),
             timers=spec.timers_by_node,
             partition=[list(side) for side in spec.sides] or None,
             assumptions=spec.assumptions or None,
@@ -129,7 +131,8 @@ class TokenProperties:
             missing["initial"] = f"the initial value {self.initial_text}"
         if spec.always is None and self.invariant is not None:
             missing["always"] = f"the invariant {self.invariant}"
-        for argument, name in (("sometimes", self.sometimes), ("eventually", self.eventually)):
+        for argument in PREDICATES:
+            name = getattr(self, argument)
             if getattr(spec, argument) is None and name is not None:
                 missing[argument] = f"the predicate {name}"
         return missing

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
-from gostore.check.predicates import Invariants, Predicate, SkippedState, functions_in, name_of, subject_of
+from gostore.check.predicates import Invariants, Predicate, SkippedState, argument_of, functions_in, name_of, subject_of
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.shortening import shrink_counterexample
@@ -227,12 +227,13 @@ class Game:
                 position.reached += (name,)
         if not self._goals or position.wrong:
             return
-        position.settled = tuple(name_of(goal) for goal, model in self._goals if model.is_goal(nodes))
+        in_flight = rules.in_flight(position.walk.state)
+        position.settled = tuple(name_of(goal) for goal, model in self._goals if model.is_goal(nodes, in_flight))
         path = _path_to(position, positions)
         worlds, steps = [one.walk.state for one in path], [one.step for one in path if one.step]
         for goal, model in self._goals:
             if (stall := stall_at_end(model, worlds, steps)) is not None:
-                position.wrong, position.kind = stall.describe(subject_of("eventually", goal)), "eventually"
+                position.wrong, position.kind = stall.describe(subject_of(argument_of(goal), goal)), "eventually"
                 position.stalled, position.cycle = name_of(goal), stall.cycle
                 return
 
@@ -263,7 +264,7 @@ class Game:
             "All nodes have started." if self.found.start is None else "The steps up to here come from the recording."
         )
         first = Position(0, None, None, words, walk.state, None, (), walk)
-        self._goals = [(goal, FairModel(rules, goal)) for goal in functions_in(self.found.spec.eventually)]
+        self._goals = [(goal, FairModel(rules, goal)) for goal in self.found.spec.goals]
         self._judge(first)
         self._judge_predicates(first, [])
         rebuilt = [first]

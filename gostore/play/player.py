@@ -515,6 +515,7 @@ def play(
     always: Invariant | Sequence[Invariant] | None = None,
     sometimes: Predicate | Sequence[Predicate] | None = None,
     eventually: Predicate | Sequence[Predicate] | None = None,
+    eventually_always: Predicate | Sequence[Predicate] | None = None,
     peek: str | None = None,
     timers: int | Mapping[str, int] | None = None,
     crashes: int | None = None,
@@ -552,7 +553,7 @@ def play(
     spec = specification_of(
         nodes if is_recording else protocol, nodes=None if is_recording else nodes, ask=ask, check=check, kinds=kinds,
         always=always, peek=peek, others=others, byzantine=byzantine,
-        channels=channels, sometimes=sometimes, eventually=eventually,
+        channels=channels, sometimes=sometimes, eventually=eventually, eventually_always=eventually_always,
         consistency=consistency, initial=initial, partition=partition, prune=prune,
         timers=timers if isinstance(timers, Mapping) else None, clock_drift=clock_drift, deadlock=deadlock,
     )  # fmt: skip

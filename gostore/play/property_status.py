@@ -31,6 +31,7 @@ _DELIVERY_CHECKS: Final = {
 _PREDICATES: Final = {
     "sometimes": "Some execution reaches a state in which {} is true.",
     "eventually": "Once faults stop, {} becomes true.",
+    "eventually_always": "Once faults stop, {} becomes true and stays true.",
 }
 
 
@@ -63,7 +64,7 @@ def lights_of(game: Game, journal: GameJournal) -> list[Light]:
             lights.append(Light(_readable(name), violated, violated or (answered and name not in game.now.skipped)))
     for argument, predicate in spec.single_predicates:
         name, true_now = name_of(predicate), game.now.reached if argument == "sometimes" else game.now.settled
-        violated = argument == "eventually" and name == game.now.stalled
+        violated = argument != "sometimes" and name == game.now.stalled
         lights.append(Light(_predicate_name(argument, predicate), violated, violated or name in true_now))
     return [*lights, Light(NO_EXCEPTION, kind == "failed")]
 

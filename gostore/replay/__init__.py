@@ -33,14 +33,15 @@ def replay(
     token: str, protocol: Any, *, check: Any = ..., always: Any = ..., others: Mapping[str, Any] | None = ...,
     byzantine: Mapping[Any, Any] | None = ...,
     initial: Any = ..., kinds: Mapping[str, str | None] | None = ..., peek: str | None = ...,
-    sometimes: Any = ..., eventually: Any = ..., consistency: str | None = ...,
+    sometimes: Any = ..., eventually: Any = ..., eventually_always: Any = ..., consistency: str | None = ...,
 ) -> CounterexampleReplay: ...  # fmt: skip
 @overload
 def replay(
     token: Recording | os.PathLike[str], protocol: Any, *, check: Any = ..., always: Any = ...,
     byzantine: Mapping[Any, Any] | None = ...,
     others: Mapping[str, Any] | None = ..., initial: Any = ..., kinds: Mapping[str, str | None] | None = ...,
-    peek: str | None = ..., sometimes: Any = ..., eventually: Any = ..., consistency: str | None = ...,
+    peek: str | None = ..., sometimes: Any = ..., eventually: Any = ..., eventually_always: Any = ...,
+    consistency: str | None = ...,
 ) -> RecordingReplay: ...  # fmt: skip
 def replay(
     token: str | os.PathLike[str] | Token | Recording,
@@ -56,6 +57,7 @@ def replay(
     peek: str | None = None,
     sometimes: Any = None,
     eventually: Any = None,
+    eventually_always: Any = None,
     consistency: str | None = None,
 ) -> Replay | CounterexampleReplay | RecordingReplay:
     """Replay a recorded run, or the simulated run or counterexample that a replay token describes.
@@ -64,9 +66,9 @@ def replay(
     reproduced and its properties hold.
 
     ``protocol`` is the class that the nodes ran, or a :class:`~gostore.check.specification.Specification`. The
-    arguments ``others``, ``check``, ``consistency``, ``initial``, ``kinds``, ``always``, ``sometimes``, ``eventually``
-    and ``peek`` are as for a specification, and replace its fields. The nodes, channels and requests are always those
-    of the recording or token.
+    arguments ``others``, ``check``, ``consistency``, ``initial``, ``kinds``, ``always``, ``sometimes``, ``eventually``,
+    ``eventually_always`` and ``peek`` are as for a specification, and replace its fields. The nodes, channels and
+    requests are always those of the recording or token.
 
     ``gs.replay("run.gsrec", Turn)`` replays a recording from ``cluster.recording()`` step by step, in a simulated
     cluster with the same history. A recording stores no property; if only a class is given and all requests are "enter"
@@ -84,7 +86,7 @@ def replay(
     spec = specification_of(
         protocol, others=others, byzantine=byzantine,
         check=check, initial=initial, kinds=kinds, always=always, peek=peek,
-        sometimes=sometimes, eventually=eventually, consistency=consistency,
+        sometimes=sometimes, eventually=eventually, eventually_always=eventually_always, consistency=consistency,
     )  # fmt: skip
     kind = replay_token.kind_of(token) if isinstance(token, str) else None
     if kind is not None:
@@ -99,9 +101,8 @@ def replay(
         return replay_steps(cast(str, token), spec)
     if protocol is not None:
         raise BadRequest("this token is from `gostore sim`, which runs no class of yours; call just gs.replay(token)")
-    if initial is not FROM_HISTORY or any(
-        value is not None for value in (check, always, others, byzantine, kinds, sometimes, eventually, consistency)
-    ):
+    has_options = any(value is not None for value in (others, byzantine, kinds, consistency))
+    if initial is not FROM_HISTORY or spec.has_property or has_options:
         raise BadRequest(
             "this token is from `gostore sim`, whose runs have their own checks: call just gs.replay(token)"
         )

@@ -33,7 +33,8 @@ class RecordedInvariant:
     def __init__(self, checks: PropertyChecks, programs: Mapping[str, Runnable]) -> None:
         self._checks = checks
         spec = checks.spec
-        probed = Specification(always=spec.always, peek=spec.peek, sometimes=spec.sometimes, eventually=spec.eventually)
+        predicates: dict[str, Any] = spec.predicates
+        probed = Specification(always=spec.always, peek=spec.peek, **predicates)
         self._config = Setup(tuple(programs), tuple(programs.values()), (), probed)
         self._copies: NodeTransitions | None = None
         self._peers: dict[str, tuple[str, ...]] = {}

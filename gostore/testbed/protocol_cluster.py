@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.broadcasts import Restart, Submission
 from gostore.check.history import History, Outcome
-from gostore.check.predicates import Invariant, evaluate_predicate, satisfies
+from gostore.check.messages_in_flight import MessageInFlight
+from gostore.check.predicates import Invariant, evaluate_predicate, reads_messages, satisfies
 from gostore.client.nodes import ProcessState
 from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
@@ -463,15 +464,22 @@ class ProtocolCluster(GraphCluster):
         """
         raise NotSupported("real processes cannot be stopped after every step: use gs.simulate(...)")
 
+    def messages_in_flight(self) -> list[MessageInFlight]:
+        """Return the messages in flight of a simulation. Real processes raise :class:`NotSupported`."""
+        raise NotSupported("the messages in flight between real processes cannot be read: use gs.simulate(...)")
+
     async def _wait_for_predicate(
         self, predicate: Callable[[Any], Any], within_s: float, peek: str | None
     ) -> float | None:
         stride, examined = callbacks_between(len(self.nodes)), 0
+        needs_messages = reads_messages(predicate)
 
         def is_true(nodes: Mapping[str, Any] | None) -> bool:
             nonlocal examined
             if not nodes:
                 return False
+            if needs_messages:
+                return satisfies("eventually", predicate, nodes, self.nodes, self.messages_in_flight())
             # Only a node that has started since can bring a class that the predicate has not been examined for.
             if len(nodes) > examined:
                 examined = len(nodes)

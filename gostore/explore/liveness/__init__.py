@@ -1,1 +1,5 @@
-"""Checks the liveness property ``eventually``: a predicate becomes true in every fair execution once faults stop."""
+"""Checks the liveness properties in every fair execution once faults stop.
+
+The predicate of ``eventually`` must become true, and that of ``eventually_always`` must also stay true from some point
+on. Either is called the *goal*.
+"""

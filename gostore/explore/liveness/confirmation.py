@@ -11,7 +11,7 @@ protocol that reads its clock has no confirmed cycle: only timers advance the mo
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from random import Random
 from typing import Final
@@ -105,12 +105,18 @@ def _escapes(model: FairModel, state: FairState, rng: Random) -> bool:
             return min(expiries, key=lambda one: deadlines_s[one.node, one.what])
         return rng.choice(urgent) if urgent else None
 
-    with suppress(ViolationFound):
+    def truths() -> Iterator[bool]:
+        nonlocal deadlines_s, now_s, urgent_in_a_row
+        is_true = False
         for step, outcome, after in model.random_run(state, choose, REDRAWING_STEPS):
-            if model.is_goal(after.nodes):
-                return True
+            if model.are_up(after.nodes):
+                is_true = model.is_goal(after.nodes, after.in_flight)
+            yield is_true
             urgent_in_a_row += 1
             if step.kind == StepKind.TIMER:
                 now_s, urgent_in_a_row = max(now_s, deadlines_s[step.node, step.what]), 0
             deadlines_s |= {(step.node, name): now_s + seconds for name, seconds in outcome.timers_set}
+
+    with suppress(ViolationFound):
+        return model.is_satisfied_by(truths(), REDRAWING_STEPS)
     return False

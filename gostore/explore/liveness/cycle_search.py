@@ -5,6 +5,9 @@ which the goal is false finds their strongly connected components (Gabow: "Path-
 biconnected components", 2000). A component has a fair cycle exactly if each step that is pending in all its states is
 served by one of its edges. Most cycles are fair, so the first ones are tested as soon as they close.
 
+If the goal must last, the search continues through the states in which it is true. A stuck state or a fair cycle is
+then a violation only if it has a state in which the goal is false. The cycle of a counterexample begins in that state.
+
 A state is *passed* when its component is complete and has no such cycle. Later searches stop at passed states.
 """
 
@@ -74,7 +77,7 @@ class CycleSearch:
         self._passed: set[FairState] = set()
         self._failed: dict[FairState, list[Step]] = {}
         self._edges: dict[FairState, list[Edge]] = {}
-        """The successors in which the goal is false, for each state of the components that are not complete."""
+        """The successors that have not met the property, for each state of the components that are not complete."""
         self._circulating = False
         """Whether an unfair cycle has shown that messages can keep timers waiting for ever."""
         self._doubts = 0
@@ -130,7 +133,9 @@ class CycleSearch:
         self.visit()
         model, edges = self.model, self._edges.setdefault(state, [])
         steps = model.steps(state, circulating=self._circulating)
-        if not steps and not (model.rules.timing and model.pending(state)):  # otherwise, no real time is in its zone
+        # With time, a state that has no step although one is pending has no real time in its zone.
+        is_stuck = not steps and not (model.rules.timing and model.pending(state))
+        if is_stuck and (not model.must_last or model.lacks_goal(state)):
             raise _Found(self._route(root, {state}, self._edges)[0])
         for step in steps:
             try:
@@ -157,11 +162,14 @@ class CycleSearch:
             for attribute, text in transitions.attributes(number)
         }
         changing = Counter(f"{name}.{attribute}" for name, attribute, _ in sorted(values)).most_common(1)
-        cause = changing[0][0] if changing and changing[0][1] > SAMPLED_STATES // 2 else "a clock, timer or call number"
-        return (
-            f"in one fair execution the predicate is still false after {DEPTH_MAX:,} steps, but no state repeats, "
-            f"because {cause} keeps changing"
-        )
+        if changing and changing[0][1] > SAMPLED_STATES // 2:
+            cause = f"{changing[0][0]} keeps changing"
+        elif len({state.nodes for state in path}) < len(path) // 2:
+            cause = "the messages in flight keep changing or piling up"
+        else:
+            cause = "a clock, a timer or a local variable keeps changing"
+        situation = "goes on" if self.model.must_last else "still has the predicate false"
+        return f"one fair execution {situation} after {DEPTH_MAX:,} steps, but no state repeats, because {cause}"
 
     # cycles
 
@@ -176,13 +184,18 @@ class CycleSearch:
             self._test_component(root, graph)
 
     def _test_component(self, root: FairState, members: Graph) -> None:
-        stem, entry = self._route(root, members, self._edges)
+        entries = set(filter(self.model.lacks_goal, members)) if self.model.must_last else members
+        if self._circulating and not entries:
+            return
+        # Even among states that all have the goal, an unfair cycle shows that timers must be let in.
+        stem, entry = self._route(root, entries or members, self._edges)
         cycle = self._fair_cycle(entry, members)
-        if cycle is None:
-            if not self._circulating:
-                self._circulating = True
-                raise _Restart
-        elif doubt := doubt_about(self.model, entry, cycle, fair_draws=self._fair_draws):
+        if cycle is None and not self._circulating:
+            self._circulating = True
+            raise _Restart
+        if cycle is None or not entries:
+            return
+        if doubt := doubt_about(self.model, entry, cycle, fair_draws=self._fair_draws):
             if doubt in _REMEDIES:
                 self.model.rules.nodes.approximations.suggest(_REMEDIES[doubt])
             self._doubts += 1

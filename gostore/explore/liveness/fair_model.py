@@ -18,7 +18,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
-from gostore.check.predicates import Predicate, satisfies
+from gostore.check.predicates import EVENTUALLY_ALWAYS, Predicate, argument_of, reads_messages, satisfies
 from gostore.explore.model.continuation import Continuations, FairState, reachable
 from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
@@ -35,15 +35,17 @@ class FairModel(Continuations):
     """The steps of ``rules`` that remain once faults stop, and the states in which the user's ``goal`` is true.
 
     ``has_seen_false`` says that the goal was false in a state in which all nodes are up. ``is_exact`` turns false if a
-    limit has left it open whether a timer may expire in some state.
+    limit has left it open whether a timer may expire in some state. ``must_last`` says that the goal must stay true.
     """
 
     def __init__(self, rules: Rules, goal: Predicate) -> None:
         super().__init__(rules)
         self.has_seen_false = False
         self.is_exact = True
+        self.must_last = argument_of(goal) == EVENTUALLY_ALWAYS
         self._goal = goal
-        self._results: dict[tuple[int, ...], bool] = {}
+        self.reads_messages = reads_messages(goal)
+        self._results: dict[Hashable, bool] = {}
         self._orders: list[tuple[tuple[Timer, ...], TimerBounds]] = []
         self._order_numbers: dict[tuple[tuple[Timer, ...], TimerBounds], int] = {}
         self._next_orders: dict[tuple[int, Outcome], int] = {}
@@ -66,26 +68,49 @@ class FairModel(Continuations):
         states = self._transitions.states
         return all(states[number].is_up for number in nodes)
 
-    def is_goal(self, nodes: tuple[int, ...]) -> bool:
-        """Return whether all nodes are up and satisfy the goal."""
-        is_goal = self._results.get(nodes)
+    def is_goal(self, nodes: tuple[int, ...], in_flight: Iterable[int]) -> bool:
+        """Return whether all nodes are up, and satisfy the goal together with the messages ``in_flight``."""
+        messages = self._visible(in_flight)
+        is_goal = self._results.get((nodes, messages))
         if is_goal is None:
-            is_goal = self._results[nodes] = self._satisfies_goal(nodes)
+            is_goal = self._results[nodes, messages] = self._satisfies_goal(nodes, messages)
             self.has_seen_false |= not is_goal and self.are_up(nodes)
         return is_goal
 
-    def _satisfies_goal(self, nodes: tuple[int, ...]) -> bool:
+    def _visible(self, in_flight: Iterable[int]) -> tuple[int, ...]:
+        """Return the messages on which the goal depends."""
+        return self._ordered(in_flight) if self.reads_messages else ()
+
+    def _satisfies_goal(self, nodes: tuple[int, ...], in_flight: tuple[int, ...]) -> bool:
+        if not self.are_up(nodes):
+            return False
         names = self._transitions.topology or self._transitions.names
-        return self.are_up(nodes) and satisfies("eventually", self._goal, self.rules.objects(nodes), names)
+        messages = self.rules.described(in_flight) if self.reads_messages else None
+        return satisfies(argument_of(self._goal), self._goal, self.rules.objects(nodes), names, messages)
 
     def has_goal(self, state: FairState) -> bool:
-        """Return whether every execution through ``state`` has reached the goal."""
-        return self.is_goal(state.nodes)
+        """Return whether every execution through ``state`` satisfies the property, whatever follows."""
+        return not self.must_last and self.is_goal(state.nodes, state.in_flight)
+
+    def lacks_goal(self, state: FairState) -> bool:
+        """Return whether the goal is evaluated in ``state``, and is false."""
+        return self.are_up(state.nodes) and not self.is_goal(state.nodes, state.in_flight)
+
+    def is_satisfied_by(self, truths: Iterable[bool], length: int) -> bool:
+        """Return whether a long run suggests that the property holds, given the goal's value in each of its states.
+
+        A goal that must last has to be true in the second half of ``length`` steps, or at the end of a shorter run.
+        """
+        if not self.must_last:
+            return any(truths)
+        values = list(truths)
+        return all(values[length // 2 :] or values[-1:])
 
     def stays_false(self, nodes: tuple[int, ...]) -> bool:
-        """Return whether the goal is false now and after each of :data:`WAITS_S`: clocks run without any step."""
+        """Return whether the goal is missed if no message is in flight, and only the clocks run from now on."""
         later = self._transitions.later
-        return not any(self.is_goal(tuple(later(one, seconds) for one in nodes)) for seconds in WAITS_S)
+        waits_s = WAITS_S[-1:] if self.must_last else WAITS_S
+        return not any(self.is_goal(tuple(later(one, seconds) for one in nodes), ()) for seconds in waits_s)
 
     # enabled steps
 
@@ -104,7 +129,7 @@ class FairModel(Continuations):
         ]
 
     def _is_circulating(self, first: FairState) -> bool:
-        """Return whether deliveries lead back to the nodes and messages of ``first`` while the goal is false."""
+        """Return whether deliveries lead back to the nodes and messages of ``first`` before the property is met."""
         if first[:3] not in self._circulates:
             self._circulates[first[:3]] = self._leads_back(first)
         return self._circulates[first[:3]]
@@ -118,7 +143,7 @@ class FairModel(Continuations):
                 with suppress(ViolationFound):
                     after = model.after(state, step)
                     leads_back |= after == first
-                    if not leads_back and not self.is_goal(after.nodes):
+                    if not leads_back and not self.has_goal(after):
                         yield after
 
         self.is_exact &= reachable(first, successors) is not None or leads_back

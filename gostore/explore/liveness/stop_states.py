@@ -86,7 +86,8 @@ class LivenessSearch:
     @property
     def is_tested(self) -> bool:
         """Whether the goal was false in some state, or no further timer expiry could make it so."""
-        return self._model.has_seen_false or not any(state.timers for state in self._model.rules.nodes.states)
+        model = self._model
+        return model.has_seen_false or model.must_last or not model.rules.nodes.has_timers
 
     def run(self) -> tuple[Rules, Failure] | None:
         """Return a counterexample with its rules, or None if there is none or :attr:`undecided` is set."""
@@ -151,16 +152,17 @@ class LivenessSearch:
             yield model.state_of(state)
             return
         if self._circulates or rules.prunes(state):
-            if not model.is_goal(nodes) and not (rules.rounds and rules.rounds.is_within(nodes)):
-                root = model.state(nodes, clients, rules.in_flight(state))
+            root = model.state(nodes, clients, rules.in_flight(state))
+            is_met = not model.reads_messages and model.has_goal(root)  # with any subset of the messages
+            if not is_met and not (rules.rounds and rules.rounds.is_within(nodes)):
                 yield from (root,) if is_reliable else self._with_losses(root)
             return
         if not model.has_seen_false:
-            model.is_goal(nodes)
+            model.is_goal(nodes, rules.in_flight(state))
         if (is_reliable and rules.in_flight(state)) or (nodes, clients) in self._seen:
             return
         self._seen.add((nodes, clients))
-        if not rules.clients.can_ask(clients) and model.are_up(nodes) and not model.is_goal(nodes):
+        if not rules.clients.can_ask(clients) and model.are_up(nodes):
             yield model.state(nodes, clients, ())
 
     def _with_losses(self, root: FairState) -> Iterator[FairState]:

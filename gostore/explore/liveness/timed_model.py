@@ -51,7 +51,7 @@ class TimedFairModel(FairModel):
 
     def _entered(self, state: GlobalState, entry: Zone) -> FairState:
         fair = FairState(state.nodes, state.clients, self._ordered(self.rules.in_flight(state)), _GOAL)
-        if all(is_true for _, is_true in self._cases(state.nodes, entry)):
+        if not self.must_last and all(is_true for _, is_true in self._cases(state, entry)):
             return fair
         if not self.pending(fair) and not self.false_endings(state):
             return fair
@@ -60,9 +60,10 @@ class TimedFairModel(FairModel):
             self._states.append(state)
         return fair._replace(timers=number)
 
-    def _cases(self, nodes: tuple[int, ...], zone: Zone) -> Iterator[tuple[Guards, bool]]:
-        for guards, is_true in self.timing.cases(zone, (self, nodes), lambda: self._satisfies_goal(nodes)):
-            self.has_seen_false |= not is_true and self.are_up(nodes)
+    def _cases(self, state: GlobalState, zone: Zone) -> Iterator[tuple[Guards, bool]]:
+        seen = state.nodes, self._visible(self.rules.in_flight(state))
+        for guards, is_true in self.timing.cases(zone, (self, seen), lambda: self._satisfies_goal(*seen)):
+            self.has_seen_false |= not is_true and self.are_up(state.nodes)
             yield guards, is_true
 
     def false_endings(self, state: GlobalState) -> list[Guards]:
@@ -74,11 +75,15 @@ class TimedFairModel(FairModel):
             for node in range(self.rules.count)
             if variable.kind not in (VariableKind.PRESENT, VariableKind.REPLIED) and self.timing.is_symbolic
         )
-        false = [guards for guards, is_true in self._cases(state.nodes, state.time) if not is_true]
+        false = [guards for guards, is_true in self._cases(state, state.time) if not is_true]
         return [guards and (*guards, *late) for guards in false if zones.allows(state.time, (*guards, *late))]
 
     def has_goal(self, state: FairState) -> bool:
         return state.timers == _GOAL
+
+    def lacks_goal(self, state: FairState) -> bool:
+        timed = self._states[state.timers]
+        return self.are_up(state.nodes) and not all(is_true for _, is_true in self._cases(timed, timed.time))
 
     def steps(self, state: FairState, *, circulating: bool = True) -> list[Step]:
         return self._continuations.steps(self._states[state.timers], timers_overtake=circulating)
@@ -100,14 +105,14 @@ class TimedFairModel(FairModel):
             return f"the use of clock readings{self.timing.inexact} had the same result each time"
         if self.timing.is_symbolic and all(step.kind != StepKind.TIMER for step in cycle):
             return "no time passed while messages were in flight"
-        zones = ((state.nodes, self._states[state.timers].time) for state in states)
-        if any(is_true for nodes, zone in zones for _, is_true in self._cases(nodes, zone)):
+        timed = (self._states[state.timers] for state in states)
+        if not self.must_last and any(is_true for one in timed for _, is_true in self._cases(one, one.time)):
             return "each step came at a time at which the predicate is false"
         return ""
 
 
 def stalls_in_simulation(model: FairModel, state: GlobalState) -> bool:
-    """Return whether the goal stays false in a long run without faults from ``state``, which has an exact time."""
+    """Return whether the goal is missed in a long run without faults from ``state``, which has an exact time."""
     rules = model.rules.again(model.rules.network, Budget(CONFIRMING_STEPS))
     rules.steering = rules.steering.without_bounds()
     assert rules.timing is not None
@@ -118,8 +123,9 @@ def stalls_in_simulation(model: FairModel, state: GlobalState) -> bool:
     drifting = [replace(network, has_drift=True) for network in networks]
     for seed, conditions in enumerate(networks + 3 * drifting):
         run = SimulatedRun(rules, Random(seed), conditions, state)
+        truths = (model.is_goal(one.nodes, rules.in_flight(one)) for one in islice(run.states(), CONFIRMING_STEPS + 1))
         try:
-            if any(model.is_goal(one.nodes) for one in islice(run.states(), CONFIRMING_STEPS + 1)):
+            if model.is_satisfied_by(truths, CONFIRMING_STEPS):
                 continue
         except ViolationFound:
             continue

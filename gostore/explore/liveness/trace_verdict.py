@@ -32,23 +32,25 @@ class Stall(NamedTuple):
     """The end of an execution of ``length`` steps in which the goal stays false for ever.
 
     The last ``cycle`` steps repeat. If that is 0, the execution is stuck, unless it ``goes_on``: with exact times,
-    no state repeats.
+    no state repeats. If the goal ``must_last``, it may be true in between.
     """
 
     length: int
     cycle: int
     goes_on: bool = False
+    must_last: bool = False
 
     def describe(self, name: str) -> str:
         """Return the sentence that reports the violation of the predicate ``name``."""
+        claim = f"{name} is false again and again" if self.must_last else f"{name} stays false for ever"
         if not self.cycle:
             when = f"after step {self.length}" if self.length else "from the start"
             if self.goes_on:
-                return f"{name} stays false for ever: {when}, the same timers and messages can repeat without end"
+                return f"{claim}: {when}, the same timers and messages can repeat without end"
             return f"{name} stays false for ever: {when}, no message is in flight and no timer is set"
         first = self.length - self.cycle + 1
         steps = f"step {first} forms" if self.cycle == 1 else f"steps {first} to {self.length} form"
-        return f"{name} stays false for ever: {steps} a fair cycle"
+        return f"{claim}: {steps} a fair cycle"
 
 
 def stall_of(rules: Rules, goal: Predicate, token: Token) -> Stall | None:
@@ -64,7 +66,7 @@ def timed_stall(model: FairModel, last: GlobalState, length: int) -> Stall | Non
     """Confirm the counterexample of a search over zones, whose ``length`` steps with exact times lead to ``last``."""
     if not stalls_in_simulation(model, last):
         return None
-    return Stall(length, 0, goes_on=bool(model.pending(model.state_of(last))))
+    return Stall(length, 0, goes_on=bool(model.pending(model.state_of(last))), must_last=model.must_last)
 
 
 def stall_at_end(model: FairModel, states: Sequence[GlobalState], steps: Sequence[Step]) -> Stall | None:
@@ -74,9 +76,9 @@ def stall_at_end(model: FairModel, states: Sequence[GlobalState], steps: Sequenc
     ``fifo``.
     """
     last = states[-1]
-    if model.is_goal(last.nodes):
-        return None
     end = model.state_of(last)
+    if not model.lacks_goal(end):
+        return None
     if model.rules.timing is not None and (model.pending(end) or not model.stays_false(last.nodes)):
         return None  # Only a search over zones can tell that timed steps repeat.
     if not model.pending(end):
@@ -84,10 +86,10 @@ def stall_at_end(model: FairModel, states: Sequence[GlobalState], steps: Sequenc
     for index in reversed(range(len(steps))):
         state, step = states[index], steps[index]
         is_fair = step.kind in (StepKind.MESSAGE, StepKind.TIMER) or model.rules.is_round_step(state, step)
-        if not is_fair or step.cut or model.is_goal(state.nodes):
+        if not is_fair or step.cut or model.has_goal(model.state_of(state)):
             break
         if state[:3] == last[:3] and _is_fair_cycle(model, end, steps[index:]):
-            return Stall(len(steps), len(steps) - index)
+            return Stall(len(steps), len(steps) - index, must_last=model.must_last)
     return None
 
 

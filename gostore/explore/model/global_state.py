@@ -184,7 +184,11 @@ class Rules:
 
     def messages_in(self, state: GlobalState) -> list[MessageInFlight]:
         """Return the messages in flight, as a user's property receives them."""
-        names, messages = self.nodes.names, map(self.nodes.messages.__getitem__, self.in_flight(state))
+        return self.described(self.in_flight(state))
+
+    def described(self, in_flight: Iterable[int]) -> list[MessageInFlight]:
+        """Return the messages with the numbers ``in_flight``, as a user's property receives them."""
+        names, messages = self.nodes.names, map(self.nodes.messages.__getitem__, in_flight)
         packed = [(names[message.sender], names[message.to], message.data) for message in messages]
         return describe_in_flight(packed, self.clients.monitor.classes, is_fifo=self.network is Network.FIFO)
 

@@ -9,7 +9,7 @@ from itertools import islice
 from random import Random
 from typing import Final
 
-from gostore.check.predicates import Predicate, functions_in, name_of, satisfies, subject_of
+from gostore.check.predicates import Predicate, argument_of, functions_in, name_of, satisfies, subject_of
 from gostore.core.plural import plural
 from gostore.explore.confirmation import confirm, confirm_witness
 from gostore.explore.diagnosis.shortening import shorten
@@ -24,7 +24,7 @@ from gostore.explore.model.fixed_random import EXACT, SAMPLING
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.model.step import StepKind
-from gostore.explore.properties import NewLimits, describe_undecided, with_predicate
+from gostore.explore.properties import NewLimits, describe_undecided, with_goal, with_predicate
 from gostore.explore.sampling.execution import Execution
 from gostore.explore.sampling.random_search import STEPS_MAX, RandomSearch
 from gostore.explore.sampling.simulation import SeededRuns, SimulatedRun
@@ -67,12 +67,12 @@ class RandomSession:
     def run(self) -> list[Findings]:
         """Run executions until one is wrong, a limit is reached, or the only properties have their witnesses."""
         config, spec, found = self._config, self._config.spec, None
-        only_seeks = bool(self._sought) and spec.check is None and spec.always is None and spec.eventually is None
+        only_seeks = bool(self._sought) and spec.check is None and spec.always is None and not spec.goals
         with self._limits.applied():
             found = self._begin()
             while found is None and (self._sought or not only_seeks):
                 found = self._sample()
-        violated = config if self._stalled is None else with_predicate(config, "eventually", self._stalled)
+        violated = config if self._stalled is None else with_goal(config, self._stalled)
         findings = confirm(violated, replace(self._findings(), counterexample=found))
         return [*(self._witness(*reached) for reached in self._reached.items()), findings]
 
@@ -80,7 +80,7 @@ class RandomSession:
         config, spec, rules, stopped = self._config, self._config.spec, self._rules, self._limits.stopped
         coverage = SearchCoverage(config, rules) if rules and self._search else None
         executions, steps = self._executions, self._limits.states
-        predicates = map(name_of, (*functions_in(spec.sometimes), *functions_in(spec.eventually)))
+        predicates = map(name_of, (*functions_in(spec.sometimes), *spec.goals))
         findings = Findings(
             (*predicates, *(coverage.properties() if coverage else ())),
             steps,
@@ -146,7 +146,7 @@ class RandomSession:
             return self._stall(Execution(rules, run.state, run.steps))
         for goal, cycles in self._cycles.items():  # With exact times no state repeats, but one can be stuck.
             if run.is_idle and cycles.model.stays_false(run.state.nodes):
-                self._stalled, text = goal, Stall(len(run.steps), 0).describe(subject_of("eventually", goal))
+                self._stalled, text = goal, Stall(len(run.steps), 0).describe(subject_of(argument_of(goal), goal))
                 return rules, Failure(text, "eventually", run.steps)
         return None
 
@@ -174,7 +174,7 @@ class RandomSession:
                 self._search = RandomSearch(rules, self._rng, is_target if reads_nodes else None)
         except ViolationFound as error:
             return rules, Failure(str(error), error.kind, [])
-        for goal in functions_in(spec.eventually):
+        for goal in spec.goals:
             self._cycles[goal] = CycleSearch(
                 FairModel(rules, goal), self._limits.count, shallow=True, fair_draws=spec.fair_draws
             )
@@ -228,7 +228,7 @@ class RandomSession:
             root = cycles.model.state(execution.nodes, execution.clients, execution.in_flight if is_kept else ())
             if cycles.counterexample(root) is not None:
                 self._stalled = goal
-                return build_counterexample(cycles, execution.steps, root, subject_of("eventually", goal))
+                return build_counterexample(cycles, execution.steps, root, subject_of(argument_of(goal), goal))
         return None
 
     def _witness(self, predicate: Predicate, steps: list[Step]) -> Findings:

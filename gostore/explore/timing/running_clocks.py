@@ -65,7 +65,7 @@ def _is_reached(config: Setup, rules: Rules, state: GlobalState, kind: str) -> b
         case "sometimes":
             return any(is_reached_in(rules, one, state) for one in functions_in(spec.sometimes))
         case "eventually":
-            models = [FairModel(rules, one) for one in functions_in(spec.eventually)]
+            models = [FairModel(rules, one) for one in spec.goals]
             return any(not model.pending(model.state_of(state)) and model.stays_false(state.nodes) for model in models)
         case "waits":  # a missing delivery after a crash is no deadlock
             return rules.is_stuck(state) or not rules.is_at_rest(state)

@@ -66,9 +66,13 @@ class _LoggedTimers(DocumentedTimers):
 
 
 class FairGraph:
-    """The executions after faults stop in which ``goal`` is false. A vertex is (state, order of all timers)."""
+    """The executions after faults stop in which ``goal`` is false, or all of them if it ``must_last``.
 
-    def __init__(self, table: Table, goal: Test, isolated=()) -> None:
+    The goal receives a view and the messages in flight. A vertex is (state, order of all timers).
+    """
+
+    def __init__(self, table: Table, goal: Callable[[tuple, tuple], bool], isolated=(), *, must_last=False) -> None:
+        self.must_last = must_last
         self.explorer, self.goal = SteeredExplorer(table, 0, isolated=isolated), goal
         self.explorer.timer_rule, self.order = _LoggedTimers(), DocumentedTimers()
 
@@ -82,7 +86,7 @@ class FairGraph:
             moves = list(self.urgent(vertex))
             if not moves or self.circulates(vertex, states_max):
                 moves += self.expiries(vertex)
-            if not moves:
+            if not moves and self.is_false(vertex):
                 return True
             for _, served, after in moves:
                 if self.is_open(after):
@@ -93,11 +97,14 @@ class FairGraph:
         return any(self.is_fair(graph.subgraph(component)) for component in nx.strongly_connected_components(graph))
 
     def is_open(self, vertex: tuple) -> bool:
+        return self.must_last or self.is_false(vertex)
+
+    def is_false(self, vertex: tuple) -> bool:
         view = self.explorer.view(vertex[0])
-        return len(view) < len(self.explorer.names) or not self.goal(view)
+        return len(view) < len(self.explorer.names) or not self.goal(view, vertex[0].messages)
 
     def is_fair(self, component: nx.MultiDiGraph) -> bool:
-        if not component.number_of_edges():
+        if not component.number_of_edges() or not any(map(self.is_false, component)):
             return False
         pending = [{move[0] for move in self.urgent(one)} | {timer[0] for timer in one[1]} for one in component]
         return set.intersection(*pending) <= set().union(*(served for *_, served in component.edges(data="served")))

@@ -115,23 +115,33 @@ def compare_sometimes(case: Case) -> str:
     return result.outcome
 
 
-def compare_eventually(case: Case) -> str:
+def compare_eventually(case: Case, argument: str = "eventually") -> str:
     bad = case.rng.sample(case.unpruned, min(len(case.unpruned), case.rng.choice((1, 2, 4))))
 
-    def is_good(nodes):
+    bad_count = None if case.isolated or case.rng.random() < 0.7 else case.rng.randrange(3)
+
+    def is_good_with(view: tuple, messages) -> bool:
+        return view not in bad and len(messages) != bad_count
+
+    def of_nodes(nodes):
         return view_of(nodes) not in bad
 
+    def of_messages(nodes, in_flight):
+        return is_good_with(view_of(nodes), in_flight)
+
+    goal = {argument: of_nodes if bad_count is None else of_messages}
+
     def is_violated(duplicates: int) -> bool:
-        graph = FairGraph(case.table, lambda view: view not in bad, case.isolated)
+        graph = FairGraph(case.table, is_good_with, case.isolated, must_last=argument == "eventually_always")
         return graph.is_violated(case.states(duplicates), 3 * STATES_MAX)
 
-    result = case.explore(eventually=is_good)
-    sampled = case.explore(eventually=is_good, mode="random", max_states=300)
+    result = case.explore(**goal)
+    sampled = case.explore(**goal, mode="random", max_states=300)
     assert sampled.outcome != "holds"
     for found in (result, sampled):
         if found.found:
             assert is_violated(UNLIMITED) or is_violated(1) or is_violated(2), found
-            assert gs.replay(found.token, case.spec, eventually=is_good).violation == found.found
+            assert gs.replay(found.token, case.spec, **goal).violation == found.found
     if result.found:
         return "cycle" if "cycle" in result.found else "stuck"
     if result.stopped or "fault-free executions had not" in result.reason:
@@ -141,10 +151,15 @@ def compare_eventually(case: Case) -> str:
     return result.outcome
 
 
+def compare_eventually_always(case: Case) -> str:
+    return compare_eventually(case, "eventually_always")
+
+
 EXPECTED = {
     compare_steering: {"all sampled"},
     compare_sometimes: {"holds", "violated"},
     compare_eventually: {"holds", "stuck", "cycle"},
+    compare_eventually_always: {"holds", "stuck", "cycle"},
 }
 """The outcomes without which a comparison could not reveal a mistake."""
 
