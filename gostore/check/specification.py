@@ -33,6 +33,7 @@ from gostore.protocol import NodePrograms, prepare_nodes
 from gostore.protocol.assumptions import ASSUMED, assumptions_of
 from gostore.protocol.graph_conversion import keyed_by_name, resolve_nodes
 from gostore.protocol.roles import node_names, role_of, roles_in, with_protocol
+from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
 
 BUDGET_MAX: Final = 50
@@ -63,8 +64,9 @@ ASSUMPTIONS: Final = {
     "max_delay_s": None,
     "fair_draws": False,
     "deadlock": True,
+    "restarts": True,
 }
-"""The fields about time, fairness and deadlocks, with their defaults."""
+"""The fields about time, fairness, deadlocks and restarts, with their defaults."""
 
 TICKS_MAX: Final = 1_000
 
@@ -100,8 +102,10 @@ class Specification:
     * ``ask`` lists the requests of each client, in order: ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``. A request
       that begins with the name of a node goes to that node: ``{"alice": [("n1", "write", 5), ("n2", "read")]}``.
     * ``timers`` and ``crashes`` are the fault budget: how many timers may expire, and how many power cuts may occur, on
-      all nodes together. ``channels`` is ``"lossy"``, ``"reliable"`` (exactly once, in any order), ``"fifo"`` or
-      ``"synchronous"`` (rounds, with crashed nodes that stay down).
+      all nodes together. ``channels`` is ``"lossy"``, ``"reliable"`` (exactly once, in any order), ``"fifo"``,
+      ``"lossy-fifo"`` (in order, but any may be lost) or ``"synchronous"`` (rounds, with crashed nodes that stay down).
+    * ``restarts=False`` lets crashed nodes stay down on any channels (the crash-stop model). The functions of the
+      nodes then receive the surviving ones. It is the default for a class that assumes no crash-recovery.
     * ``timers={"n1": 2, "n3": 1}`` gives each node a budget of its own; the timers of the other nodes do not expire.
     * ``partition`` lists groups of nodes between which no message arrives, as for ``cluster.faults.partition``.
     * ``prune`` is a predicate over the nodes. A search checks a state in which it is true, but does not continue there.
@@ -140,6 +144,7 @@ class Specification:
     ask: Mapping[str, Sequence[Any]] | None = None
     timers: int | Mapping[str, int] = DEFAULT_TIMERS
     crashes: int = 0
+    restarts: bool = ASSUMED
     check: Any = None
     consistency: str | None = None
     initial: Any = FROM_HISTORY
@@ -186,6 +191,7 @@ class Specification:
             "nodes": DEFAULT_NODES if roles_in(self.protocol) else assumed.default_nodes(DEFAULT_NODES),
             "channels": assumed.channels or "lossy",
             "max_delay_s": assumed.max_delay_s,
+            "restarts": assumed.restarts,
         }
         for name, default in defaults.items():
             if getattr(self, name) is ASSUMED:
@@ -266,7 +272,7 @@ class Specification:
             raise ConfigError(f"max_delay_s must be between {least_s} and {most_s:,}, got {delay_s!r:.100}")
 
     def _validate_properties(self) -> None:
-        for name in ("deadlock", "fair_draws"):
+        for name in ("deadlock", "fair_draws", "restarts"):
             if type(getattr(self, name)) is not bool:
                 raise ConfigError(f"{name} must be True or False, got {getattr(self, name)!r:.100}")
         if self.prune is not None and not callable(self.prune):
@@ -424,11 +430,16 @@ class Specification:
         by_faults = assumed.broken_by_faults(
             len(self.names),
             crashes=self.crashes,
-            restarts=self.channels != "synchronous",
+            restarts=not self.has_final_crashes,
             byzantine=len(self.byzantine or ()),
         )
         by_network = assumed.broken_by_network(self.names, self.channels)
         return by_network + by_faults + assumed.broken_by_delays(self.max_delay_s)
+
+    @property
+    def has_final_crashes(self) -> bool:
+        """Whether a node that crashes stays down."""
+        return not self.restarts or self.channels == SYNCHRONOUS
 
     @property
     def is_timed(self) -> bool:

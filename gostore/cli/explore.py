@@ -86,10 +86,14 @@ from gostore.system.extras import how_to_install
     "--crashes", default=0, show_default=True, type=click.IntRange(0, 50), help="Maximum node crashes per execution."
 )
 @click.option(
-    "--channels", type=click.Choice(["lossy", "reliable", "fifo", "synchronous"]),
-    help="Lossy channels may lose, reorder and duplicate messages. Reliable ones deliver each message once, in any "
-    "order; FIFO ones also keep the order. Synchronous ones deliver in rounds. The default is what the class assumes, "
-    "or else lossy.",
+    "--restarts/--no-restarts", default=None,
+    help="Whether crashed nodes restart, or stay down. The default is what the class assumes, or else restarts.",
+)  # fmt: skip
+@click.option(
+    "--channels", type=click.Choice(["lossy", "lossy-fifo", "reliable", "fifo", "synchronous"]),
+    help="Lossy channels may lose, reorder and duplicate messages; lossy FIFO ones only lose them. Reliable ones "
+    "deliver each message once, in any order; FIFO ones also keep the order. Synchronous ones deliver in rounds. The "
+    "default is what the class assumes, or else lossy.",
 )  # fmt: skip
 @click.option(
     "--clock-drift", type=float, metavar="FRACTION",
@@ -155,6 +159,7 @@ def explore(
     peek: str | None,
     timers: str | None,
     crashes: int,
+    restarts: bool | None,
     channels: str | None,
     clock_drift: float | None,
     clock_resolution_s: float | None,
@@ -200,7 +205,7 @@ def explore(
         ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
         consistency=consistency, clock_drift=clock_drift, clock_resolution_s=clock_resolution_s,
         clock_ticks=clock_ticks, max_delay_s=ASSUMED if max_delay_s is None else max_delay_s,
-        fair_draws=fair_draws, deadlock=not no_deadlock,
+        fair_draws=fair_draws, deadlock=not no_deadlock, restarts=ASSUMED if restarts is None else restarts,
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds),
         symmetric=_groups(symmetric), partition=_groups(partition), peek=peek, **functions,
     )  # fmt: skip

@@ -52,6 +52,7 @@ def explore(
     peek: str | None = None,
     timers: int | Mapping[str, int] = DEFAULT_TIMERS,
     crashes: int = 0,
+    restarts: bool = ASSUMED,
     others: Mapping[str, Any] | None = None,
     byzantine: Mapping[Any, Any] | None = None,
     channels: str = ASSUMED,
@@ -101,8 +102,8 @@ def explore(
 
     Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
     crashes, summed over all nodes; executions with fewer are tried first. ``others``, ``byzantine`` and
-    ``channels`` have the
-    same meaning as for :func:`gostore.simulate`. With ``channels="synchronous"``, crashed nodes stay down.
+    ``channels`` have the same meaning as for :func:`gostore.simulate`. With ``restarts=False`` or
+    ``channels="synchronous"``, crashed nodes stay down, and the functions of the nodes receive the surviving ones.
 
     By default time is not measured: the timers of different nodes expire in any order, and a result that depends on
     ``me.now()`` is inconclusive. With ``clock_drift=0.05``, timers expire on time, and each clock's rate is off by at
@@ -153,7 +154,7 @@ def explore(
             eventually=eventually, partition=partition, prune=prune, consistency=consistency, clock_drift=clock_drift,
             clock_resolution_s=clock_resolution_s, clock_ticks=clock_ticks, deadlock=deadlock, start=start, mode=mode,
             max_delay_s=max_delay_s, fair_draws=fair_draws, reductions=reductions, simulations=simulations,
-            eventually_always=eventually_always,
+            eventually_always=eventually_always, restarts=restarts,
             seed=seed, limit_s=limit_s, max_states=max_states, max_memory=max_memory, interrupts=interrupts,
         )  # fmt: skip
 

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, fields, replace
 from typing import Any, Final
 
-from gostore.check.deliveries import RELIABLE_BROADCAST
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.explore.model.approximations import Remedy
@@ -29,7 +28,6 @@ class SearchOptions:
     start: Any
     mode: str
     seed: int | str | None
-    restarts: bool
     reductions: bool
     simulations: int
 
@@ -52,12 +50,6 @@ class SearchOptions:
             raise ConfigError(f"simulations must be between 0 and {SIMULATIONS_MAX:,}, got {self.simulations!r:.100}")
         if spec.has_ticks and mode == "random":
             raise ConfigError("mode='random' draws exact times; leave out clock_resolution_s= and clock_ticks=")
-        if not self.restarts and (spec.check != RELIABLE_BROADCAST or mode != "exhaustive" or spec.predicates):
-            raise ConfigError(
-                f"restarts = False: only an exhaustive search with check={RELIABLE_BROADCAST!r} and without sometimes= "
-                "or eventually= can model nodes that stay down; otherwise use crashes=0 for safety, or partition= for "
-                "liveness"
-            )
         validate_combination(spec, self.start)
 
 

@@ -75,21 +75,18 @@ STUCK_STATES_MAX: Final = 60_000
 def search(
     protocol: Any, nodes: Any = 3, *, start: Any, limit_s: float, max_states: int,
     max_memory: float | str | None = None, mode: str = "exhaustive", seed: int | str | None = None,
-    restarts: bool = True, reductions: bool = True, simulations: int = 0, interrupts: Interrupts | None = None,
+    reductions: bool = True, simulations: int = 0, interrupts: Interrupts | None = None,
     **fields: Any,
 ) -> Exploration:  # fmt: skip
     """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments.
 
-    ``protocol`` is a complete specification, or a class that forms one with ``nodes`` and ``fields``. If ``restarts``
-    is false, a node that crashes stays down. Such a crash cannot violate safety, because the other nodes cannot tell it
-    from a delay, so it matters only for the deliveries that reliable broadcast requires.
+    ``protocol`` is a complete specification, or a class that forms one with ``nodes`` and ``fields``.
     """
     spec = protocol if isinstance(protocol, Specification) else Specification(protocol, nodes, **fields)
     limit_s, max_states, seed = map(from_numpy_scalar, (limit_s, max_states, seed))
-    restarts = restarts or spec.channels == SYNCHRONOUS  # the rules of rounds have no restart to leave out
     _validate_limits(limit_s, max_states)
     start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
-    options = SearchOptions(start, mode, seed, restarts, reductions, from_numpy_scalar(simulations))
+    options = SearchOptions(start, mode, seed, reductions, from_numpy_scalar(simulations))
     if reductions is False:
         spec = spec.replace(symmetric=None)
     options.validate(spec)
@@ -106,7 +103,7 @@ def search(
         return latest
 
     def search_safety(config: Setup, limits: SearchLimits) -> Findings:
-        findings = with_exact_times(config, _SearchSession(config, budget, limits, restarts).run())
+        findings = with_exact_times(config, _SearchSession(config, budget, limits).run())
         return with_second_opinion(config, findings, limits)
 
     parts: list[Findings] = []
@@ -151,8 +148,6 @@ class _SearchSession:
     config: Setup
     budget: Budget
     limits: SearchLimits
-    restarts: bool = True
-    """Whether a node that has crashed restarts."""
     searches: list[AnySearch] = field(default_factory=list)
     _finished_states: int = 0
     """The number of states visited by the searches that have been replaced."""
@@ -244,8 +239,16 @@ class _SearchSession:
 
     @property
     def _safety_budget(self) -> Budget:
-        """The fault budget of the search for safety violations, in which every crash is followed by a restart."""
-        return self.budget if self.restarts else self.budget._replace(crashes=0)
+        """The fault budget of the search for safety violations, without the crashes that nothing can tell from a delay."""
+        config, spec = self.config, self.config.spec
+        # Time and rounds bound every delay, a function of the nodes sees which of them run, and a client that gives up
+        # on a crashed node may go on at another.
+        has_bounded_delays = spec.is_timed or spec.channels == SYNCHRONOUS
+        sees_nodes = spec.always is not None or spec.prune is not None
+        has_moving_client = any(len({ask.node for ask in asks}) > 1 for asks in config.asks)
+        if spec.restarts or has_bounded_delays or sees_nodes or has_moving_client:
+            return self.budget
+        return self.budget._replace(crashes=0)
 
     @property
     def _reductions(self) -> dict[str, Any]:
@@ -325,7 +328,9 @@ class _SearchSession:
             self.limits.advance(self._exact, min(GLANCE_STATES, self.limits.max_states))
 
     def _without_faults(self, rules: Rules) -> Rules:
-        return rules.again(rules.network.counted, Budget(self.budget.timers))
+        calm = rules.again(rules.network.counted, Budget(self.budget.timers))
+        calm.steering = replace(rules.steering, has_lossy_queues=False)
+        return calm
 
     def _deadlock(self, ended: AnySearch) -> tuple[AnySearch, Failure] | None:
         """Look for a request that waits for ever, after the search ``ended`` has found no safety violation."""

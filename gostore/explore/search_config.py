@@ -34,6 +34,7 @@ from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
 from gostore.explore.timing.choice import timing_for
 from gostore.explore.timing.symbolic_nodes import SymbolicTransitions
 from gostore.programs.program import Program
+from gostore.protocol import LOSSY_FIFO
 from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.request_identity import RequestIds, RequestNumber
@@ -277,6 +278,8 @@ def validate_combination(spec: Specification, start: SimProtocolCluster | None) 
     if spec.has_ticks and (spec.goals or spec.max_delay_s is not None):
         other = argument_of(spec.goals[0]) if spec.goals else "max_delay_s"
         raise ConfigError(f"{other}= needs continuous time; leave out clock_resolution_s= and clock_ticks=")
+    if spec.channels == LOSSY_FIFO and spec.symmetric_groups:
+        raise ConfigError(f"channels={LOSSY_FIFO!r} cannot be combined with symmetric; leave out symmetric")
     if spec.channels == SYNCHRONOUS and (spec.symmetric_groups or spec.is_timed):
         other = "symmetric" if spec.symmetric_groups else timed
         raise ConfigError(

@@ -47,13 +47,17 @@ class Walk:
         what = step.what
         if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE):
             sender = self.rules.nodes.messages[what].sender
-            indexes = [index for index, number in enumerate(self.sent[sender]) if number == what]
-            undelivered = [index for index in indexes if (sender, index) not in self._arrived]
-            what = [sender, (undelivered or indexes)[-1 if self.rules.loses_last(self.state, step) else 0]]
+            indexes = self._undelivered(sender, what) or [self.sent[sender].index(what)]
+            what = [sender, indexes[self.rules.copy_taken(self.state, step)]]
         elif step.kind == StepKind.TIMER:
             timers = self.rules.nodes.states[self.state.nodes[step.node]].timers
             what = next(index for index, (name, _) in enumerate(timers) if name == what)
         return str(step.kind), step.node, what, step.cut, *step.draws
+
+    def _undelivered(self, sender: int, message: int) -> list[int]:
+        """Return the indexes of those copies of ``message`` among the sender's messages that have not arrived."""
+        copies = (index for index, number in enumerate(self.sent[sender]) if number == message)
+        return [index for index in copies if (sender, index) not in self._arrived]
 
     def encode(self, step: Step) -> TokenStep:
         """Return :meth:`token_step` for a step that is taken next, and mark its message as delivered."""
@@ -67,12 +71,15 @@ class Walk:
         Raises :class:`BadRequest` if the message or timer does not exist.
         """
         kind, node, what, cut, *draws = encoded
+        equal_ahead = 0
         try:
             if kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE):
                 sender, index = what
                 if kind != StepKind.DOUBLE:  # its copy stays in flight
                     self._arrived.add((sender, index))
                 what = self.sent[sender][index]
+                if kind == StepKind.LOSE and self.rules.steering.has_lossy_queues:
+                    equal_ahead = sum(earlier < index for earlier in self._undelivered(sender, what))
             elif kind == StepKind.TIMER:
                 what = self.rules.nodes.states[self.state.nodes[node]].timers[what][0]
             elif kind == StepKind.START:
@@ -82,7 +89,7 @@ class Walk:
             elif kind == StepKind.WAIT:
                 resolution_s, seconds, slow = what
                 what = float(resolution_s), float(seconds), int(slow)
-            return Step(StepKind(kind), node, what, cut, tuple(draws))
+            return Step(StepKind(kind), node, what, cut, tuple(draws), equal_ahead=equal_ahead)
         except (IndexError, TypeError, ValueError):
             raise BadRequest(
                 "the token's steps cannot be replayed, because it was made for a different class"

@@ -331,21 +331,19 @@ class ProtocolSubject(Subject):
     def explore(
         self, spec: Specification | int | NetworkxGraph = 3, /, *, max_states: int, answers: bool = True,
         start: Any = None,
-        mode: str = "exhaustive", seed: int | str | None = None, restarts: bool = True,
-        **fields: Any,
+        mode: str = "exhaustive", seed: int | str | None = None, **fields: Any,
     ) -> None:  # fmt: skip
         """Model-check the student's class like :func:`gostore.explore`, visiting at most ``max_states`` global states.
 
         ``spec`` is a :class:`Specification` without a class, or the number of nodes. ``fields`` replace fields of the
-        specification, such as ``ask`` and ``check``. ``mode="random"`` and ``seed`` select the random mode. With
-        ``restarts=False``, the ``crashes`` of a search for reliable broadcast are final (the crash-stop model).
+        specification, such as ``ask`` and ``check``. ``mode="random"`` and ``seed`` select the random mode.
 
         There is no time limit, so grades do not depend on the machine. Raises :class:`Wrong` for a violation and, if
         ``answers`` is true, for a request that never gets a reply. A search that cannot judge the class returns, but
         the check then earns no points; :mod:`gostore.lab.model_checking` has the rules.
         """
         spec = spec if isinstance(spec, Specification) else Specification(nodes=spec)
-        self._search(spec.replace(**fields), start, max_states, answers, mode=mode, seed=seed, restarts=restarts)
+        self._search(spec.replace(**fields), start, max_states, answers, mode=mode, seed=seed)
 
     def _search(self, spec: Specification, start: Any, max_states: int, answers: bool, **options: Any) -> None:
         from gostore.lab.model_checking import model_check

@@ -37,7 +37,6 @@ from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
 from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.random_orders import random_orders
-from gostore.protocol.rounds import SYNCHRONOUS
 
 if TYPE_CHECKING:
     from gostore.lab.class_under_test import ProtocolSubject
@@ -89,8 +88,7 @@ def model_check(
                 result = run(max_states=max_states)
     except PolicyError as error:
         # Random runs restart the nodes that they crash.
-        restarts = options.get("restarts", True) and spec.channels != SYNCHRONOUS
-        _refuse_class(subject, spec if restarts else spec.replace(crashes=0), error, start, answers)
+        _refuse_class(subject, spec.replace(crashes=0) if spec.has_final_crashes else spec, error, start, answers)
         return
     if result.stopped == INTERRUPTED:  # the search returns what it has seen, but a grade must not rest on that
         raise KeyboardInterrupt

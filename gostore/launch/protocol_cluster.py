@@ -32,7 +32,7 @@ from gostore.core.events import Event
 from gostore.launch.cluster_dir import FILES, ClusterDirectory
 from gostore.launch.process_cluster import ProcessClusterBase
 from gostore.launch.rounds import run_rounds, wait_quiet
-from gostore.protocol import auxiliary_programs, prepare_nodes
+from gostore.protocol import DATAGRAM_CHANNELS, auxiliary_programs, prepare_nodes
 from gostore.protocol.attribute_values import unpack_attributes
 from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.neighbourhood import (
@@ -252,7 +252,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     async def _came_up(self) -> None:
         await super()._came_up()
-        if self.topology is not None and self.channels == "lossy":
+        if self.topology is not None and self.channels in DATAGRAM_CHANNELS:
             await asyncio.gather(*(self._tell(name, "connect") for name in self._processes))
         await self._begin(list(self._processes))
         if self.channels == SYNCHRONOUS:

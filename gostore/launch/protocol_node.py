@@ -29,6 +29,7 @@ from gostore.env import Env
 from gostore.launch.rounds import NodeRounds
 from gostore.node_process import StoppableNode, open_real_node, run_forked
 from gostore.programs.program import runnable_of
+from gostore.protocol import DATAGRAM_CHANNELS, LOSSY_FIFO
 from gostore.protocol.activities import activities_of
 from gostore.protocol.attribute_values import pack_attributes
 from gostore.protocol.channels import FifoChannelEndpoint
@@ -237,6 +238,7 @@ class ProtocolNode(StoppableNode):
         self._last_request = 0
         self._begun_s = 0.0
         self._channels = "lossy"
+        self._latest_stamps: dict[str, int] = {}
         self.rounds = NodeRounds(self)
         self.held_since_s: float | None = None
         """The time since which arriving messages wait for the change of a link, or None."""
@@ -314,12 +316,23 @@ class ProtocolNode(StoppableNode):
         self._take_queued()
 
     def take(self, message: Take) -> None:
+        if self._channels == LOSSY_FIFO and self._is_overtaken(message):
+            return
         if self._channels == SYNCHRONOUS:
             self.rounds.inbox.append(message)
         elif self.driver is None or self.held_since_s is not None:
             self._early.append(message)
         else:
             self.handle(message)
+
+    def _is_overtaken(self, message: Take) -> bool:
+        """Return whether a datagram is a duplicate, or older than one that has arrived. Timestamps only increase."""
+        sender, _, stamp, _, _, data = message
+        if stamp <= self._latest_stamps.get(sender, -1):
+            self.env.events.publish("drop", peer=sender, reason="fault", bytes=len(data))
+            return True
+        self._latest_stamps[sender] = stamp
+        return False
 
     def handle(self, message: Take) -> None:
         """Pass a message to the protocol, unless its link has failed since it was sent."""
@@ -365,7 +378,7 @@ class ProtocolNode(StoppableNode):
             self.rounds.outbox.append((to, (number, stamp, sent_s, label, data)))
         elif to == self.env.name:
             asyncio.get_running_loop().call_soon(self.take, (to, number, stamp, sent_s, label, data))
-        elif self._channels != "lossy":
+        elif self._channels not in DATAGRAM_CHANNELS:
             self.ordered.send(to, (number, stamp, sent_s, label, data))
         else:
             self.endpoint.cast(to, SERVICE, "take", number, stamp, sent_s, label, data=data)

@@ -16,6 +16,7 @@ import asyncio
 from collections.abc import Callable, Hashable
 from typing import TYPE_CHECKING, Final
 
+from gostore.protocol import DATAGRAM_CHANNELS
 from gostore.protocol.driver import Timer
 from gostore.protocol.rounds import ROUND_S, ROUND_TIMER, HeldTimer
 
@@ -152,7 +153,7 @@ async def wait_quiet(cluster: ProtocolProcesses, timeout_s: float, *, timers: bo
         if reports != before or cluster.is_within_round:
             before, changed_s = reports, now()
             activities.append("the nodes are still running callbacks")
-        elif cluster.channels == "lossy" and now() - changed_s < cluster._datagram_lifetime_s(missing):
+        elif cluster.channels in DATAGRAM_CHANNELS and now() - changed_s < cluster._datagram_lifetime_s(missing):
             activities.append("messages may be in flight")
         if not activities or now() >= deadline_s:
             return activities

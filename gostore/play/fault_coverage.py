@@ -138,7 +138,7 @@ class Facts:
             OVERLAP: not self.asked,
             INSIDE: not self.locks,
             UNSAVED: not self.saves,
-            OVERTAKEN: channels in ("fifo", "synchronous"),
+            OVERTAKEN: channels in ("fifo", "lossy-fifo", "synchronous"),
             TWICE: channels != "lossy",
         }
         return [situation for situation in SITUATIONS if not never.get(situation)]

@@ -348,7 +348,7 @@ class Game:
             for index in state.due() if not rules.prunes(world) else ():
                 if (name := state.timers[index][0]) not in expiring:
                     yield Option(node, "timer", f"timer {name}", Step(StepKind.TIMER, node, name), off)
-            if state.is_up and not world.left.crashes and rules.rounds is None:
+            if state.is_up and not world.left.crashes and not rules.has_final_crashes:
                 yield Option(
                     node, "restart", "crash and restart", Step(StepKind.RESTART, node), "no more crashes in this game"
                 )

@@ -519,6 +519,7 @@ def play(
     peek: str | None = None,
     timers: int | Mapping[str, int] | None = None,
     crashes: int | None = None,
+    restarts: bool | None = None,
     others: Mapping[str, Any] | None = None,
     byzantine: Mapping[Any, Any] | None = None,
     partition: Sequence[Sequence[str]] | None = None,
@@ -554,7 +555,7 @@ def play(
         nodes if is_recording else protocol, nodes=None if is_recording else nodes, ask=ask, check=check, kinds=kinds,
         always=always, peek=peek, others=others, byzantine=byzantine,
         channels=channels, sometimes=sometimes, eventually=eventually, eventually_always=eventually_always,
-        consistency=consistency, initial=initial, partition=partition, prune=prune,
+        consistency=consistency, initial=initial, partition=partition, prune=prune, restarts=restarts,
         timers=timers if isinstance(timers, Mapping) else None, clock_drift=clock_drift, deadlock=deadlock,
     )  # fmt: skip
     if is_recording:

@@ -24,8 +24,14 @@ if TYPE_CHECKING:
     NodesArgument = int | Sequence[str] | NetworkxGraph
     ProtocolArgument = type | Role | Mapping[str, type | Role] | PolicySource | Runnable
 
-CHANNELS: Final = ("lossy", "fifo", "reliable", "synchronous")
-"""The supported kinds of channel: ``lossy`` sends datagrams. The others deliver each message exactly once while both
+LOSSY_FIFO: Final = "lossy-fifo"
+"""Channels that may lose any message, but neither reorder nor duplicate one."""
+
+DATAGRAM_CHANNELS: Final = ("lossy", LOSSY_FIFO)
+"""The kinds of channel on which real processes send each message once, as a datagram."""
+
+CHANNELS: Final = (*DATAGRAM_CHANNELS, "fifo", "reliable", "synchronous")
+"""The supported kinds of channel: ``lossy`` sends datagrams. The last three deliver each message once while both
 nodes are up: ``fifo`` in order, ``reliable`` in any order, and ``synchronous`` at the end of its round.
 """
 

@@ -2,7 +2,8 @@
 
 Link faults only delay these messages: a lost message is retransmitted after ``NetConfig.retransmit_s``, and a cut link
 holds up the whole queue. As with a broken connection, a message is lost if its receiver is down when it arrives, and
-may be lost if its sender dies first.
+may be lost if its sender dies first. Lossy FIFO channels are the same queues without retransmission: a link fault
+loses the message.
 """
 
 from __future__ import annotations
@@ -38,7 +39,15 @@ class ReliableChannels:
 
     own = False
 
-    def __init__(self, net: Network, deliver: Callable[[Host, Host, bytes], None], *, ordered: bool = True) -> None:
+    def __init__(
+        self,
+        net: Network,
+        deliver: Callable[[Host, Host, bytes], None],
+        *,
+        ordered: bool = True,
+        retransmits: bool = True,
+    ) -> None:
+        self._retransmits = retransmits
         self._net = net
         self._deliver = deliver
         self._is_ordered = ordered
@@ -51,11 +60,14 @@ class ReliableChannels:
     def send(self, source: Host, target: Host, data: bytes) -> None:
         net, now = self._net, self._net.scheduler.now
         link = net.links.get(source.name, target.name)
+        if not self._retransmits and (link.cut or net.loses(link, source, target, data)):
+            net.dropped("cut" if link.cut else "loss", source.index, target.index, data)
+            return
         departs, latency_s = net.transit(link, source, target, data)
         if departs - now < NEGLIGIBLE_S and not net.is_limited(link, source):
             departs = now
         arrives = departs + latency_s
-        while link.loss < 1 and net.loses(link, source, target, data):
+        while self._retransmits and link.loss < 1 and net.loses(link, source, target, data):
             arrives += net.config.retransmit_s
         queue = self._latest.get((source, target))
         if queue is not None and queue.messages and self._is_ordered:
@@ -96,7 +108,7 @@ class ReliableChannels:
         if not queue.messages:  # they were lost with their sender
             self._forget(queue)
             return
-        if self._is_cut(queue):
+        if self._retransmits and self._is_cut(queue):
             due = now + net.config.retransmit_s
             self._ties.add(due, due, queue)
             return
@@ -106,5 +118,8 @@ class ReliableChannels:
             self._ties.add(due, due, queue)
         else:
             self._forget(queue)
+        if self._is_cut(queue):
+            net.dropped("cut", queue.source.index, queue.target.index, data)
+            return
         net.scheduler.trace.message(now, b"O", queue.source.index, queue.target.index, data)
         self._deliver(queue.target, queue.source, data)

@@ -27,7 +27,7 @@ from gostore.core.events import Events
 from gostore.faults.assumed_faults import FaultPlan, plan_faults
 from gostore.faults.generators import FaultKinds
 from gostore.faults.injector import cover_new_nodes
-from gostore.protocol import auxiliary_programs, names_of, open_programs
+from gostore.protocol import LOSSY_FIFO, auxiliary_programs, names_of, open_programs
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.driver import Driver, NodeCounters
@@ -224,8 +224,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         if rounds is not None and self._service_times is not None:
             raise ConfigError("service_time: synchronous rounds have no queues; leave it out, or use other channels")
         self._reliable: ReliableChannels | SynchronousChannels | None = rounds
-        if self.channels in ("reliable", "fifo"):
-            self._reliable = ReliableChannels(self.sim.net, deliver, ordered=self.channels == "fifo")
+        if self.channels in ("reliable", "fifo", LOSSY_FIFO):
+            self._reliable = ReliableChannels(
+                self.sim.net, deliver, ordered=self.channels != "reliable", retransmits=self.channels != LOSSY_FIFO
+            )
         self.mail = MessageRouting(self._reliable, rounds)
         self._set_topology(topology)
 
@@ -656,7 +658,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def messages_in_flight(self) -> list[MessageInFlight]:
         """Return ``(sender, receiver, value)`` for each message that was sent, and is neither delivered nor lost."""
         packed = [(sender, to, data) for sender, to, _, data in self.sent_messages()]
-        return describe_in_flight(packed, self.classes, is_fifo=self.channels in ("fifo", SYNCHRONOUS))
+        return describe_in_flight(packed, self.classes, is_fifo=self.channels in ("fifo", LOSSY_FIFO, SYNCHRONOUS))
 
     @property
     def asked(self) -> int:

@@ -139,7 +139,7 @@ class ProtocolCluster(GraphCluster):
     protocol: str
     """The name of the class that the nodes run."""
     channels: str
-    """The kind of channels between the nodes: "lossy", "reliable", "fifo" or "synchronous"."""
+    """The kind of channels between the nodes: "lossy", "lossy-fifo", "reliable", "fifo" or "synchronous"."""
     classes: ClassTable
     """The user's own classes of typed values, in which replies and deliveries arrive."""
     origin: ClusterOrigin | None = None

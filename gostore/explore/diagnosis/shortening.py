@@ -63,6 +63,8 @@ def is_enabled(rules: Rules, state: GlobalState, step: Step, taken: Sequence[Ste
         return all(one.kind == StepKind.START for one in taken) and opening_of([*taken, step])[-1] == step
     if rules.network.is_lossy and step.kind == StepKind.LOSE:  # only a game and an invariant of messages have this step
         return bool(state.messages >> step.what & 1)
+    if rules.steering.has_lossy_queues and step.kind == StepKind.LOSE:
+        return rules.in_flight(state).count(step.what) > step.equal_ahead
     if rules.timing is not None:
         return rules.timing.allows(rules, state, step)
     if rules.network.is_lossy and rules.steering.prune_with_messages is None:

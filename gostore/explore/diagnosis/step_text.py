@@ -174,7 +174,7 @@ def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
 def _forgotten(rules: Rules, state: GlobalState, step: Step) -> str:
     """Return the attributes that a node loses by crashing in ``step``, as text such as ``voted = n1``, or ""."""
     name = rules.nodes.names[step.node]
-    if rules.rounds is not None:  # the node stays down
+    if rules.has_final_crashes:
         return ""
     before = rules.attributes(state).get(name, {})
     try:

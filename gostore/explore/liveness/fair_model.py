@@ -61,10 +61,10 @@ class FairModel(Continuations):
             bounds += [row + unrelated for row in state.bounds]
         return super().state(nodes, clients, in_flight)._replace(timers=self._number(timers, tuple(bounds)))
 
-    def are_up(self, nodes: Iterable[int]) -> bool:
-        """Return whether no node is down or, since crashes are final with rounds, whether no round is ending."""
-        if self.rules.rounds is not None:
-            return not self.rules.rounds.is_within(nodes)
+    def are_up(self, nodes: Sequence[int]) -> bool:
+        """Return whether the goal applies: no node is about to restart, and no round is ending."""
+        if self.rules.has_final_crashes:
+            return not self.rules.is_transient(nodes)
         states = self._transitions.states
         return all(states[number].is_up for number in nodes)
 

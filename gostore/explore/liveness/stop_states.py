@@ -141,7 +141,10 @@ class LivenessSearch:
     def _look_for_circulation(self) -> None:
         """If messages may circulate, check all states again with their messages, which needs them counted."""
         if cyclic_deliveries(self._model.rules.nodes):
-            self._circulates, self._checked = True, {self.searches[0]: 0}
+            counting = self.searches[0]
+            if counting.rules.steering.has_lossy_queues and counting.rules.timing is None:
+                counting = unpacked_search(counting.rules, has_losses=True)  # in the middle of a queue too
+            self._circulates, self._checked = True, {counting: 0}
             self._seen.clear()
 
     def _roots(self, state: GlobalState, rules: Rules) -> Iterator[FairState]:
@@ -162,7 +165,7 @@ class LivenessSearch:
         if (is_reliable and rules.in_flight(state)) or (nodes, clients) in self._seen:
             return
         self._seen.add((nodes, clients))
-        if not rules.clients.can_ask(clients) and model.are_up(nodes):
+        if model.are_up(nodes) and not model.urgent_steps(FairState(nodes, clients, ())):
             yield model.state(nodes, clients, ())
 
     def _with_losses(self, root: FairState) -> Iterator[FairState]:

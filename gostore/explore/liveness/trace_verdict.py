@@ -85,7 +85,9 @@ def stall_at_end(model: FairModel, states: Sequence[GlobalState], steps: Sequenc
         return Stall(len(steps), 0)
     for index in reversed(range(len(steps))):
         state, step = states[index], steps[index]
-        is_fair = step.kind in (StepKind.MESSAGE, StepKind.TIMER) or model.rules.is_round_step(state, step)
+        is_fair = step.kind in (StepKind.MESSAGE, StepKind.TIMER, StepKind.ROUND) or model.rules.is_fair_loss(
+            state, step
+        )
         if not is_fair or step.cut or model.has_goal(model.state_of(state)):
             break
         if state[:3] == last[:3] and _is_fair_cycle(model, end, steps[index:]):

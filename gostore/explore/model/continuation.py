@@ -1,7 +1,7 @@
 """The executions that follow once faults stop, for every check that asks whether something good can still happen.
 
-In a *continuation*, each message arrives exactly once, nodes that are down restart, and any number of timers may
-expire. Its states have no budget, so a cycle of states is an infinite execution. Each caller has its own goal, and its
+In a *continuation*, each message arrives exactly once, nodes that are down restart unless crashes are final, and any
+number of timers may expire. Its states have no budget, so a cycle of states is an infinite execution. Each caller has its own goal, and its
 own policy for when timers expire and whether clients go on:
 
 * :mod:`~gostore.explore.model.rescue`: a waiting request gets a reply;
@@ -80,9 +80,11 @@ class Continuations:
         for client in () if self._is_within_round(state) else clients.can_ask(state.clients):
             steps.append(Step(StepKind.REQUEST, clients.next_request(state.clients, client).node, client))
         if down := [node for node, number in enumerate(state.nodes) if not states[number].is_up]:
-            if self.rules.rounds is not None:  # these nodes stay down
-                return [step for step in steps if step.node not in down or step.kind == StepKind.LOSE]
-            return [step for step in steps if step.node not in down] + [Step(StepKind.RESTART, node) for node in down]
+            at_running = [step for step in steps if step.node not in down]
+            if not self.rules.has_final_crashes:
+                return at_running + [Step(StepKind.RESTART, node) for node in down]
+            arriving = [step for step in steps if step.node in down and step.kind != StepKind.REQUEST]
+            return at_running + [step._replace(kind=StepKind.LOSE) for step in arriving]
         return steps
 
     def _is_within_round(self, state: FairState) -> bool:

@@ -9,6 +9,7 @@ budget. Each transition is a :class:`Step`. The search and the interactive game 
 
 :class:`Network` lists the network models. In a lossy one, downtime is the same as message loss, so a node that crashes
 restarts within the same step. It stays down only while time passes, or to crash again during a save of ``on_start``.
+With ``restarts=False`` or with rounds, crashes are *final*: on every network, the node stays down for ever.
 
 All nodes have started in the initial state. A first ``on_start`` with other random draws, or with a crash during a
 save, is a step that replaces that start at the beginning of an execution; see :meth:`Rules.start_cuts`.
@@ -101,6 +102,7 @@ class Rules:
         self._pruned: dict[Hashable, bool] = {}
         self.count = len(nodes.names)
         self.rounds = nodes.rounds
+        self.has_final_crashes = self.rounds is not None or not self.steering.restarts
         self.rescue = RescueSearch(self)
 
     def again(self, network: str, budget: Budget) -> Rules:
@@ -125,6 +127,11 @@ class Rules:
     def peeks(self) -> bool:
         """Whether :meth:`objects` returns the nodes' replies to a request instead of their objects."""
         return self._peek is not None
+
+    @property
+    def may_lose_nodes(self) -> bool:
+        """Whether a node may be down for ever in some state."""
+        return self.has_final_crashes and (self.budget.crashes > 0 or self._start is not None)
 
     @property
     def checks_end(self) -> bool:
@@ -315,17 +322,17 @@ class Rules:
         left = state.left
         for node, number in enumerate(state.nodes):
             if not self.nodes.states[number].is_up:
-                yield from self.variants(state, Step(StepKind.RESTART, node)) if self.rounds is None else ()
-                if not self.network.is_lossy:
-                    yield from self._losses(state, node)
+                yield from self._steps_while_down(state, node)
                 continue
             for message in self._arriving(state, node) if self.rounds is None else ():
                 yield from self.variants(state, Step(StepKind.MESSAGE, node, message))
                 if left.doubles:
                     yield from self.variants(state, Step(StepKind.DOUBLE, node, message))
+                if self.steering.has_lossy_queues:
+                    yield Step(StepKind.LOSE, node, message)
             for step in self.expiries(state, node):
                 yield from self.variants(state, step)
-            if left.crashes and self.network.is_lossy and not self.is_symbolic:
+            if left.crashes and self.restarts_at_once:
                 yield from (
                     Step(StepKind.RESTART, node, draws=draws) for draws, _ in self.nodes.branches(number, _START)
                 )
@@ -341,6 +348,11 @@ class Rules:
         """Return whether ``step`` is a part of a synchronous round, and so neither a fault nor a choice."""
         return self.rounds is not None and self.rounds.is_round_step(state.nodes, step)
 
+    def is_fair_loss(self, state: GlobalState, step: Step) -> bool:
+        """Return whether ``step`` is the one kind of loss that remains once faults stop: at a node that stays down."""
+        is_down = not self.nodes.states[state.nodes[step.node]].is_up
+        return step.kind == StepKind.LOSE and is_down and self.has_final_crashes
+
     def has_timer_budget(self, state: GlobalState, node: int) -> bool:
         """Return whether the budget allows another expiry at ``node``."""
         return bool(state.left.timers and (not state.node_timers or state.node_timers[node]))
@@ -354,14 +366,18 @@ class Rules:
             if is_allowed and (self.timing is None or self.timing.is_due(self, current, node, index)):
                 yield Step(StepKind.TIMER, node, name)
 
-    def _losses(self, state: GlobalState, node: int) -> Iterator[Step]:
-        """Yield the losses on reliable channels while ``node`` is down: of what reaches it, and of what it sent last.
+    def _steps_while_down(self, state: GlobalState, node: int) -> Iterator[Step]:
+        if not self.has_final_crashes:
+            yield from self.variants(state, Step(StepKind.RESTART, node))
+        # A lossy network may keep a message for ever. With time, a fair execution must be able to get rid of it.
+        must_drain = self.has_final_crashes and self.timing is not None
+        if self.rounds is None and (must_drain or not self.network.is_lossy):
+            yield from (Step(StepKind.LOSE, node, message) for message in self._arriving(state, node))
+        if not self.network.is_lossy and not self.steering.has_lossy_queues:
+            yield from self._unsent_losses(state, node)
 
-        Its messages may have been in its memory when it crashed. A FIFO channel loses them from the end.
-        """
-        yield from (
-            Step(StepKind.LOSE, node, message) for message in self._arriving(state, node) if self.rounds is None
-        )
+    def _unsent_losses(self, state: GlobalState, node: int) -> Iterator[Step]:
+        """Yield the losses of what the crashed ``node`` still had in memory. A FIFO channel loses from the end."""
         messages = self.nodes.messages
         sent = [number for number in self.in_flight(state) if messages[number].sender == node]
         if self.network is Network.FIFO:
@@ -371,15 +387,23 @@ class Rules:
             if self.nodes.states[state.nodes[to]].is_up or not (self.rounds or number in self._arriving(state, to)):
                 yield Step(StepKind.LOSE, to, number)
 
-    def loses_last(self, state: GlobalState, step: Step) -> bool:
-        """Return whether ``step`` takes its message from the end of a FIFO channel, rather than from the front."""
-        if step.kind != StepKind.LOSE or self.network is not Network.FIFO:
-            return False
-        return self.nodes.states[state.nodes[step.node]].is_up or step.what not in self._arriving(state, step.node)
+    def copy_taken(self, state: GlobalState, step: Step) -> int:
+        """Return which of the equal messages in a FIFO channel ``step`` removes, as an index. -1 is the latest."""
+        if step.kind != StepKind.LOSE or self.network is not Network.FIFO or self.steering.has_lossy_queues:
+            return step.equal_ahead
+        is_up = self.nodes.states[state.nodes[step.node]].is_up
+        return -1 if is_up or step.what not in self._arriving(state, step.node) else 0
+
+    @property
+    def restarts_at_once(self) -> bool:
+        """Whether a crash and the restart can be one step."""
+        return self.network.is_lossy and not self.is_symbolic and not self.has_final_crashes
 
     def _may_stay_down(self, state: int, crashes: int) -> bool:
         """Return whether a crash in ``state`` can have an effect that it lacks if the node restarts at once."""
-        return not self.network.is_lossy or self.timing is not None or (crashes > 1 and self.may_cut_restart(state))
+        if self.has_final_crashes or not self.network.is_lossy or self.timing is not None:
+            return True
+        return crashes > 1 and self.may_cut_restart(state)
 
     def variants(self, state: GlobalState, step: Step) -> Iterator[Step]:
         """Yield ``step`` for each branch of its callback, and for each crash that can interrupt that branch."""
@@ -399,7 +423,7 @@ class Rules:
         ``crashes`` is the number of crashes that the execution may still use. If it is 0, nothing is yielded.
         """
         for number in self.crash_points(outcome) if crashes > 0 else ():
-            if self.network.is_lossy and not self.is_symbolic:
+            if self.restarts_at_once:
                 yield number
             down = outcome.cuts[number - 1].state
             if self._may_stay_down(down, crashes) or self.has_random_restart(down):
@@ -480,7 +504,7 @@ class Rules:
         state = self.nodes.states[nodes[step.node]]
         match step.kind:
             case StepKind.MESSAGE | StepKind.LOSE:
-                in_flight = self._without(in_flight, step.what, is_last=self.loses_last(current, step))
+                in_flight = self._without(in_flight, step.what, self.copy_taken(current, step))
             case StepKind.DOUBLE:
                 left = left._replace(doubles=left.doubles - 1)
             case StepKind.TIMER if not state.is_instant(step.what):
@@ -509,7 +533,7 @@ class Rules:
         state = state._replace(left=left, clients=self.clients.ended(state.clients, node))
         return self._apply(state, node, restart[0]) if restart else state
 
-    def _without(self, in_flight: Any, message: int, *, is_last: bool) -> Any:
+    def _without(self, in_flight: Any, message: int, copy: int) -> Any:
         if self.network is Network.GROWING:
             return in_flight
         if self.network is not Network.FIFO:
@@ -519,8 +543,9 @@ class Rules:
             return in_flight & ~(1 << message)
         sender, to = self.nodes.messages[message][:2]
         channel = sender * self.count + to
-        queue = in_flight[channel][:-1] if is_last else in_flight[channel][1:]
-        return (*in_flight[:channel], queue, *in_flight[channel + 1 :])
+        queue = in_flight[channel]
+        place = [index for index, number in enumerate(queue) if number == message][copy]
+        return (*in_flight[:channel], queue[:place] + queue[place + 1 :], *in_flight[channel + 1 :])
 
     def _apply(self, state: GlobalState, node: int, outcome: Outcome) -> GlobalState:
         if outcome.failed is not None:
@@ -616,7 +641,7 @@ class Rules:
         if self.rounds is not None:
             return self.rounds.is_within(nodes)
         states = self.nodes.states
-        if not self.network.is_lossy or all(states[number].is_up for number in nodes):
+        if self.has_final_crashes or not self.network.is_lossy or all(states[number].is_up for number in nodes):
             return False
         return any(not states[now].is_up and now != first for now, first in zip(nodes, self.first().nodes, strict=True))
 

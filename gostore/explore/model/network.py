@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final
 
+from gostore.protocol import LOSSY_FIFO
 from gostore.protocol.rounds import SYNCHRONOUS
 
 DOUBLES: Final = 1
@@ -31,7 +32,8 @@ class Network(StrEnum):
     def of(cls, channels: str) -> Network:
         """Return the model for a value of ``channels=`` that tracks each copy of a message."""
         # Rounds restrict when the queues deliver; see :mod:`gostore.explore.model.lock_step`.
-        return {"lossy": cls.ONCE, SYNCHRONOUS: cls.FIFO}.get(channels) or cls(channels)
+        # The losses of lossy FIFO channels are further steps of the rules.
+        return {"lossy": cls.ONCE, SYNCHRONOUS: cls.FIFO, LOSSY_FIFO: cls.FIFO}.get(channels) or cls(channels)
 
     @property
     def is_lossy(self) -> bool:

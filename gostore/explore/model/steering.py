@@ -9,6 +9,7 @@ from typing import Any, Self
 
 from gostore.check.predicates import Predicate, reads_messages, satisfies
 from gostore.check.specification import Specification
+from gostore.protocol import LOSSY_FIFO
 from gostore.protocol.topology import topology_in
 
 
@@ -30,6 +31,10 @@ class Steering:
     """Replaces ``prune`` if that also reads the ``messages`` in flight."""
     reductions: bool = True
     """Whether a search may skip the states and steps that others cover."""
+    restarts: bool = True
+    """Whether a node that has crashed may restart."""
+    has_lossy_queues: bool = False
+    """Whether the queues of a FIFO network may lose any message."""
 
     @classmethod
     def of(cls, spec: Specification, watched: Callable[[Predicate], Predicate], *, reductions: bool = True) -> Self:
@@ -49,6 +54,8 @@ class Steering:
             frozenset((spec.names.index(sender), spec.names.index(to)) for sender, to in failed),
             prune if with_messages else None,
             reductions,
+            restarts=spec.restarts,
+            has_lossy_queues=spec.channels == LOSSY_FIFO,
         )
 
     def without_bounds(self) -> Self:

@@ -45,6 +45,8 @@ class Step(NamedTuple):
     draws: Draws = ()
     clock: Any = None
     """Selects a branch of a callback that compares symbolic clock readings. No token stores such a step."""
+    equal_ahead: int = 0
+    """For a loss in the middle of a lossy FIFO channel, the number of equal messages that are ahead of the lost one."""
 
 
 class ViolationFound(Exception):

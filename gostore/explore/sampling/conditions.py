@@ -54,12 +54,19 @@ class Conditions:
         """Draw the time before a request, a crash, a restart or a duplicate."""
         return rng.random() * rng.choice((5 * LATENCY_S, self.scale_s, self.scale_s))
 
+    def _is_cut(self, link: tuple[int, int], now_s: float) -> bool:
+        return self.isolated in link and link[0] != link[1] and now_s >= self.isolated_from_s
+
+    def loses(self, rng: Random, link: tuple[int, int], now_s: float) -> bool:
+        """Draw whether a channel that may lose messages loses the next one."""
+        return self._is_cut(link, now_s) or rng.random() < self.loss
+
     def delays_s(
         self, rng: Random, network: Network, link: tuple[int, int], now_s: float, max_delay_s: float | None
     ) -> list[float]:
         """Draw the delay of each copy of a message that arrives: none if it is lost, and two if it is duplicated."""
-        is_cut = self.isolated in link and link[0] != link[1] and now_s >= self.isolated_from_s
-        if network.is_lossy and (is_cut or rng.random() < self.loss):
+        is_cut = self._is_cut(link, now_s)
+        if network.is_lossy and self.loses(rng, link, now_s):
             return []
         delays_s = [rng.random() * LATENCY_S]
         if is_cut or rng.random() < self.slow:

@@ -25,6 +25,9 @@ KEPT_CUT_SHARE: Final = 0.15
 UNSENT_SHARE: Final = 0.5
 """The probability that a message on a reliable channel is lost when its sender crashes."""
 
+QUEUE_LOSS_SHARE: Final = 0.3
+"""Scales a phase's probability of loss for a lossy FIFO channel, where it applies to all messages, not to held ones."""
+
 LOOKAHEAD: Final = 3
 """The number of message hops within which the expiry of a timer must have an effect, in an orderly phase."""
 
@@ -49,6 +52,7 @@ class Execution:
         self.cost = cuts_in(steps)
         self._rules, self._transitions = rules, rules.nodes
         self._is_fifo, self._is_lossy = rules.network is Network.FIFO, rules.network.is_lossy
+        self._has_lossy_queues = rules.steering.has_lossy_queues
         self._in_flight = rules.in_flight(current)
         """The messages that can arrive in this phase. Those of one FIFO channel are in order."""
         self._held: list[int] = []
@@ -110,7 +114,11 @@ class Execution:
             self._take(step, phase, rng)
             if self.is_wrong or ((state != nodes[node] or clients != self.clients) and observe(self, node)):
                 return False
-            if not self._is_lossy and (step.kind == StepKind.CRASH or self.steps[-1].cut):
+            if (
+                not self._is_lossy
+                and not self._has_lossy_queues
+                and (step.kind == StepKind.CRASH or self.steps[-1].cut)
+            ):
                 self._lose_unsent(node, rng)
             if self._replied_after and phase.is_orderly:
                 left = min(left, phase.linger)
@@ -160,6 +168,8 @@ class Execution:
                 if not self._is_lossy:
                     return Step(StepKind.LOSE, to, number)
                 self._held.append(number)
+            elif self._has_lossy_queues and rng.random() < phase.loss * QUEUE_LOSS_SHARE:
+                return Step(StepKind.LOSE, to, number)
             elif phase.duplicate and self._is_lossy and rng.random() < phase.duplicate:
                 self._held.append(number)
                 return Step(StepKind.DOUBLE, to, number)
@@ -238,11 +248,16 @@ class Execution:
     def _fault(self, rng: Random) -> Step | None:
         """Choose a node, and restart it if it is down or crash it if the budget allows."""
         node = rng.randrange(len(self.nodes))
+        restarts = not self._rules.has_final_crashes
         if not self._transitions.states[self.nodes[node]].is_up:
-            return Step(StepKind.RESTART, node)
-        return Step(StepKind.RESTART if self._is_lossy else StepKind.CRASH, node) if self._crashes else None
+            return Step(StepKind.RESTART, node) if restarts else None
+        if not self._crashes:
+            return None
+        return Step(StepKind.RESTART if self._is_lossy and restarts else StepKind.CRASH, node)
 
     def _restart(self) -> Step | None:
+        if self._rules.has_final_crashes:
+            return None
         states = self._transitions.states
         return next(
             (Step(StepKind.RESTART, node) for node, state in enumerate(self.nodes) if not states[state].is_up), None

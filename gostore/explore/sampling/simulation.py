@@ -100,7 +100,11 @@ class SimulatedRun:
         if not delays_s:
             self._plan(Step(StepKind.LOSE, to, message), 0.0)
             return
-        for kind, delay_s in zip((StepKind.DOUBLE, StepKind.MESSAGE)[-len(delays_s) :], delays_s, strict=True):
+        kinds = (StepKind.DOUBLE, StepKind.MESSAGE)[-len(delays_s) :]
+        has_lossy_queues = self._rules.steering.has_lossy_queues
+        if has_lossy_queues and self._conditions.loses(self._rng, (sender, to), self._clocks.now_s):
+            kinds = (StepKind.LOSE,)  # when it has become the first of its queue
+        for kind, delay_s in zip(kinds, delays_s, strict=True):
             arrival_s = self._clocks.now_s + delay_s * may_be_slow
             if network is Network.FIFO:
                 arrival_s = self._arrivals_s[sender, to] = max(arrival_s, self._arrivals_s.get((sender, to), 0.0))
@@ -108,7 +112,8 @@ class SimulatedRun:
 
     def _plan_requests_and_restarts(self) -> None:
         clients, state = self._rules.clients, self.state
-        steps = [Step(StepKind.RESTART, node) for node in range(self._rules.count) if not self._is_up(node)]
+        down = [node for node in range(self._rules.count) if not self._is_up(node)]
+        steps = [] if self._rules.has_final_crashes else [Step(StepKind.RESTART, node) for node in down]
         for client in clients.can_ask(state.clients):
             node = clients.next_request(state.clients, client).node
             if self._is_up(node):
@@ -166,7 +171,7 @@ class SimulatedRun:
                 return None
             case StepKind.CRASH if not left.crashes:
                 return None
-            case StepKind.CRASH if self._timing is None and self._rules.network.is_lossy:
+            case StepKind.CRASH if self._timing is None and self._rules.restarts_at_once:
                 return step._replace(kind=StepKind.RESTART)
         return step
 

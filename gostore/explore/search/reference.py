@@ -9,6 +9,7 @@ so a loss needs a step only if something can see that the message is gone: a pre
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound, cuts_in
@@ -42,7 +43,12 @@ class ReferenceSearch:
         is_visible = rules.steering.prune_with_messages or (rules.timing and rules.timing.max_delay_s)
         # Rules without duplicates are those of the search for deadlocks, which assumes that nothing is lost.
         needs_losses = has_losses or self.checker.of_messages or (is_visible and rules.budget.doubles)
-        self.has_losses = rules.network.is_lossy and bool(needs_losses)
+        self._loses_any = rules.network.is_lossy and bool(needs_losses)
+        """Whether each message in flight has a step that loses it."""
+        if rules.steering.has_lossy_queues:
+            # The rules lose a message when it is the first of its queue. Only a predicate can see an earlier loss.
+            self._loses_any = bool(has_losses or self.checker.of_messages or rules.steering.prune_with_messages)
+        self.has_losses = self._loses_any or rules.steering.has_lossy_queues
         symmetry = self.checker.symmetry
         self._representatives = None if symmetry is None else Representatives(symmetry)
         self._below = below
@@ -135,9 +141,10 @@ class ReferenceSearch:
         """Yield the enabled steps."""
         rules = self.rules
         yield from rules.steps(state)
-        if self.has_losses and not rules.prunes(state):
-            for number in dict.fromkeys(rules.in_flight(state)):
-                yield Step(StepKind.LOSE, rules.nodes.messages[number].to, number)
+        if self._loses_any and not rules.prunes(state):
+            for number, copies in Counter(rules.in_flight(state)).items():
+                for ahead in range(copies if rules.steering.has_lossy_queues else 1):
+                    yield Step(StepKind.LOSE, rules.nodes.messages[number].to, number, equal_ahead=ahead)
 
     def _enqueue(self, state: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
         if state in self._from:

@@ -17,7 +17,7 @@ AnySearch = Search | ReferenceSearch
 
 def can_pack(rules: Rules) -> bool:
     """Return whether :class:`Search` and its subclasses apply, which know no time, queues or nodes that stay down."""
-    if rules.timing is not None or _is_plain(rules):
+    if rules.timing is not None or rules.may_lose_nodes or _is_plain(rules):
         return False
     return rules.network.is_lossy or (rules.network is Network.RELIABLE and not rules.budget.crashes)
 
@@ -31,7 +31,7 @@ def unpacked_search(rules: Rules, **options: Any) -> ReferenceSearch:
     """Return a search that takes every step of ``rules``, and so knows exactly which messages are in flight."""
     if rules.timing is not None:
         return TimedSearch(rules, **options)
-    if rules.network is Network.FIFO and not rules.rounds and not _is_plain(rules):
+    if rules.network is Network.FIFO and not (rules.rounds or rules.steering.has_lossy_queues or _is_plain(rules)):
         return FifoSearch(rules, **options)
     return ReferenceSearch(rules, **options)
 

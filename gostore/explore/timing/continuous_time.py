@@ -241,7 +241,7 @@ class ContinuousTime(Timing):
         if step.kind in (StepKind.MESSAGE, StepKind.LOSE) and (
             copies := [one for one in sent if one.number == step.what]
         ):
-            sent.remove(copies[-1 if rules.loses_last(before, step) else 0])
+            sent.remove(copies[rules.copy_taken(before, step)])
         conditions = self.conditions(rules, before, step)
         return self._update(rules, before, after, rules.effects(before, step), conditions, sent)
 

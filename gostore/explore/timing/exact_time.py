@@ -67,7 +67,7 @@ class ExactTime(Timing):
             return _at(rules, after, time._replace(now_s=step.what[0], clocks_s=step.what[1:], has_waited=True), ())
         outcomes, sent = rules.effects(before, step), list(time.sent)
         if step.kind in (StepKind.MESSAGE, StepKind.LOSE) and (copies := [one for one in sent if one[0] == step.what]):
-            sent.remove(copies[-1 if rules.loses_last(before, step) else 0])
+            sent.remove(copies[rules.copy_taken(before, step)])
         sent += [(message, time.now_s) for outcome in outcomes for message in rules.travelling(outcome.sent)]
         has_waited = time.has_waited and step.kind in (StepKind.LOSE, StepKind.CRASH)
         return _at(rules, after, time._replace(sent=tuple(sent), has_waited=has_waited), outcomes)

@@ -36,10 +36,11 @@ class TimedContinuations:
         return state._replace(left=_ANOTHER_TIMER, node_timers=(), time=self._timing.zones.elapsed(zone, True))
 
     def steps(self, state: GlobalState, *, timers_overtake: bool = False) -> list[Step]:
-        steps = [step for step in self.rules.steps(state) if step.kind != StepKind.LOSE]
+        rules = self.rules
+        steps = [step for step in rules.steps(state) if step.kind != StepKind.LOSE or rules.is_fair_loss(state, step)]
         urgent = [StepKind.REQUEST, StepKind.RESTART]
         if self._timing.max_delay_s is None and not timers_overtake:
-            urgent.append(StepKind.MESSAGE)
+            urgent += [StepKind.MESSAGE, StepKind.LOSE]
         if any(step.kind in urgent for step in steps):
             return [step for step in steps if step.kind != StepKind.TIMER]
         return steps

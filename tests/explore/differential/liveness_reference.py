@@ -101,7 +101,8 @@ class FairGraph:
 
     def is_false(self, vertex: tuple) -> bool:
         view = self.explorer.view(vertex[0])
-        return len(view) < len(self.explorer.names) or not self.goal(view, vertex[0].messages)
+        is_restarting = len(view) < len(self.explorer.names) and self.explorer.table.restarts
+        return is_restarting or not self.goal(view, vertex[0].messages)
 
     def is_fair(self, component: nx.MultiDiGraph) -> bool:
         if not component.number_of_edges() or not any(map(self.is_false, component)):
@@ -144,14 +145,16 @@ class FairGraph:
         log = explorer.timer_rule.log
         for index, message in enumerate(state.messages):
             place = explorer.names.index(message[1])
-            if state.nodes[place].is_up and not (
-                explorer.is_fifo and index and state.messages[index - 1][:2] == message[:2]
-            ):
-                log.clear()
-                consumed = state._replace(messages=state.messages[:index] + state.messages[index + 1 :])
+            if explorer.is_fifo and index and state.messages[index - 1][:2] == message[:2]:
+                continue
+            log.clear()
+            consumed = state._replace(messages=state.messages[:index] + state.messages[index + 1 :])
+            if state.nodes[place].is_up:
                 yield self.move(
                     message, place, order, *explorer.handle(consumed, place, state.nodes[place], *message[2:])
                 )
+            elif not explorer.table.restarts:
+                yield self.move(message, place, order, consumed)
         log.clear()
         for after in explorer.requests(state):
             client = next(
@@ -162,7 +165,7 @@ class FairGraph:
             yield self.move(client, explorer.names.index(client.partition("/")[0]), order, after)
             log.clear()
         for place, node in enumerate(state.nodes):
-            if not node.is_up:
+            if not node.is_up and explorer.table.restarts:
                 log.clear()
                 yield self.move(place, place, order, *explorer.start(state, place))
 

@@ -12,7 +12,8 @@ simulator, which are finer than those of the model checker:
 
 A power cut also loses any of the node's messages on reliable channels, but only the latest if these are FIFO.
 
-Lossy channels need no step for a loss, because a message may remain in flight for ever.
+Lossy channels need no step for a loss, because a message may remain in flight for ever. Lossy FIFO channels have one
+for every message. Without ``restarts``, a node that has lost its power never starts again.
 """
 
 from __future__ import annotations
@@ -92,7 +93,7 @@ class ReferenceExplorer:
         self.table, self.overlapping_saves = table, overlapping_saves
         self.timer_rule = ClockTimers() if clock else DocumentedTimers()
         self.names, self.clients = table.names, tuple(table.ask)
-        self.is_fifo, self.is_reliable = table.channels == "fifo", table.channels != "lossy"
+        self.is_fifo, self.is_reliable = table.channels.endswith("fifo"), table.channels != "lossy"
         self.duplicates = 0 if self.is_reliable else duplicates
         self.answered: set[str] = set()
         """The kinds of request that got a reply in some step so far."""
@@ -130,10 +131,12 @@ class ReferenceExplorer:
     def successors(self, state: State) -> Iterator[State]:
         yield from self.requests(state)
         yield from self.arrivals(state)
+        for index in range(len(state.messages)) if self.table.channels == "lossy-fifo" else ():
+            yield state._replace(messages=state.messages[:index] + state.messages[index + 1 :])
         if state.timers:
             yield from self.expiries(state._replace(timers=state.timers - 1))
         for place, node in enumerate(state.nodes):
-            if not node.is_up:
+            if not node.is_up and self.table.restarts:
                 yield from self.start(state, place)
             if node.writes:
                 yield self.finish_write(state, place)

@@ -47,6 +47,7 @@ class Table:
     is_typed: bool = False
     is_async: bool = False
     """Whether GoStore runs the table with ``async`` callbacks, which keep its state in a suspended frame."""
+    restarts: bool = True
 
     def node_of(self, client: str, position: int) -> str:
         """Return the node that receives a request."""

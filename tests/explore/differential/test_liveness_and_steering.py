@@ -21,11 +21,12 @@ STATES_MAX = 400
 class Case:
     """A random table with random steering, for the model checker and for the reference."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, **fault_model) -> None:
         rng = self.rng = random.Random(seed)
         table = replace(generate(seed), check=None, memory=0)
         if table.channels == "fifo" and seed % 3 == 0:
             table = replace(table, channels="reliable")
+        table = replace(table, **fault_model)
         if rng.random() < 0.3 and (late := [key for key in table.rules if key[1][-1] in "23"]):
             early = rng.choice([key for key in table.rules if key[1][-1] == "1"])
             key = rng.choice(late)  # this message now causes an earlier one, so that messages may circulate
@@ -37,7 +38,7 @@ class Case:
         self.spec = gs.Specification(
             protocol_class(table), table.nodes, ask=table.routed_ask, channels=table.channels, crashes=table.crashes,
             timers=table.timers if budgets is None else dict(zip(table.names, budgets, strict=True)),
-            partition=[self.isolated] if self.isolated else None,
+            partition=[self.isolated] if self.isolated else None, restarts=table.restarts,
         )  # fmt: skip
         self.unpruned = sorted(self.views(UNLIMITED))
         # The reference has steps within a save, at which the model checker does not prune.
@@ -55,7 +56,8 @@ class Case:
     def views(self, duplicates: int) -> set[tuple]:
         """Return what a function of the nodes can see. With lossy channels, the search restarts a node at once."""
         views = map(self.explorer(duplicates).view, self.states(duplicates))
-        return {view for view in views if self.table.channels != "lossy" or len(view) == self.table.nodes}
+        restarts_at_once = self.table.channels == "lossy" and self.table.restarts
+        return {view for view in views if not restarts_at_once or len(view) == self.table.nodes}
 
     def explore(self, **fields):
         return gs.explore(self.spec, simulations=0, **{"max_states": 20 * STATES_MAX, "limit_s": 600} | fields)
@@ -164,11 +166,11 @@ EXPECTED = {
 """The outcomes without which a comparison could not reveal a mistake."""
 
 
-def outcomes_of(compare, seeds) -> Counter[str]:
+def outcomes_of(compare, seeds, **fault_model) -> Counter[str]:
     outcomes: Counter[str] = Counter()
     for seed in seeds:
         try:
-            outcomes[compare(Case(seed))] += 1
+            outcomes[compare(Case(seed, **fault_model))] += 1
         except TooManyStates:
             outcomes["skipped"] += 1
         except AssertionError as error:
@@ -182,6 +184,14 @@ def test_the_search_agrees_with_brute_force(compare):
     outcomes = outcomes_of(compare, range(30))
     assert outcomes.keys() >= EXPECTED[compare], outcomes
     assert outcomes["skipped"] < outcomes.total() / 2, outcomes
+
+
+@pytest.mark.parametrize("seeds", [range(5), pytest.param(range(5, 40), marks=pytest.mark.slow)])
+@pytest.mark.parametrize("fault_model", [{"restarts": False, "crashes": 1}, {"channels": "lossy-fifo"}], ids=str)
+@pytest.mark.parametrize("compare", [compare_steering, compare_eventually, compare_eventually_always])
+def test_other_fault_models_agree_with_brute_force(compare, fault_model, seeds):
+    outcomes = outcomes_of(compare, seeds, **fault_model)
+    assert outcomes["skipped"] < outcomes.total() * 2 / 3, outcomes
 
 
 @pytest.mark.slow
