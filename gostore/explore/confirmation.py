@@ -69,7 +69,7 @@ def confirm_witness(config: Setup, findings: Findings, rules: Rules, failure: Fa
     if needs_stopped_clocks(config, rules, failure):
         return findings.with_approximation(Cause.CLOCK, NEEDS_STOPPED_CLOCKS)
     trace = _trace_of(config, rules, failure)
-    when = f"after {plural(len(trace.steps), 'step')}" if trace.steps else "in the initial state"
+    when = f"after {plural(len(trace.token.steps), 'step')}" if trace.steps else "in the initial state"
     claim = f"{subject_of('sometimes', config.spec.sometimes)} is true {when}"
     if config.start is None and not (_replayed_violation(trace) or _is_replayed(trace)):
         return findings.with_approximation(Cause.NOT_REPRODUCED, _describe_mismatch(claim, trace))

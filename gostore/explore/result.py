@@ -88,7 +88,7 @@ class Exploration(Verdict):
 
     @property
     def steps(self) -> tuple[str, ...]:
-        """The counterexample, with one string per step."""
+        """The counterexample, with one string per step, or per synchronous round."""
         return StepTexts(self.trace.steps if self.trace else ())
 
     @property

@@ -239,7 +239,7 @@ class _SearchSession:
 
     @property
     def _safety_budget(self) -> Budget:
-        """The fault budget of the search for safety violations, without the crashes that nothing can tell from a delay."""
+        """The fault budget of the search for safety, without final crashes that nothing can tell from a delay."""
         config, spec = self.config, self.config.spec
         # Time and rounds bound every delay, a function of the nodes sees which of them run, and a client that gives up
         # on a crashed node may go on at another.

@@ -8,6 +8,7 @@ from typing import Any
 
 from gostore.core.errors import BadRequest
 from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.step_text import StepLine
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.replay.counterexample import CounterexampleReplay, perform
 from gostore.explore.replay.to_schedule import schedule_of
@@ -18,7 +19,7 @@ from gostore.usercode.runtime.error_reports import quiet
 
 @dataclass(frozen=True)
 class Trace:
-    """The execution ``token`` of the search ``setup``. ``steps`` describes each of its steps.
+    """The execution ``token`` of the search ``setup``. ``step_lines`` describes its steps.
 
     ``first_draws`` is a sentence about the random draws of the initial state, or "". If the search began in a running
     simulation (``start=``), the steps apply only to that state, and ``continued`` has them as events of that run.
@@ -26,9 +27,14 @@ class Trace:
 
     token: Token
     setup: Setup
-    steps: tuple[str, ...]
+    step_lines: tuple[StepLine, ...]
     first_draws: str = ""
     continued: JournalContinuation | None = None
+
+    @property
+    def steps(self) -> tuple[str, ...]:
+        """One string for each step, or for each synchronous round."""
+        return tuple(line.text for line in self.step_lines)
 
     @property
     def token_text(self) -> str | None:
@@ -58,7 +64,7 @@ class Trace:
 
     def lines(self) -> list[str]:
         """Return the numbered steps as lines of text."""
-        numbered = [f"{number:3}. {step}" for number, step in enumerate(self.steps, 1)]
+        numbered = list(map(str, self.step_lines))
         return [self.first_draws, *numbered] if self.first_draws else numbered
 
     def _require_token(self) -> None:

@@ -46,7 +46,7 @@ from gostore.core.verdict import (
     verdict_line,
 )
 from gostore.faults.assumed_faults import DEFAULT_PROFILE, FaultPlan, plan_faults, punctual_kinds
-from gostore.faults.generators import LASTING_S, FaultKinds, kinds_of
+from gostore.faults.generators import LASTING_S, NETWORK, FaultKinds, kinds_of
 from gostore.faults.nemesis import CRASH_STOP, Step
 from gostore.faults.scripted_scenario import Schedule
 from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarning, assumptions_of, describe_broken
@@ -472,7 +472,11 @@ def _respected_fields(spec: Specification, kinds: Collection[str], options: Mapp
     punctual = {*_CRASH_WEIGHTS, "lose_disk", *punctual_kinds(spec.channels)}
     is_network_slow = any(options.get(name) is not None for name in ("latency", "bandwidth", "service_time", "net"))
     is_bound_kept = (spec.max_delay_s or math.inf) >= _USUAL_DELAY_S_MAX and not is_network_slow
-    return ["max_delay_s"] if is_bound_kept and punctual.issuperset(kinds) else []
+    respected = ["max_delay_s"] if is_bound_kept and punctual.issuperset(kinds) else []
+    # If the class itself assumes final crashes, other kinds override that assumption, and the verdict says so.
+    if not assumptions_of(spec.protocol).restarts or set(kinds) <= {CRASH_STOP, *NETWORK, "pause", "slow_disk", "skew"}:
+        respected.append("restarts")
+    return respected
 
 
 def _fault_plan(system: Any, options: Mapping[str, Any], faults: FaultKinds | None, max_down: int | None) -> FaultPlan:

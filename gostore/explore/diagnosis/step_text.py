@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
+from itertools import groupby
+from typing import Final, NamedTuple
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
@@ -21,21 +22,61 @@ SAID_CHARACTERS: Final = 40
 """The maximum number of characters of a message that the description of a step quotes."""
 
 
-def describe_steps(rules: Rules, steps: Sequence[Step]) -> Iterator[str]:
-    """Yield a one-line description of each step, executing the steps from the initial state.
+class StepLine(NamedTuple):
+    """One line of a counterexample: a step, or the steps ``first`` to ``last`` of a synchronous round, from 1."""
+
+    first: int
+    last: int
+    text: str
+
+    def __str__(self) -> str:
+        numbers = str(self.first) if self.first == self.last else f"{self.first}-{self.last}"
+        return f"{numbers:>3}. {self.text}"
+
+
+def describe_steps(rules: Rules, steps: Sequence[Step]) -> Iterator[StepLine]:
+    """Yield one line for each step or round, executing the steps from the initial state.
 
     A duplicate is mentioned only if its second arrival does not show it.
     """
-    walk, rounds = Walk(rules), 0
+    walk = Walk(rules)
+    rounds = 0
+    of_round: list[tuple[GlobalState, Step]] = []
     for number, step in enumerate(walk.along(steps), 1):
+        if rules.is_round_step(walk.state, step):
+            of_round.append((walk.state, step))
+            if number == len(steps) or not rules.is_transient(rules.after(walk.state, step).nodes):
+                rounds += 1
+                yield StepLine(number + 1 - len(of_round), number, f"round {rounds}: {_round_text(rules, of_round)}")
+                of_round.clear()
+            continue
         arrives_again = any(
             later.kind in (StepKind.MESSAGE, StepKind.DOUBLE) and later.what == step.what for later in steps[number:]
         )
-        text = text_of(rules, walk.state, step, shows_copy=not arrives_again)
-        if rules.is_round_step(walk.state, step):
-            rounds += not rules.is_transient(walk.state.nodes)
-            text = f"round {rounds}: {text}"
-        yield text
+        yield StepLine(number, number, text_of(rules, walk.state, step, shows_copy=not arrives_again))
+
+
+def _round_text(rules: Rules, taken: Sequence[tuple[GlobalState, Step]]) -> str:
+    """Describe what each node receives in a round, and what it draws and delivers, or where it crashes."""
+    names = rules.nodes.names
+    turns = []
+    for node, turn in groupby(taken, key=lambda pair: pair[1].node):
+        received, reactions = [], []
+        for state, step in turn:
+            outcome = rules.outcome(state, step)
+            if step.kind == StepKind.MESSAGE:
+                message = rules.nodes.messages[step.what]
+                received.append(f'"{_quoted(message.data)}" from {names[message.sender]}')
+            if outcome.drawn:
+                reactions.append(f"draws {outcome.drawn}")
+            delivered = rules.effects(state, step)[0].visible.delivered
+            reactions += [f"delivers {short(unpack(data), SAID_CHARACTERS)}" for data in delivered]
+            if step.cut:
+                reactions.append(_describe_crash_point(outcome, step.cut))
+        events = [f"receives {', '.join(received)}", *reactions] if received else reactions
+        if events:
+            turns.append(f"{names[node]} {', and '.join(events)}")
+    return "; ".join(turns) or "no message arrives"
 
 
 def text_of(rules: Rules, state: GlobalState, step: Step, *, shows_copy: bool = False) -> str:

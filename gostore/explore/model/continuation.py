@@ -1,8 +1,8 @@
 """The executions that follow once faults stop, for every check that asks whether something good can still happen.
 
 In a *continuation*, each message arrives exactly once, nodes that are down restart unless crashes are final, and any
-number of timers may expire. Its states have no budget, so a cycle of states is an infinite execution. Each caller has its own goal, and its
-own policy for when timers expire and whether clients go on:
+number of timers may expire. Its states have no budget, so a cycle of states is an infinite execution. Each caller has
+its own goal, and its own policy for when timers expire and whether clients go on:
 
 * :mod:`~gostore.explore.model.rescue`: a waiting request gets a reply;
 * :mod:`~gostore.explore.model.agreement`: nodes with conflicting deliveries catch up;

@@ -5,7 +5,8 @@ of the nodes, so a round branches only at random draws and at crashes during sav
 happen between rounds. A crashed node stays down, and each of its messages of that round may be lost.
 
 The first step of a round gives each node its ``turn``: the messages that are in flight to it at that moment. It is a
-part of the node's state, so every search that knows node states and messages in flight also knows the round.
+part of the node's state, so every search that knows node states and messages in flight also knows the round. Replay,
+the game and the search for cycles take these steps; :mod:`gostore.explore.search.round_search` takes whole rounds.
 """
 
 from __future__ import annotations

@@ -39,13 +39,11 @@ class FifoSearch(ReferenceSearch):
         super().__init__(*args, **options)
         self._is_general = self._representatives is not None or self.rules.steering.prune is not None
 
-    def _search(self, current: GlobalState) -> None:  # noqa: PLR0912 - calls are slow
+    def _expand(self, current: GlobalState) -> None:
         rules, states = self.rules, self.rules.nodes.states
         nodes, clients, queues, left, node_timers, _ = current
         if left.crashes or self._is_general or any(not states[number].is_up for number in nodes):
-            return super()._search(current)
-        if self._below is not None and self._depth_of(current) + 1 >= self._below:
-            return None
+            return super()._expand(current)
         count, known, came_from = rules.count, self._from, self._from[current]
         before, last = (current, 0) if came_from is None else (came_from[0], came_from[1].node)
         quiet = True

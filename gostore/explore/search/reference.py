@@ -20,6 +20,9 @@ from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.symmetry.representatives import Representatives
 from gostore.explore.symmetry.swap import renamed_steps
 
+Origin = tuple[GlobalState, *tuple[Step, ...]]
+"""The predecessor of a state, and the steps from there: one, or all those of a synchronous round."""
+
 
 class ReferenceSearch:
     """An unoptimized search with the same interface as :class:`~gostore.explore.search.subsumption_search.Search`.
@@ -52,7 +55,7 @@ class ReferenceSearch:
         symmetry = self.checker.symmetry
         self._representatives = None if symmetry is None else Representatives(symmetry)
         self._below = below
-        self._from: dict[GlobalState, tuple[GlobalState, Step] | None] = {}
+        self._from: dict[GlobalState, Origin | None] = {}
         self._found: list[GlobalState] = []
         self._levels: list[list[GlobalState]] = [[] for _ in range(sum(rules.budget) + 1)]
         self.level = self._position = 0
@@ -121,8 +124,10 @@ class ReferenceSearch:
             self._enqueue(state, None)
 
     def _search(self, state: GlobalState) -> None:
-        if self._below is not None and self._depth_of(state) + 1 >= self._below:
-            return
+        if self._below is None or self._depth_of(state) + 1 < self._below:
+            self._expand(state)
+
+    def _expand(self, state: GlobalState) -> None:
         quiet = True
         for step in self._steps(state):
             try:
@@ -146,7 +151,7 @@ class ReferenceSearch:
                 for ahead in range(copies if rules.steering.has_lossy_queues else 1):
                     yield Step(StepKind.LOSE, rules.nodes.messages[number].to, number, equal_ahead=ahead)
 
-    def _enqueue(self, state: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
+    def _enqueue(self, state: GlobalState, came_from: Origin | None) -> None:
         if state in self._from:
             return
         self._from[state] = came_from
@@ -160,7 +165,7 @@ class ReferenceSearch:
             if key not in self.checker.passed and (violation := self.checker.violation(key)):
                 self.failure = Failure(violation, "always", self.path_to(state))
 
-    def _trail(self, state: GlobalState) -> tuple[tuple[Step, ...], list[tuple[GlobalState, Step]]]:
+    def _trail(self, state: GlobalState) -> tuple[tuple[Step, ...], list[Origin]]:
         """Return the cut starts, and then the states and their steps, that lead to the known state ``state``."""
         trail = []
         while (came_from := self._from[state]) is not None:
@@ -169,14 +174,16 @@ class ReferenceSearch:
         return self._opened.get(state, ()), trail[::-1]
 
     def _depth_of(self, state: GlobalState) -> int:
-        return sum(map(len, self._trail(state)))
+        opening, trail = self._trail(state)
+        return len(opening) + sum(len(origin) - 1 for origin in trail)
 
     def path_to(self, state: GlobalState) -> list[Step]:
         """Return the steps from the initial state to a state that the search has found."""
         opening, trail = self._trail(state)
         steps = list(opening)
-        for before, step in trail:
-            steps.append(step)
-            if self._representatives is not None:
-                steps = renamed_steps(self.rules, steps, self._representatives.of(self.rules.after(before, step))[1])
+        for before, *taken in trail:
+            steps += taken
+            if self._representatives is not None:  # which rounds do not have
+                after = self.rules.after(before, taken[0])
+                steps = renamed_steps(self.rules, steps, self._representatives.of(after)[1])
         return steps

@@ -8,6 +8,7 @@ from gostore.explore.model.global_state import Rules
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.search.fifo_search import FifoSearch
 from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.round_search import RoundSearch
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Search
 from gostore.explore.search.timed_search import TimedSearch
@@ -31,7 +32,11 @@ def unpacked_search(rules: Rules, **options: Any) -> ReferenceSearch:
     """Return a search that takes every step of ``rules``, and so knows exactly which messages are in flight."""
     if rules.timing is not None:
         return TimedSearch(rules, **options)
-    if rules.network is Network.FIFO and not (rules.rounds or rules.steering.has_lossy_queues or _is_plain(rules)):
+    if _is_plain(rules):
+        return ReferenceSearch(rules, **options)
+    if rules.rounds is not None:
+        return RoundSearch(rules, **options)
+    if rules.network is Network.FIFO and not rules.steering.has_lossy_queues:
         return FifoSearch(rules, **options)
     return ReferenceSearch(rules, **options)
 

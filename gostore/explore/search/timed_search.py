@@ -16,9 +16,9 @@ from gostore.check.specification import TIMERS_MAX
 from gostore.core.plural import plural
 from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.durations import longest
-from gostore.explore.model.global_state import GlobalState, Step
+from gostore.explore.model.global_state import GlobalState
 from gostore.explore.model.step import StepKind
-from gostore.explore.search.reference import ReferenceSearch
+from gostore.explore.search.reference import Origin, ReferenceSearch
 from gostore.explore.timing.continuous_time import ContinuousTime, deadline_of
 from gostore.explore.timing.ticks import describe_seconds
 
@@ -43,7 +43,7 @@ class TimedSearch(ReferenceSearch):
     def distinct_states(self) -> int:
         return len(self._distinct)
 
-    def _enqueue(self, state: GlobalState, came_from: tuple[GlobalState, Step] | None) -> None:
+    def _enqueue(self, state: GlobalState, came_from: Origin | None) -> None:
         if came_from is not None and came_from[1].kind == StepKind.TIMER:
             self._expired.add((came_from[1].node, came_from[1].what))
         rivals = self._rivals(state)

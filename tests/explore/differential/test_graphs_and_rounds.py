@@ -46,6 +46,10 @@ def compare(reference, expected, programs, rng):
         reference.duplicates = 1
         required = reference.reachable(1_000_000)
     assert required <= seen <= expected
+    if reference.channels == "synchronous":  # The reference search takes each delivery of a round as a step.
+        by_steps = gs.explore(spec, simulations=0, reductions=False, always=lambda nodes: states(nodes) in seen)
+        assert by_steps.complete
+        assert result.states <= by_steps.states
     assert gs.explore(spec, always=lambda nodes: states(nodes) in expected).simulation is None
     target = rng.choice(sorted(required, key=repr))
     assert gs.explore(spec, simulations=0, always=lambda nodes: states(nodes) != target).replay().reproduced
