@@ -24,6 +24,7 @@ from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.remedies import RANDOM_MODE, SearchOptions, valid_remedies
 from gostore.explore.result import Exploration
 from gostore.explore.search_config import Setup
+from gostore.protocol import LOSSY_FIFO
 from gostore.protocol.assumptions import OVERRIDDEN, describe_broken
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
@@ -149,6 +150,8 @@ class _Report:
         bounds = describe_bounds(self._spec, self._budget, uses_timers=any(one.uses_timers for one in self._parts))
         if self._spec.channels == SYNCHRONOUS:
             return f"{bounds}; synchronous rounds{', and crashed nodes stay down' * bool(self._budget.crashes)}"
+        if self._spec.channels == LOSSY_FIFO:
+            return f"{bounds}; messages may be lost, but arrive in order"
         return bounds if self._network is None else f"{bounds}; {_NETWORKS[self._network]}"
 
     def checked(self) -> CheckCoverage:
@@ -178,6 +181,8 @@ def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -
         bounds.append(plural(budget.timers, "timeout") + (f" ({by_node})" if by_node else ""))
     if budget.crashes:
         bounds.append(f"{budget.crashes} crash{'es' * (budget.crashes > 1)}")
+    if budget.crashes and not spec.restarts and spec.channels != SYNCHRONOUS:
+        bounds.append("no restarts")
     bounds += [f"the Byzantine node {node} ({how})" for node, how in spec.byzantine_behaviours.items()]
     if spec.sides:
         bounds.append(f"the partition {' | '.join(map(' '.join, spec.sides))}")

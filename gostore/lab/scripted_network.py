@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple, cast
 
 from gostore.core.errors import NotSupported
 from gostore.explore.replay.director import ManualNetwork
+from gostore.protocol import LOSSY_FIFO
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.sim.net import Host
 from gostore.sim.protocol_packets import SimProtocolMessage
@@ -55,6 +56,8 @@ class ScriptedNetwork:
     def __init__(self, cluster: Any) -> None:
         if cluster.channels == SYNCHRONOUS:
             raise NotSupported("synchronous channels cannot hold messages back; use crash_in_round or a search instead")
+        if cluster.channels == LOSSY_FIFO:
+            raise NotSupported("a scripted network does not keep lossy FIFO channels in order; use a search instead")
         self._cluster = cluster
         self._usual = cluster.mail.carrier
         self._manual = cluster.mail.carrier = _TimedNetwork(cluster.sim)

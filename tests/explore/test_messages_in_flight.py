@@ -206,7 +206,7 @@ def test_a_parameter_with_a_default_gets_the_messages_only_by_its_name(always, o
     assert gs.explore(BANK, always=always).outcome == outcome
 
 
-@pytest.mark.parametrize("fields", [{"symmetric": ["n1", "n2"]}, {"partition": [["n1"]]}, {"eventually": conserved}])
+@pytest.mark.parametrize("fields", [{"symmetric": ["n1", "n2"]}, {"partition": [["n1"]]}])
 def test_a_search_that_lacks_the_messages_refuses(fields):
     with pytest.raises(ConfigError, match="messages in flight"):
         gs.explore(BANK, **fields)

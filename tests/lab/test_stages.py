@@ -7,7 +7,6 @@ from dataclasses import replace
 
 import pytest
 
-from gostore.core.errors import ConfigError
 from gostore.core.policy_slots import PolicySource
 from gostore.lab import Check, Lab, Wrong, grade
 from gostore.lab.class_under_test import ProtocolSubject
@@ -76,7 +75,5 @@ def test_a_crash_stop_search_finds_a_lost_message() -> None:
         search(RELAYS.replace("in self.me.peers", "in () if sender else self.me.peers"), restarts=False)
 
 
-@pytest.mark.parametrize("options", [{"check": "fifo"}, {"mode": "random"}])
-def test_other_searches_refuse_crash_stop(options: dict[str, str]) -> None:
-    with pytest.raises(ConfigError, match="restarts = False: only an exhaustive search"):
-        search(RELAYS, restarts=False, **options)
+def test_a_crash_stop_search_takes_any_check() -> None:
+    search(RELAYS, restarts=False, check="once")

@@ -17,7 +17,7 @@ from typing import Any, Final, cast
 from gostore.check.deliveries import agreement
 from gostore.check.inconclusive_reasons import correct_nodes
 from gostore.check.messages_in_flight import MessageInFlight
-from gostore.check.predicates import Predicate, functions_in, name_of, subject_of
+from gostore.check.predicates import Predicate, argument_of, functions_in, name_of, subject_of
 from gostore.check.property_names import DEADLOCK_FREEDOM, NO_EXCEPTIONS, describe_property
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
@@ -315,8 +315,8 @@ class Director:
         goal = self._goal
         if self.stall is None or goal is None or self.violation or self.strayed or len(self.began) < self.stall.length:
             return
-        if not self.checks.is_satisfied("eventually", goal):
-            self.violation = self.stall.describe(subject_of("eventually", goal))
+        if not self.checks.is_satisfied(argument_of(goal), goal):
+            self.violation = self.stall.describe(subject_of(argument_of(goal), goal))
             self.violated = describe_property("eventually", name_of(goal))
 
     def _is_possible(self, step: Step, sent: Any) -> bool:
@@ -428,9 +428,8 @@ class Director:
                 self.violation, self.about = answer.violation, answer.about
             elif monitor.exempts_silent_nodes and kind == "waits":
                 self._check_silent_nodes()
-        is_restarting = Network(self.token.network).is_lossy and not all(
-            cluster.process_state(name).alive for name in self.names
-        )
+        are_up = all(cluster.process_state(name).alive for name in self.names)
+        is_restarting = Network(self.token.network).is_lossy and self.found.spec.restarts and not are_up
         if self.violation or not self.found.invariants or is_restarting or cluster.is_within_round:
             return
         messages = cluster.messages_in_flight() if self.found.invariants.reads_messages else None

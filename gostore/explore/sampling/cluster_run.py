@@ -171,7 +171,7 @@ class ClusterRun:
             async with self._outage:
                 await self.cluster.faults.power_cut(name)
                 self._check_state()
-                if self.config.channels != SYNCHRONOUS:
+                if not self.config.spec.has_final_crashes:
                     await asyncio.sleep(self.conditions.pause_s(self.rng))
                     with self._reporting_failed_nodes():
                         await self.cluster.faults.restart(name)
@@ -223,7 +223,7 @@ class ClusterRun:
         nodes = cluster.running_instances()
         are_up = len(nodes) == len(self.config.names)
         self._has_started |= are_up
-        is_transient = cluster.is_within_round or (spec.channels == "lossy" and not are_up)
+        is_transient = cluster.is_within_round or (spec.channels == "lossy" and spec.restarts and not are_up)
         if self._is_over or is_transient or not self._has_started:
             return
         messages = cluster.messages_in_flight() if self._reads_messages else None
@@ -271,7 +271,7 @@ class ClusterRun:
         for seconds in WAITS_S if self.config.spec.is_timed else (0.0,):
             self.clocks.advance(idle_since_s + quantized(seconds))
             self._check_state()
-            if self._goal is not None and satisfies("eventually", self._goal, nodes, self.config.names):
+            if self._goal is not None and satisfies("eventually", self._goal, nodes, self.config.names, []):
                 return True
         return False
 
@@ -293,6 +293,8 @@ class _Carrier:
         run, scheduler = self._run, source.net.scheduler
         link = run.config.names.index(source.name), run.config.names.index(target.name)
         delays_s = run.conditions.delays_s(run.rng, self._network, link, scheduler.now, run.config.spec.max_delay_s)
+        if run.steering.has_lossy_queues and run.conditions.loses(run.rng, link, scheduler.now):
+            delays_s = []
         del delays_s[1 + self._duplicates_left :]
         self._duplicates_left -= len(delays_s[1:])
         run.has_faults |= len(delays_s) != 1
