@@ -116,7 +116,8 @@ class InputRecorder:
             self._module_count = len(sys.modules)
             self._libraries = {LIBRARY + name: "" for name in sorted(_compiled_packages() - self._own_packages)}
             self._libraries |= {f"{READER}:{name}": "" for name in _FILE_READERS if name in sys.modules}
-        return states | outputs | self._libraries
+        lasting = {name: "" for name in outputs if _signature_of(name.removeprefix(OUTPUT)) is not None}
+        return states | lasting | self._libraries
 
     def add_path(self, kind: str, given: Any, flags: int = os.O_RDONLY) -> None:
         """Record an access to a path. It is hashed later, because a simulation may be running now."""
