@@ -19,6 +19,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.lab.grading.grader import grade
 from gostore.lab.known_bugs import AT_LIMITS, SOLUTIONS, WITH_CALLS
 from gostore.lab.labs import Lab, load_lab
+from gostore.lab.standalone_text import standalone_files
 from gostore.lab.submissions import extract_class_source, read_submission
 from gostore.system.process.command_line import quote_argument
 
@@ -111,14 +112,14 @@ def _load_copy(lab: Lab, directory: Path) -> None:
 
 
 def handout(lab: Lab, target: Path) -> list[str]:
-    """Copy the lab's public files to ``target/NAME`` and return their names.
+    """Copy the lab's public files to ``target/NAME``, with the pages that its text links to. Return their names.
 
     Raises :class:`BadRequest`, and writes nothing, if that folder exists or students could not load the lab.
     """
     folder = target / lab.name
     if folder.exists():
         raise BadRequest(f"{folder} exists; name a new folder")
-    files = public_files(lab)
+    files = standalone_files(public_files(lab), lab.folder)
     write_files(files, folder)
     try:
         _load_copy(lab, target)

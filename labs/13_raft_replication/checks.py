@@ -35,6 +35,11 @@ TROUBLE = FaultModel(
 )
 
 
+REPLICATION = "replication and failover"
+SAFETY = "safety across leaders"
+RETRIES = "retries"
+ROBUSTNESS = "random faults and cost"
+
 CALM = "No fault has occurred. Which node replies to the client, when, and with what?"
 DEPOSED = "A leader learns of a later term. Does it become a follower that votes and times out again?"
 ANY_TEXT = "A command may be empty, and may contain any characters."
@@ -241,6 +246,7 @@ GENERAL_CHECK = gs.check.delivered(logs_agree)
 @check(
     points=2,
     title="Any majority makes progress",
+    stage=REPLICATION,
     hint="Two of five nodes are down. Do the other three count as a majority?",
     once=True,
 )
@@ -319,6 +325,7 @@ def any_majority_makes_progress(log, rng):
 @check(
     points=2,
     title="Committed commands are never lost",
+    stage=SAFETY,
     hint="The new leader lacks a committed entry. Do voters compare the candidate's log with theirs?",
     once=True,
 )
@@ -453,6 +460,7 @@ def committed_commands_are_never_lost(log, rng):
 @check(
     points=2,
     title="Uncommitted entries are replaced",
+    stage=SAFETY,
     hint="A follower has uncommitted entries of an old leader. Do you detect and replace them?",
     once=True,
 )
@@ -519,6 +527,7 @@ def uncommitted_entries_are_replaced(log, rng):
 @check(
     points=2,
     title="Entries of old terms are not committed by counting",
+    stage=SAFETY,
     hint="An entry of an old term is on a majority. Can it still be overwritten (figure 8 of the Raft paper)?",
     once=True,
 )
@@ -559,6 +568,7 @@ def figure_8(log, rng):
 @check(
     points=2,
     title="A retried command is committed once",
+    stage=RETRIES,
     hint="The client missed the reply and retries. Do you recognize the retry?",
     once=True,
 )
@@ -656,6 +666,7 @@ def adversary_attacks(log, rng):
 @check(
     points=4,
     title="All logs agree under random faults",
+    stage=ROBUSTNESS,
     hint="Open the diagram at this moment. Which node had which entry, and which was the leader?",
     directed=adversary_attacks,
 )
@@ -681,6 +692,7 @@ def all_logs_agree(log, rng):
 @check(
     points=1,
     title="Few messages per command",
+    stage=ROBUSTNESS,
     hint="Follow one command in the diagram. Which nodes must receive it, and which must reply?",
     once=True,
 )
@@ -705,6 +717,7 @@ def messages_per_command(log, rng):
 @check(
     points=1,
     title="Few messages to catch up",
+    stage=ROBUSTNESS,
     hint="A follower lacks a hundred entries. Can one message carry several of them?",
     once=True,
 )

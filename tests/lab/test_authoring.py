@@ -12,10 +12,11 @@ import pytest
 from click.testing import CliRunner
 
 import gostore as gs
+from docs.links import LINK, prose_of, target_of
 from gostore.cli import main
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab import find_labs, load_lab, prove
-from gostore.lab.handout import check_handout, skeleton
+from gostore.lab.handout import check_handout, handout, skeleton
 from gostore.lab.student_wheel import write_student_wheel
 from gostore.system.process.command_line import split_command
 
@@ -203,3 +204,12 @@ def test_the_command_that_a_new_lab_prints_can_be_pasted(tmp_path):
 def test_a_name_that_no_lab_can_have_creates_nothing(tmp_path, name):
     assert run("new", "--labs", tmp_path, "--", name).exit_code != 0
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("lab", find_labs(LABS), ids=lambda lab: lab.name)
+def test_every_link_of_a_handout_leads_to_one_of_its_files(lab, tmp_path):
+    names = handout(lab, tmp_path)
+    assert "manual/start/labs.md" in names
+    for file in (tmp_path / lab.name / name for name in names if name.endswith((".md", ".ipynb"))):
+        targets = [target_of(link, file) for link in LINK.finditer(prose_of(file)) if link["path"]]
+        assert [target for target in targets if not target.is_file() or tmp_path not in target.parents] == [], file

@@ -21,6 +21,7 @@ from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.checks import Check
 from gostore.lab.handout import notebook_cell, public_files, verify_public_files, write_files, write_notebook
 from gostore.lab.labs import Lab, installed_lab
+from gostore.lab.standalone_text import without_links
 from gostore.lab.submissions import read_submission
 
 
@@ -55,7 +56,7 @@ def write_assignment(lab: Lab, course: Path) -> Path:
 
 def _task_cell(lab: Lab) -> dict[str, Any]:
     """Return the cell with the lab's text up to its section on grading. The diagram is embedded in the cell."""
-    text = (lab.folder / "README.md").read_text(encoding="utf-8")
+    text = without_links((lab.folder / "README.md").read_text(encoding="utf-8"), lab.folder)
     text = re.split(r"^## (?:Grading|How it is graded)$", text, flags=re.MULTILINE)[0].rstrip()
     if (diagram := lab.folder / "diagram.svg").is_file():
         data = base64.b64encode(diagram.read_bytes()).decode()
