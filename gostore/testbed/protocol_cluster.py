@@ -35,6 +35,7 @@ from gostore.core.errors import (
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
+from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.roles import role_of
@@ -240,11 +241,16 @@ class ProtocolCluster(GraphCluster):
     ask_sync = sync_twin(ask)
 
     def _next_to_ask(self, node: str) -> str:
-        """Return the running node of the same role that follows ``node``, or ``node`` itself if there is none."""
+        """Return the running node of the same role that follows ``node``, or ``node`` itself if there is none.
+
+        Byzantine nodes are skipped: the history names only the first node, so a check would trust their reply.
+        """
         names = list(self.nodes)
+        programs = self.original_programs()
         after = names.index(node) + 1 if node in names else 0
         for name in names[after:] + names[:after]:
-            if self._role_of(name) == self._role_of(node) and self.process_state(name).alive:
+            is_honest = not is_byzantine(programs.get(name))
+            if is_honest and self._role_of(name) == self._role_of(node) and self.process_state(name).alive:
                 return name
         return node
 

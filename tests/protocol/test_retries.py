@@ -85,3 +85,8 @@ def test_a_search_gives_the_ids_of_a_simulation_and_continues_them():
         assert gs.explore(Picky, 3, ask=ask, always=has_expected_ids, start=cluster).outcome == "holds"
         found = gs.explore(Picky, 3, ask=ask, always=lambda nodes: ("n3", 3) not in nodes["n3"].seen, start=cluster)
         assert found.outcome == "violated"
+
+
+def test_a_retry_skips_a_byzantine_node():
+    with gs.simulate(Picky, 4, byzantine={"n3": "twins"}) as cluster:
+        assert cluster.ask_sync("n2", "go", retry=True) == ("n2", 1)
