@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     # isort: on
 
 # The module of each entry. tests/algorithms/entries/ has the data with which it is tested and listed in the manual.
-_MODULES: dict[str, str] = {
+MODULES: dict[str, str] = {
     # Layers
     # Graphs
     # Election and mutual exclusion
@@ -38,6 +38,6 @@ _MODULES: dict[str, str] = {
     # Overlays
 }
 
-__all__ = list(_MODULES)
+__all__ = list(MODULES)
 
-__getattr__, __dir__ = lazy(__name__, {name: f"{__name__}.{module}" for name, module in _MODULES.items()})
+__getattr__, __dir__ = lazy(__name__, {name: f"{__name__}.{module}" for name, module in MODULES.items()})

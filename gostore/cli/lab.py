@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -19,7 +20,7 @@ from gostore.cli.common import (
     seed_option,
 )
 from gostore.cli.lab_grade import lab_grade, labs_option, secret_option, seeds_option
-from gostore.core.errors import BadRequest, NotSupported
+from gostore.core.errors import BadRequest, NotFound, NotSupported
 from gostore.system.extras import how_to_install
 from gostore.system.process.command_line import quote_argument
 
@@ -162,24 +163,47 @@ def lab_handout(name: str, target: Path, folder: str | None) -> None:
 @lab.command("wheel")
 @click.option("--to", "target", default="dist", show_default=True, type=FOLDER, help="The folder for the wheel.")
 @click.option("--labs", "folder", help="A folder of your own labs, which are added to those of GoStore.")
+@click.option(
+    "--without-answers", "exercises", metavar="LAB", multiple=True,
+    help="Leave out the entries of gs.algorithms that solve this lab, or with 'all' any lab; may be repeated.",
+)  # fmt: skip
 @command
-def lab_wheel(target: Path, folder: str | None) -> None:
+def lab_wheel(target: Path, folder: str | None, exercises: tuple[str, ...]) -> None:
     """Build a wheel of GoStore for students, without solutions, planted bugs and hidden checks."""
     from gostore import materials
     from gostore.lab.handout import omitted_files
     from gostore.lab.labs import find_labs, labs_folder
+    from gostore.lab.omitted_entries import omitted_entries, omitted_modules
     from gostore.lab.student_wheel import write_student_wheel
 
     own = find_labs(labs_folder(folder)) if folder else []
     if folder and not own:
         raise BadRequest(f"{folder} has no labs; name the folder that contains the folders of your labs")
     labs = {entry.current_name: entry for entry in (*find_labs(materials.folder("labs")), *own)}
-    written = write_student_wheel(labs.values(), target)
+    chosen = labs.values() if "all" in exercises else [_own_or_installed(folder, name) for name in exercises]
+    omitted = omitted_modules(answer for entry in chosen for answer in entry.solved_by)
+    written = write_student_wheel(labs.values(), target, omitted)
+    if exercises:
+        say(
+            f"Left out of gs.algorithms: {', '.join(omitted_entries(omitted)) or 'nothing; no entry solves these labs'}"
+        )
     for note in (note for entry in own for note in omitted_files(entry)):
         say(note)
     click.echo(f"{written}: {len(labs)} labs without solutions")
     say(f'Students install it with: pip install "{written.name}[notebook]"')
-    print_json({"file": str(written), "size_bytes": written.stat().st_size, "labs": sorted(labs)})
+    figures = {"file": str(written), "size_bytes": written.stat().st_size, "labs": sorted(labs)}
+    print_json(figures | {"omitted_algorithms": omitted_entries(omitted)})
+
+
+def _own_or_installed(folder: str | None, name: str) -> Any:
+    """Load the lab ``name`` from the instructor's ``folder``, or else from the labs of GoStore."""
+    from gostore import materials
+    from gostore.lab.labs import find_lab
+
+    if folder:
+        with suppress(NotFound):
+            return find_lab(folder, name)
+    return find_lab(materials.folder("labs"), name)
 
 
 @lab.command("export")

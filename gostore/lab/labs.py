@@ -11,6 +11,8 @@ Its ``lab.toml`` looks like this::
     hours = 2                # optional: the time that students should allow
     requires = ["03"]        # optional: the labs on which this one builds
     public = ["cases.json"]  # optional: further files and folders that students get
+    may_use = ["PerfectLinks"]      # optional: the entries of gs.algorithms that a submission may use
+    solved_by = ["RicartAgrawala"]  # optional: the entries that an instructor can leave out of the students' wheel
 
 The ``checks.py`` of a protocol lab also declares ``SPECIFICATION = gs.Specification(...)``, without a class: the nodes,
 requests, fault budget and safety property of the lab's game and searches. An optional ``NOT_SPECIFIED`` names, in a
@@ -33,6 +35,7 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any, Final
 
+from gostore import algorithms
 from gostore.check.specification import Specification
 from gostore.compat.lab_names import check_names, current_lab_name, released_lab_name
 from gostore.core.errors import BadRequest, NotFound, NotSupported
@@ -50,10 +53,11 @@ SCHEDULES: Final = "schedules"
 NO_SOLUTIONS: Final = "This installation of GoStore has no solutions; instructors should install the full package"
 
 _FIELDS: Final = {"title": str, "class_name": str, "kind": str, "slot": str, "seeds": int, "names": list,
-                  "hours": int, "requires": list, "public": list}  # fmt: skip
+                  "hours": int, "requires": list, "public": list, "may_use": list, "solved_by": list}  # fmt: skip
 
 _DEFAULTS: Final[dict[str, Any]] = {
-    "kind": "class", "slot": "", "seeds": 1, "names": [], "hours": 0, "requires": [], "public": []
+    "kind": "class", "slot": "", "seeds": 1, "names": [], "hours": 0, "requires": [], "public": [], "may_use": [],
+    "solved_by": [],
 }  # fmt: skip
 
 _EXPECTED: Final = {str: "a text", int: "a whole number", list: "a list of texts"}
@@ -89,6 +93,10 @@ class Lab:
     """The numbers of the labs on which this one builds."""
     public: tuple[str, ...] = ()
     """The files and folders that students get besides the text, the notebook and the checks."""
+    may_use: tuple[str, ...] = ()
+    """The entries of ``gs.algorithms`` that a submission may use. The grader refuses all others."""
+    solved_by: tuple[str, ...] = ()
+    """The entries of ``gs.algorithms`` that give the answer away."""
 
     @property
     def name(self) -> str:
@@ -264,10 +272,16 @@ def load_lab(folder: Path, name: str) -> Lab:
         raise BadRequest(f"{lab / 'checks.py'}: no function is marked with @check(points=1, hint=...) or more points")
     if isinstance(model := getattr(module, "SYSTEM_MODEL", None), FaultModel):
         checks = tuple(replace(check, system_model=model) for check in checks)
-    settings = about["title"], about["slot"], about["class_name"], checks, about["kind"], about["seeds"]
-    general_check = getattr(module, "GENERAL_CHECK", None)
-    names, requires, public = (tuple(about[key]) for key in ("names", "requires", "public"))
-    return Lab(lab, *settings, *_declared_specification(module), names, general_check, about["hours"], requires, public)
+    specification, not_specified = _declared_specification(module)
+    settings: dict[str, Any] = {key: tuple(value) if isinstance(value, list) else value for key, value in about.items()}
+    return Lab(
+        lab,
+        checks=checks,
+        specification=specification,
+        not_specified=not_specified,
+        general_check=getattr(module, "GENERAL_CHECK", None),
+        **settings,
+    )
 
 
 def _with_both_names(lab: str, check: Check) -> Check:
@@ -308,6 +322,11 @@ def _about(file: Path) -> dict[str, Any]:
         raise BadRequest(f"{file}: unknown {unknown[0]!r}; the valid keys are {', '.join(_FIELDS)}")
     if about["kind"] not in KINDS or about["seeds"] < 1 or not about["class_name"].isidentifier():
         raise BadRequest(f"{file}: kind is one of {', '.join(KINDS)}, seeds at least 1, class_name the name of a class")
+    for key in ("may_use", "solved_by"):
+        if unknown := [entry for entry in about[key] if entry not in algorithms.MODULES]:
+            raise BadRequest(
+                f"{file}: {key}: gs.algorithms has no {unknown[0]!r}; dir(gs.algorithms) lists its entries"
+            )
     if about["hours"] < 0:
         raise BadRequest(f"{file}: hours must not be negative, got {about['hours']}")
     return about

@@ -21,6 +21,7 @@ from gostore import materials
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.handout import public_files, verify_public_files
 from gostore.lab.labs import Lab
+from gostore.lab.omitted_entries import replaced_files
 from gostore.system.extras import how_to_install
 from gostore.system.files.replacement import replace_file
 from gostore.system.package_root import PACKAGE_ROOT
@@ -38,8 +39,10 @@ Entry = tuple[str, bytes]
 """The name and the content of a file in the wheel."""
 
 
-def write_student_wheel(labs: Iterable[Lab], directory: Path) -> Path:
+def write_student_wheel(labs: Iterable[Lab], directory: Path, omitted: Iterable[str] = ()) -> Path:
     """Write the wheel into ``directory``, and return its path. It holds the public files of ``labs``.
+
+    ``omitted`` names the modules of ``gs.algorithms`` that are replaced by a notice.
 
     Raises :class:`BadRequest` if the file exists or students could not load a lab, and ``NotFound`` if GoStore is not
     installed as a package.
@@ -50,7 +53,8 @@ def write_student_wheel(labs: Iterable[Lab], directory: Path) -> Path:
         raise NotFound(f"GoStore is not installed as a package; {how_to_install()}") from None
     verify_public_files(labs := list(labs))
     startup = (PACKAGE_ROOT / "system" / "ipython_startup.ipy").read_bytes()
-    entries = [*_package(), *_pytest_plugins(installed), *_materials(labs)]
+    package = dict(_package()) | replaced_files(list(omitted))
+    entries = [*package.items(), *_pytest_plugins(installed), *_materials(labs)]
     _, listing = _record("", [*entries, ("", startup), *_metadata(installed, "")])
     # The letter keeps pip from reading the hash as a number, and dropping its leading zeros.
     digest = f"h{hashlib.sha256(listing).hexdigest()[:HASH_DIGITS]}"

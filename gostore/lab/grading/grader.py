@@ -24,6 +24,7 @@ from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.grading import attribution
 from gostore.lab.grading.break_it import SEED, ScheduleSubject
 from gostore.lab.labs import SCHEDULES, Lab
+from gostore.lab.library_use import copied_entries, refuse_library_use
 from gostore.lab.restart_losses import describe_losses, has_restarts
 from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, Grade, GradedCheck
 from gostore.lab.sandbox.reply_decoding import StudentError
@@ -58,6 +59,13 @@ ERROR: Final = "Your class raised an error, or returned a value that cannot be u
 SETS: Final = (
     "your class depends on the iteration order of a set or on hash() of a string; use sorted() or zlib.crc32()"
 )
+
+
+def submitted_code(lab: Lab, submission: str | Path | Submission | PolicySource) -> PolicySource:
+    """Extract the lab's class from a submission. Raises :class:`BadRequest` if it is missing or uses the library."""
+    code = extract_class_source(submission, lab.class_name)
+    refuse_library_use(code.source, lab.may_use, lab.class_name)
+    return code
 
 
 def grade(
@@ -103,11 +111,14 @@ def grade(
         wanted = tuple(only)
         lab = replace(lab, checks=tuple(check for check in lab.checks if any(map(check.is_named, wanted))))
     numbers = seed_range(lab, seed, seeds)
+    copied: list[str] = []
     try:
         if isinstance(source, Program):
             subject: Subject = ProgramSubject(source)
         else:
-            code = extract_class_source(source, lab.class_name)
+            code = submitted_code(lab, source)
+            if lab.kind == "protocol" and not trusted:
+                copied = copied_entries(code.source)
             subject = subject_of(code, protocol=lab.kind == "protocol", trusted=trusted)
             subject.reference = None if trusted else partial(attribution.reference_subject, lab)
     except NotSupported as error:  # this installation cannot read the notebook
@@ -127,6 +138,7 @@ def grade(
                 run_checks(lab.checks, subject, numbers, own=own, vary=vary, told=told, jobs=jobs if shared else 1)
             )
             remarks = [f"this system cannot fully sandbox a submission: {what}" for what in missing]
+            remarks += [f"the class has most of the code of gs.algorithms.{entry}" for entry in copied]
             remarks += describe_next_stage(lab.checks, results) if only is None else ()
             return Grade(lab.name, tuple(results), (*remarks, *_remarks(subject, seed)))
         finally:

@@ -29,6 +29,7 @@ import msgpack
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.copying.frame_state import FRAME_OWNERS, values_in
 from gostore.explore.model.fixed_random import FixedRandom
+from gostore.lab.library_use import close_library
 from gostore.lab.sandbox import generated_code, library_stand_ins
 from gostore.lab.sandbox.confine import confine
 from gostore.lab.sandbox.remote_search import SearchHost, generator_of
@@ -165,6 +166,8 @@ class Runner:
         self._source = source
         self._consult = consult
         self._program = Program(source)
+        if alone:
+            close_library()  # The program has imported the entries that it names, which the grader has allowed.
         self._moment = Clocks(begun_s, passes=not as_protocol)
         if as_protocol:
             if alone:

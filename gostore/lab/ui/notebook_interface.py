@@ -15,12 +15,12 @@ from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Wrong
 from gostore.lab.class_under_test import subject_of
 from gostore.lab.grading.attribution import reference_subject
-from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range
+from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range, submitted_code
 from gostore.lab.labs import Lab
 from gostore.lab.lms.nbgrader_kernel import stop_autograde_on_grader_error
 from gostore.lab.results import GradedCheck
 from gostore.lab.sandbox.client import ALONE
-from gostore.lab.submissions import extract_class_source, file_named
+from gostore.lab.submissions import file_named
 from gostore.lab.ui.saved_notebook import compare_with_saved, running_notebook
 from gostore.system.progress_line import StatusLine, is_notebook
 from gostore.usercode.module_bundle import read
@@ -262,4 +262,4 @@ class OpenLab:
     def _source(self, cls: Solution) -> PolicySource:
         from gostore.usercode.capture.from_object import policy_source
 
-        return extract_class_source(cls, self.lab.class_name) if isinstance(cls, str | Path) else policy_source(cls)
+        return submitted_code(self.lab, cls if isinstance(cls, str | Path) else policy_source(cls))
