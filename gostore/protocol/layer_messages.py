@@ -90,6 +90,13 @@ def path_of_message(message: Any) -> LayerPath:
     return path_of(message[1], message[2]) if is_layer_message(message) else ()
 
 
+def without_address(message: Any) -> Any:
+    """Return a deserialized message as it would be if its sender were no layer."""
+    if is_call_message(message):
+        return [*message[:-1], payload_of(message)]
+    return payload_of(message)
+
+
 def payload_of(message: Any) -> Any:
     """Return the user's value in a deserialized message, without the envelopes of a call and of a layer."""
     if is_call_message(message):

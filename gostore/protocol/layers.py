@@ -65,19 +65,19 @@ class LayerMe(Me):
         # msgpack writes the items of a list one after the other, and None as one byte.
         self._header = pack(address.wrap(None))[:-1]
 
-    def send(self, to: str, message: Any) -> None:
+    def send(self, to: Any, message: Any) -> None:
         core = self._core
         if to not in core.known:
             to = core.look_up(to)
         label = label_prefix(self._address.classes) + (core.classes.labels.get(type(message)) or label_of(message))
         core.do_later(new_action(Send, (to, label, self._header + pack(message, core.classes))))
 
-    def call(self, to: str, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
+    def call(self, to: Hashable, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
         return self._core.scheduler().call(to, self._address.wrap(message), timeout_s)
 
     def quorum(
         self, message: Any, count: int | None = None, timeout_s: float | None = None, *,
-        nodes: Iterable[str] | None = None,
+        nodes: Iterable[Hashable] | None = None,
     ) -> Awaitable[dict[str, Any]]:  # fmt: skip
         return self._core.scheduler().quorum(self._address.wrap(message), count, timeout_s, nodes)
 

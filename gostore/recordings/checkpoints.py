@@ -9,13 +9,17 @@ own program defines.
 from __future__ import annotations
 
 import enum
+import functools
 import random
+import sys
 import types
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from gostore.core.errors import Corrupt
+from gostore.protocol.layer_messages import LayerAddress
+from gostore.protocol.layers import LayerMe
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.request_identity import RequestNumber
 from gostore.protocol.stand_ins import StandIn
@@ -24,6 +28,7 @@ from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import pack, unpack
 from gostore.recordings.input_log import SUSPENDED
 from gostore.recordings.rng_state import packed_state, restored_state
+from gostore.usercode.runtime.module_isolation import modules_of
 
 VALUES_MAX: Final = 100_000
 """The maximum number of values in a checkpoint. Copying more would take so long that the node's timers fire late."""
@@ -36,6 +41,7 @@ _FACTORIES: Final[dict[str, Any]] = {
 _MAPPINGS: Final[dict[str, Any]] = {kind.__name__: kind for kind in (Counter, OrderedDict, defaultdict)}
 _CODE: Final = (type, types.FunctionType, types.BuiltinFunctionType, types.ModuleType, property, classmethod,
                 staticmethod, types.MemberDescriptorType, types.GetSetDescriptorType)  # fmt: skip
+_NAMED: Final = (type, types.FunctionType, types.BuiltinFunctionType)
 
 
 class UncopyableState(Exception):
@@ -43,30 +49,55 @@ class UncopyableState(Exception):
 
 
 class ModuleVariables:
-    """Tracks the global variables and class attributes of a protocol's module, relative to their values at start."""
+    """Tracks the global variables and class attributes of a protocol's code, relative to their values at start.
+
+    A name in the protocol's own source stands alone. A name in an imported module follows ``module:``.
+    """
 
     def __init__(self, cls: type) -> None:
-        functions = [
-            value for base in cls.__mro__ for value in vars(base).values() if isinstance(value, types.FunctionType)
-        ]
-        self.names: dict[str, Any] = functions[0].__globals__ if functions else {}
+        methods = (value for base in cls.__mro__ for value in vars(base).values() if type(value) is types.FunctionType)
+        scopes = (method.__globals__ for method in methods)
+        own = next((scope for scope in scopes if scope["__name__"] == cls.__module__), {})
+        self._globals: dict[str, dict[str, Any]] = {"": own}
         self.classes: dict[str, Any] = {}
-        self._find(value for value in self.names.values() if self._is_own(value))
+        self._find("", cls.__module__, [*own.values(), *cls.__mro__])
+        modules = modules_of(cls)
+        for name, module in modules.loaded.items() if modules is not None else ():
+            if module is not sys.modules.get(name):  # or else the nodes share it
+                self._globals[f"{name}:"] = vars(module)
+                self._find(f"{name}:", name, vars(module).values())
+        self.definitions = self._functions() | self.classes
+        """The classes and the global functions, by name."""
+        self._names = {id(definition): name for name, definition in reversed(self.definitions.items())}
         self._first = dict(self._variables())
 
-    def _is_own(self, value: Any) -> bool:
-        return isinstance(value, type) and value.__module__ == self.names.get("__name__")
+    def _find(self, prefix: str, module: str, values: Iterable[Any]) -> None:
+        for cls in values:
+            if isinstance(cls, type) and cls.__module__ == module and prefix + cls.__qualname__ not in self.classes:
+                self.classes[prefix + cls.__qualname__] = cls
+                self._find(prefix, module, vars(cls).values())
 
-    def _find(self, classes: Iterable[Any]) -> None:
-        for cls in classes:
-            if cls.__qualname__ not in self.classes:
-                self.classes[cls.__qualname__] = cls
-                self._find(value for value in vars(cls).values() if self._is_own(value))
+    def _functions(self) -> dict[str, Any]:
+        """Return the functions and the imported classes that are global variables of their own name."""
+        return {
+            prefix + name: value
+            for prefix, scope in self._globals.items()
+            for name, value in scope.items()
+            if isinstance(value, _NAMED) and value.__qualname__ == name
+        }
+
+    def name_of(self, definition: Any) -> str | None:
+        """Return the key of a class or function in :attr:`definitions`, or None."""
+        return self._names.get(id(definition))
+
+    def name_of_class(self, cls: type) -> str | None:
+        """Return the key of a class that the protocol's code defines in :attr:`classes`, or None."""
+        names = (cls.__qualname__, f"{cls.__module__}:{cls.__qualname__}")
+        return next((name for name in names if self.classes.get(name) is cls), None)
 
     def _variables(self) -> Iterable[tuple[tuple[str, str], Any]]:
-        scopes: dict[str, Mapping[str, Any]] = {"": self.names} | {
-            name: vars(cls) for name, cls in self.classes.items() if not issubclass(cls, enum.Enum)
-        }
+        scopes: dict[str, Mapping[str, Any]] = dict(self._globals)
+        scopes |= {name: vars(cls) for name, cls in self.classes.items() if not issubclass(cls, enum.Enum)}
         for owner, scope in scopes.items():
             for name, value in list(scope.items()):
                 if not name.startswith("__") and not isinstance(value, _CODE):
@@ -87,8 +118,8 @@ class ModuleVariables:
         return variables
 
     def restore(self, owner: str, name: str, value: Any) -> None:
-        if owner == "":
-            self.names[name] = value
+        if owner in self._globals:
+            self._globals[owner][name] = value
         elif owner in self.classes:
             setattr(self.classes[owner], name, value)
 
@@ -96,7 +127,8 @@ class ModuleVariables:
 def checkpoint_app(core: Core, surroundings: ModuleVariables) -> list[Any]:
     """Return a checkpoint of a protocol class's instance and of its module's changed variables.
 
-    If the node has made calls, a last item holds their number for each receiver, so that a replay numbers on alike.
+    If the node has made calls or has layers, a fourth item holds the number of calls to each receiver, so that a replay
+    numbers on alike. If it has layers, a fifth item holds these and the messages that wait for further ones.
 
     Raises :class:`UncopyableState`.
     """
@@ -110,8 +142,11 @@ def checkpoint_app(core: Core, surroundings: ModuleVariables) -> list[Any]:
                 packer.of(value)
             except UncopyableState as error:
                 raise UncopyableState(f"{type(core.app).__name__}.{name} holds {error}") from None
-        calls = [dict(tasks.counts)] if tasks is not None and tasks.counts else []
-        return [packer.of(core.app), surroundings.changed(packer), packer.rows, *calls]
+        calls = {} if tasks is None else dict(tasks.counts)
+        checkpoint = [packer.of(core.app), surroundings.changed(packer), packer.rows]
+        if (stack := core.layers) is not None:
+            return [*checkpoint, calls, packer.of((stack.layers, stack.unnamed, stack.early, stack.early_count))]
+        return [*checkpoint, calls] if calls else checkpoint
     except RecursionError:
         raise UncopyableState(f"the state of {type(core.app).__name__} is nested too deeply") from None
 
@@ -120,8 +155,7 @@ class _Packer:
     def __init__(self, core: Core, surroundings: ModuleVariables) -> None:
         self.rows: list[Any] = []
         self._core = core
-        self._classes = surroundings.classes
-        self._names = surroundings.names
+        self._surroundings = surroundings
         self._indexes: dict[int, int] = {}
         self._visited: list[Any] = []
         """References to all visited objects, which keep them alive so that their ``id`` is not reused."""
@@ -152,12 +186,13 @@ class _Packer:
             return ["int", str(value)]
         if kind in (bytearray, complex):
             return [kind.__name__, bytes(value) if kind is bytearray else [value.real, value.imag]]
-        if isinstance(value, type | types.FunctionType | types.BuiltinFunctionType):
+        if isinstance(value, _NAMED):
             return self._named(value)
         if isinstance(value, StandIn | enum.Flag):
             return ["value", pack(value)]
-        if _class_named(kind.__qualname__, self._classes, self._core) is kind:
-            return self._object(value, kind)
+        name = self._surroundings.name_of_class(kind) or kind.__qualname__
+        if _class_named(name, self._surroundings.classes, self._core) is kind:
+            return self._object(value, kind, name)
         raise UncopyableState(f"a {kind.__name__}, which cannot be copied")
 
     def _container(self, value: Any, kind: Any) -> list[Any] | None:
@@ -175,6 +210,10 @@ class _Packer:
     def _of_node(self, value: Any, kind: Any) -> list[Any] | None:
         if kind is Me:
             return ["me"]
+        if kind is LayerMe:
+            return ["layer", value._address.classes, self.of(value._address.names), self.of(value._on_deliver)]
+        if kind is functools.partial:
+            return ["partial", self.of(value.func), self._all(value.args), self.of(value.keywords)]
         if kind is Request:
             return ["request", value.number, value.kind, self.of(value.args), value.answered, *value.id]
         if kind is types.MethodType:
@@ -184,30 +223,30 @@ class _Packer:
         return None
 
     def _named(self, value: Any) -> list[Any]:
+        if (known := self._surroundings.name_of(value)) is not None:
+            return ["name", known]
         name = value.__qualname__
-        if self._classes.get(name) is value or self._names.get(name) is value:
-            return ["name", name]
         if _FACTORIES.get(name) is value:
             return ["factory", name]
         raise UncopyableState(f"the function {name}, which cannot be copied")
 
-    def _object(self, value: Any, kind: Any) -> list[Any]:
+    def _object(self, value: Any, kind: Any, name: str) -> list[Any]:
         if isinstance(value, enum.Enum):
-            return ["enum", kind.__qualname__, value.name]
+            return ["enum", name, value.name]
         if isinstance(value, tuple):
-            return ["named", kind.__qualname__, self._all(value)]
+            return ["named", name, self._all(value)]
         if isinstance(value, dict | list | set | frozenset | int | float | str | bytes):
             raise UncopyableState(f"a {kind.__name__}, which cannot be copied, as it is a custom container")
         state: Any = object.__getstate__(value)
         attributes, slots = state if isinstance(state, tuple) else (state, None)
         fields = (attributes or {}) | (slots or {})
-        return ["object", kind.__qualname__, list(fields), self._all(fields.values())]
+        return ["object", name, list(fields), self._all(fields.values())]
 
 
 def _class_named(name: str, own: Mapping[str, Any], core: Core) -> Any:
-    """Return the class ``name`` of the protocol's module, or else its only class of typed values of that name, or None.
+    """Return the class ``name`` of the protocol's code, or else its only class of typed values of that name, or None.
 
-    The latter may come from another of the user's modules, or be shared with the user's program.
+    The latter may come from an installed module, or be shared with the user's program.
     """
     if name in own or not isinstance(core.classes, NodeClasses):
         return own.get(name)
@@ -223,13 +262,16 @@ def restore_app(packed: list[Any], core: Core, surroundings: ModuleVariables, nu
     :class:`Corrupt`.
     """
     try:
-        app, variables, rows, *calls = packed
-        if calls:
-            core.scheduler().reset(calls[0].items())
+        app, variables, rows, *optional = packed
+        if optional:
+            core.scheduler().reset(optional[0].items())
         reader = _StateReader(rows, core, surroundings, number)
         restored = reader.of(app)
         for owner, name, value in variables:
             surroundings.restore(owner, name, reader.of(value))
+        if len(optional) > 1:
+            stack = core.layer_stack()
+            stack.layers, stack.unnamed, stack.early, stack.early_count = reader.of(optional[1])
         reader.fill()
     except (ValueError, TypeError, KeyError, IndexError, AttributeError, RecursionError) as error:
         raise Corrupt(f"the copy of a node's state does not fit the class ({error!r})") from None
@@ -325,6 +367,15 @@ class _StateReader:
         match kind:
             case "me":
                 return self._core.me
+            case "layer":
+                classes, names, on_deliver = parts
+                return LayerMe(self._core, LayerAddress(classes, self.of(names)), self.of(on_deliver))
+            case "partial":
+                function, args, keywords = parts
+                made = functools.partial(self.of(function), *self._all(args))
+                # Unlike the constructor, this keeps the dictionary, which is filled later.
+                cast(Any, made).__setstate__((made.func, made.args, self.of(keywords), None))
+                return made
             case "own":
                 return self._core.rng
             case "request":
@@ -343,7 +394,7 @@ class _StateReader:
             return unpack(parts[0], self._core.classes)
         cls = _class_named(parts[0], self._surroundings.classes, self._core)
         if cls is None:
-            return self._surroundings.names[parts[0]] if kind == "name" else None
+            return self._surroundings.definitions[parts[0]] if kind == "name" else None
         match kind:
             case "name":
                 return cls

@@ -31,6 +31,7 @@ from gostore.protocol import LOSSY_FIFO, auxiliary_programs, names_of, open_prog
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.driver import Driver, NodeCounters
+from gostore.protocol.layer_messages import without_address
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.neighbourhood import on_graph
 from gostore.protocol.node import Reply, Send
@@ -163,7 +164,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         if world.net.client in (*names, *role_names):
             world.net.client = OUTSIDE_CLIENT
         classes = table_of((program, *others.values(), *(roles.programs if roles else ())))
-        world.net.message_of = lambda packet: unpack(cast(SimProtocolMessage, packet).parts[4], classes)
+        world.net.message_of = lambda packet: without_address(
+            unpack(cast(SimProtocolMessage, packet).parts[4], classes)
+        )
         runner = _Runner(
             ResourceLimits(nodes), world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max
         )
