@@ -12,11 +12,13 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import sys
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NoReturn
 
 from gostore.core.errors import NotSupported
+from gostore.protocol.layers import LayerMe
 from gostore.protocol.node import Me, Request
 from gostore.protocol.object_attributes import (
     Handle,
@@ -30,6 +32,7 @@ from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.value_walk import ATOMS, is_plain_value
 from gostore.protocol.values import pack, unpack
+from gostore.usercode.protocol_code import is_protocol_code
 
 DEPTH_MAX: Final = 3
 """The number of levels of nested objects that earlier releases get."""
@@ -135,7 +138,8 @@ class _TableWriter:
             raise _UncopyableError(f"a {cls.__name__}")
         items, option = _contents_of(value) if base else ([], None)
         fields = {} if cls in _CONTAINERS.values() else self.fields(_attributes_to_copy(value))
-        name = Me.__name__ if isinstance(value, Me) else cls.__name__
+        # The reader's class may not lead to that of a layer, which can be a parameter.
+        name = f"{cls.__module__}:{cls.__name__}" if is_protocol_code(cls.__module__) else cls.__name__
         return ["object", name, base, [self._reference(item) for item in items], self._reference(option), fields]
 
 
@@ -213,7 +217,7 @@ class _TableReader:
         self, index: int, name: str, base_name: str | None, items: list[Any], option: Any, fields: Fields
     ) -> None:
         base = _CONTAINERS[base_name] if base_name else object
-        cls = base if name == base_name else self._known.get(name) or _stand_in_class(name, base)
+        cls = base if name == base_name else self._class_named(name, base)
         if base in (tuple, frozenset):
             copy = self._objects[index] = base.__new__(cls, map(self._value, items))
         else:
@@ -223,6 +227,12 @@ class _TableReader:
         for attribute, (reference, *reason) in fields.items():
             if not reason:
                 object.__setattr__(copy, attribute, self._value(reference))
+
+    def _class_named(self, qualified: str, base: type) -> type:
+        module, _, name = qualified.rpartition(":")
+        if is_protocol_code(module) and isinstance(cls := getattr(sys.modules[module], name, None), type):
+            return cls
+        return self._known.get(name) or _stand_in_class(name, base)
 
     def _fill(self, copy: Any, base: Any, items: list[Any], option: Any) -> None:
         parts = [self._value(item) for item in items]
@@ -239,7 +249,7 @@ class _TableReader:
 
 def _stand_in_class(name: str, base: type) -> type:
     """Return a class for an object whose own class the reader lacks. That of ``me`` is still no part of the state."""
-    return type(name, (Handle,) if name == Me.__name__ else (base,), {})
+    return type(name, (Handle,) if name in (Me.__name__, LayerMe.__name__) else (base,), {})
 
 
 def _empty_instance(cls: type, base: Any, fields: Fields, names: list[str]) -> Any:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import ast
 import functools
+import inspect
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
-from typing import Final
+from typing import Any, Final
 
-from gostore.usercode.protocol_code import CALLBACKS
+from gostore.protocol.roles import Role
+from gostore.usercode.protocol_code import CALLBACKS, is_protocol_class
 from gostore.usercode.syntax_trees import parse
 
 NETWORK_CALLBACKS: Final = {"on_round": "self, inbox", "on_link": "self, peer, is_up"}
@@ -32,7 +34,39 @@ def checked_callbacks(texts: tuple[str, ...]) -> list[str]:
 
 def uses_layers(texts: tuple[str, ...]) -> bool:
     """Return whether a class with these source ``texts`` may create layers."""
-    return any(re.search(r"\bme\.use\b", text) for text in texts)
+    return any(re.search(r"me\.use\b", text) for text in texts)
+
+
+def layer_classes(
+    cls: type, parameters: Mapping[str, Any], scopes: Iterable[Mapping[str, Any]], texts: tuple[str, ...]
+) -> list[type]:
+    """Return the classes that ``cls`` probably uses as layers, so that their callbacks can be validated in advance.
+
+    These are the protocol classes that ``texts`` pass to ``me.use`` by a name in one of the global ``scopes``, and
+    those among the ``parameters`` of ``cls`` and among the defaults of all these classes.
+    """
+    names = _names_of_layers(_parsed(texts))
+    candidates = [*parameters.values(), *(scope[name] for scope in scopes for name in names if name in scope)]
+    found = [cls]
+    for owner in found:  # grows during the loop
+        constructor = inspect.getattr_static(owner, "__init__")
+        candidates += getattr(constructor, "__defaults__", None) or ()
+        candidates += (getattr(constructor, "__kwdefaults__", None) or {}).values()
+        while candidates:
+            candidate = candidates.pop()
+            layer = candidate.protocol if isinstance(candidate, Role) else candidate
+            if isinstance(layer, type) and layer not in found and is_protocol_class(layer):
+                found.append(layer)
+    return found[1:]
+
+
+def _names_of_layers(tree: ast.Module) -> list[str]:
+    names = []
+    for node in ast.walk(tree):
+        match node:
+            case ast.Call(ast.Attribute(attr="use"), [ast.Name(id=name) | ast.Attribute(attr=name), *_]):
+                names.append(name)
+    return names
 
 
 def misspelled(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]) -> tuple[str, str] | None:

@@ -22,6 +22,7 @@ from gostore.protocol.callback_names import (
     NETWORK_CALLBACKS,
     checked_callbacks,
     is_never_called,
+    layer_classes,
     misspelled,
     uses_layers,
 )
@@ -106,7 +107,8 @@ class Program:
         self._copied: dict[str, type] = {}
         """The classes of the user's program that the source defines, by name."""
         self._in_roles: dict[bytes, Program] = {}
-        self._checked_class: type | None = None
+        self._checked_classes: dict[str, type] = {}
+        """The class and those of its layers as :meth:`check` has loaded them, by name."""
 
     @classmethod
     def of(cls, protocol: type, role: Mapping[str, Any] | None = None, also: Iterable[type] = ()) -> Self:
@@ -225,45 +227,49 @@ class Program:
         """
         import random
 
+        outside = ProtocolEnvironment(random.Random(0), lambda text: None, clock)
         try:
-            cls = self.load(ProtocolEnvironment(random.Random(0), lambda text: None, clock))
+            cls = self.load(outside)
         except (Exception, SystemExit) as error:
             raise PolicyError(describe_failure(error, self.source)) from None
         if not isinstance(cls, type):
             raise PolicyError(f"{self.name} is not a class")
-        self._checked_class = cls
-        self._check_spelling(cls, checked_callbacks(self._texts))
-        callbacks = [name for name in (*CALLBACKS, *NETWORK_CALLBACKS) if callable(getattr(cls, name, None))]
-        if not callbacks and not uses_layers(self._texts):
-            raise PolicyError(f"{self.name} has no callback; define at least one of {', '.join(CALLBACKS)}")
         role = self._code.latest.get(ROLE, {"parameters": {}})
-        if parameters := list((unpack(role) if isinstance(role, bytes) else role)["parameters"]):
-            _check_parameters(self.name, cls, parameters)
+        parameters = (unpack(role) if isinstance(role, bytes) else role)["parameters"]
+        self._checked_classes = {self.name: cls}
+        if uses_layers(self._texts):
+            scopes = [self._code.latest, *map(vars, outside.modules.loaded.values())]
+            layers = layer_classes(cls, parameters, scopes, self._texts)
+            self._checked_classes |= {layer.__name__: layer for layer in layers if layer.__name__ != self.name}
+        self._check_callbacks(checked_callbacks(self._texts))
+        has_callback = any(callable(getattr(cls, name, None)) for name in (*CALLBACKS, *NETWORK_CALLBACKS))
+        if not has_callback and not uses_layers(self._texts):
+            raise PolicyError(f"{self.name} has no callback; define at least one of {', '.join(CALLBACKS)}")
+        if parameters:
+            _check_parameters(self.name, cls, list(parameters))
         hint = f"; pass other arguments with gs.role({self.name}, name=value)"
         check_constructor(self.name, cls, "me", parameters, hint)
-        for name in checked_callbacks(self._texts):
-            if name in callbacks:
-                _check_callback(self.name, name, getattr(cls, name))
 
     def check_network(self, callbacks: list[str]) -> None:
         """Validate those of the :data:`NETWORK_CALLBACKS` that a cluster will call. Raises :class:`PolicyError`."""
-        if (cls := self._checked_class) is None:
-            return
-        self._check_spelling(cls, callbacks)
-        for name in callbacks:
-            if callable(function := getattr(cls, name, None)):
-                _check_callback(self.name, name, function)
-        has_unused_round = "on_round" not in callbacks and hasattr(cls, "on_round")
-        if has_unused_round and is_never_called("on_round", cls, self._texts):
-            text = f'{self.name}.on_round is never called with these channels; pass channels="synchronous"'
-            warnings.warn(text, RuntimeWarning, stacklevel=2)
+        self._check_callbacks(callbacks)
+        for owner, cls in self._checked_classes.items():
+            has_unused_round = "on_round" not in callbacks and hasattr(cls, "on_round")
+            if has_unused_round and is_never_called("on_round", cls, self._texts):
+                text = f'{owner}.on_round is never called with these channels; pass channels="synchronous"'
+                warnings.warn(text, RuntimeWarning, stacklevel=2)
 
-    def _check_spelling(self, cls: type, callbacks: list[str]) -> None:
-        if callbacks and (wrong := misspelled(cls, self._texts, callbacks)):
-            raise PolicyError(
-                f"{self.name}.{wrong[0]} would never be called: did you mean {wrong[1]}? "
-                f"The callbacks are {', '.join(dict.fromkeys([*CALLBACKS, *callbacks]))}"
-            )
+    def _check_callbacks(self, callbacks: list[str]) -> None:
+        """Validate the spelling and the signatures of these callbacks in the class and in its layers."""
+        for owner, cls in self._checked_classes.items():
+            if callbacks and (wrong := misspelled(cls, self._texts, callbacks)):
+                raise PolicyError(
+                    f"{owner}.{wrong[0]} would never be called: did you mean {wrong[1]}? "
+                    f"The callbacks are {', '.join(dict.fromkeys([*CALLBACKS, *callbacks]))}"
+                )
+            for name in callbacks:
+                if callable(function := getattr(cls, name, None)):
+                    _check_callback(owner, name, function)
 
 
 def prepared(program: Program) -> Program:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.call_messages import is_call_message
@@ -119,6 +119,14 @@ def sender_text(message: list[Any]) -> str:
     return step
 
 
-def is_hidden(label: str, hidden: Collection[str]) -> bool:
-    """Return whether a message's label belongs to a layer whose class is named in ``hidden``, or to one below it."""
-    return any(cls in hidden for cls in label.split("/")[:-1])
+def layers_in_label(label: str) -> list[str]:
+    """Return the classes of the layers in the label of a message or timer, the outermost first."""
+    return label.split("/")[:-1]
+
+
+def timer_label(name: Any, text_of: Callable[[Any], str]) -> str:
+    """Describe a timer as ``text_of`` does, but one of a layer like its messages: ``Log/Paxos/retry 7``."""
+    if path_of_timer(name) is None:
+        return text_of(name)
+    classes, *layer_names, own_name = name
+    return label_prefix(classes.removeprefix(_TIMER)) + " ".join(map(text_of, [own_name, *layer_names]))

@@ -11,7 +11,8 @@ from typing import Any, Final
 
 from gostore.protocol.call_messages import call_label, call_text, is_call_message
 from gostore.protocol.layer_messages import is_layer_message, label_prefix, sender_text
-from gostore.protocol.object_attributes import Handle, own_attributes
+from gostore.protocol.layer_views import NOTHING_HIDDEN, HiddenLayers, LayerFlattener
+from gostore.protocol.object_attributes import own_attributes
 from gostore.protocol.stand_ins import EnumStandIn
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import pack, short, unpack
@@ -131,10 +132,10 @@ class _Beginning:
             yield item
 
 
-def attributes_of(app: Any) -> list[list[str]]:
-    """Return the attributes of a protocol class's instance as pairs of name and shortened value, in creation order."""
-    shown = [(name, value) for name, value in own_attributes(app).items() if not isinstance(value, Handle)]
-    return [[str(name), short(value)] for name, value in shown[:ATTRIBUTES_MAX]]
+def attributes_of(app: Any, hidden: HiddenLayers = NOTHING_HIDDEN) -> list[list[str]]:
+    """Return the attributes of a protocol object and its layers as (name, shortened value), in creation order."""
+    attributes = LayerFlattener(own_attributes, hidden).attributes(app)
+    return [[str(name), short(value)] for name, value in islice(attributes.items(), ATTRIBUTES_MAX)]
 
 
 def describe_request(client: str, kind: str, args: list[Any], node: str) -> str:

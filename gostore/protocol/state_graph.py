@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import contextlib
+import operator
 from collections import deque
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest
 from gostore.protocol.by_node import ByNode
+from gostore.protocol.layer_views import NOTHING_HIDDEN, HiddenLayers, LayerFlattener
 from gostore.protocol.object_attributes import own_attributes, state_of
 from gostore.protocol.topology import Topology, topology_in
 
 if TYPE_CHECKING:
     import networkx as nx
+
+EdgeSelector = str | Callable[[Any], Any]
+"""The name of an attribute, such as ``parent`` or ``overlay.active``, or a function of a node's object."""
 
 DEPTH_MAX: Final = 8
 """The levels of nested collections in which node names are replaced by labels."""
@@ -26,7 +32,7 @@ _COLLECTIONS: Final = (list, tuple, set, frozenset)
 class GraphNodes(ByNode[Any]):
     """The argument of an invariant or a predicate on a graph: the running nodes by name. A label finds a node too."""
 
-    def graph(self, edges: str | None = None) -> nx.Graph:
+    def graph(self, edges: EdgeSelector | None = None) -> nx.Graph:
         """Return the network with the nodes' state, as ``cluster.graph()`` does, but without counts of messages."""
         if edges is None:
             return state_graph(self._topology, self)
@@ -39,32 +45,47 @@ def with_graph(nodes: Mapping[str, Any], names: Collection[str]) -> Mapping[str,
     return nodes if topology is None or isinstance(nodes, GraphNodes) else GraphNodes(nodes, topology)
 
 
-def state_graph(topology: Topology, objects: Mapping[str, Any]) -> nx.Graph:
+def state_graph(topology: Topology, objects: Mapping[str, Any], hidden: HiddenLayers = NOTHING_HIDDEN) -> nx.Graph:
     """Return the working links of a topology with the user's labels, and the attributes of the running ``objects``."""
-    graph = _nodes_of(topology, objects, is_directed=topology.is_directed)
+    graph = _nodes_of(topology, objects, hidden, is_directed=topology.is_directed)
     graph.graph.update(topology.attributes)
     labels = topology.labels
     graph.add_edges_from((labels[source], labels[target], data) for source, target, data in topology.edges())
     return graph
 
 
-def pointer_graph(topology: Topology, objects: Mapping[str, Any], attribute: str) -> nx.DiGraph:
-    """Return a directed graph with an edge from each node to the other nodes that its ``attribute`` names.
+def pointer_graph(
+    topology: Topology, objects: Mapping[str, Any], edges: EdgeSelector, hidden: HiddenLayers = NOTHING_HIDDEN
+) -> nx.DiGraph:
+    """Return a directed graph with an edge from each node to the other nodes that ``edges`` selects in its object.
 
-    Raises :class:`BadRequest` if a node lacks the attribute, or if it holds anything but None and nodes.
+    Raises :class:`BadRequest` if no node has the attribute, or if a value holds anything but None and nodes.
     """
-    graph = _nodes_of(topology, objects, is_directed=True)
-    for name, instance in objects.items():
-        if not hasattr(instance, attribute):
-            if any(hasattr(other, attribute) for other in objects.values()):
-                continue  # this node has another role, or has not set it yet
-            known = ", ".join(shown_state(instance)) or "none"
-            raise BadRequest(f"edges = {attribute!r}: no node has this attribute; those of {name} are {known}")
-        for target in _targets(topology, f"{name}.{attribute}", getattr(instance, attribute)):
+    graph = _nodes_of(topology, objects, hidden, is_directed=True)
+    for name, value in _selected(objects, edges).items():
+        where = f"{name}.{edges}" if isinstance(edges, str) else f"the result for {name}"
+        for target in _targets(topology, where, value):
             if target != name:  # a root often names itself as its parent
                 data = topology.successors[name].get(target) or topology.predecessors[name].get(target, {})
                 graph.add_edges_from([(topology.labels[name], topology.labels[target], data)])
     return graph
+
+
+def _selected(objects: Mapping[str, Any], edges: EdgeSelector) -> dict[str, Any]:
+    """Return the value that ``edges`` selects in each object that has it."""
+    if callable(edges):
+        return {name: edges(instance) for name, instance in objects.items()}
+    if not isinstance(edges, str):
+        raise BadRequest(f"edges = {edges!r:.100}: expected the name of an attribute, or a function of a node's object")
+    values = {}
+    for name, instance in objects.items():
+        with contextlib.suppress(AttributeError):  # this node has another role, or has not set it yet
+            values[name] = operator.attrgetter(edges)(instance)
+    if objects and not values:
+        name, instance = next(iter(objects.items()))
+        known = ", ".join(shown_state(instance)) or "none"
+        raise BadRequest(f"edges = {edges!r}: no node has this attribute; those of {name} are {known}")
+    return values
 
 
 def plain_graph(graph: nx.Graph) -> nx.Graph:
@@ -91,18 +112,23 @@ def _targets(topology: Topology, where: str, value: Any) -> list[str]:
     return sorted(targets)
 
 
-def _nodes_of(topology: Topology, objects: Mapping[str, Any], *, is_directed: bool) -> nx.Graph:
+def _nodes_of(topology: Topology, objects: Mapping[str, Any], hidden: HiddenLayers, *, is_directed: bool) -> nx.Graph:
     import networkx as nx
 
     graph = nx.DiGraph() if is_directed else nx.Graph()
     for name, label in topology.labels.items():
-        state = {key: _labelled(value, topology) for key, value in shown_state(objects.get(name)).items()}
+        state = {key: _labelled(value, topology) for key, value in shown_state(objects.get(name), hidden).items()}
         # The input may be the result of an earlier cluster, whose "alive" says nothing about this one.
         graph.add_nodes_from([(label, {"name": name, **topology.data[name], "alive": name in objects, **state})])
     return graph
 
 
-def shown_state(instance: Any) -> dict[str, Any]:
+def shown_state(instance: Any, hidden: HiddenLayers = NOTHING_HIDDEN) -> dict[str, Any]:
+    """Return the attributes of a protocol object and, by dotted name, those of its layers."""
+    return LayerFlattener(_attributes_of, hidden).attributes(instance)
+
+
+def _attributes_of(instance: Any) -> dict[str, Any]:
     """Return the attributes of a protocol object, including the defaults in its class. A reply to ``peek`` is one."""
     if type(instance).__module__ == "builtins":
         return {} if instance is None else {"reply": instance}

@@ -22,6 +22,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
 from gostore.protocol.durable_state import readable_form
+from gostore.protocol.layers import LayerMe
 from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer, Write
 from gostore.protocol.object_attributes import class_attributes, is_opaque, own_attributes
 from gostore.protocol.stand_ins import StandIn
@@ -348,6 +349,8 @@ def _fields_of(value: Any) -> dict[str, Any] | None:
         return None
     if not (fields := own_attributes(value)) and not hasattr(value, "__dict__"):
         return None
+    if isinstance(fields.get("me"), LayerMe):
+        fields = {name: field for name, field in fields.items() if name != "me"}
     shared = {name: getattr(kind, name) for name in _shared_containers(kind)}
     content = next(({"items": base(value)} for base in _CONTAINERS if isinstance(value, base)), {})
     return content | shared | fields if content or shared else fields

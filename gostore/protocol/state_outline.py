@@ -15,6 +15,7 @@ from collections.abc import Collection, Container, Iterable, Iterator, Mapping, 
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
+from gostore.protocol.layer_messages import timer_label
 from gostore.protocol.node import Me, Request
 from gostore.protocol.object_attributes import class_attributes
 from gostore.protocol.state_observer import _fields_of
@@ -23,6 +24,7 @@ from gostore.protocol.values import short
 
 if TYPE_CHECKING:
     from gostore.protocol.driver import Driver
+    from gostore.protocol.layer_views import HiddenLayers
 
 FIELDS_MAX: Final = 60
 DEPTH_MAX: Final = 3
@@ -93,7 +95,17 @@ def outline_of(driver: Driver, fields: tuple[Field, ...]) -> Outline:
     """Return the outline of a running node, given its ``fields``."""
     first = sorted(driver.timers_left(), key=lambda timer: timer[1])[:TIMERS_MAX]
     requests = tuple(kind for _, kind in islice(driver.open_requests().values(), ITEMS_MAX))
-    return Outline(fields, tuple((compact_text(name), left_s) for name, left_s in first), requests)
+    return Outline(fields, tuple((timer_label(name, compact_text), left_s) for name, left_s in first), requests)
+
+
+def without_layers(outline: Outline, hidden: HiddenLayers) -> Outline:
+    """Return an outline without the fields and the timers of the ``hidden`` layers."""
+    if not hidden.classes:
+        return outline
+    layers = tuple(f"{one.path}." for one in outline.fields if one.kind == "class" and one.text in hidden.classes)
+    fields = tuple(one for one in outline.fields if not f"{one.path}.".startswith(layers))
+    timers = tuple(timer for timer in outline.timers if not hidden.has_label(timer[0]))
+    return outline._replace(fields=fields, timers=timers)
 
 
 def fields_in(state: Any, nodes: Container[str]) -> tuple[Field, ...]:

@@ -10,10 +10,13 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout
 from gostore.core.sync_wrappers import sync_twin
+from gostore.lazy_views import load_view
 from gostore.protocol.graph_attributes import copy_attributes, warn_of_unsendable
+from gostore.protocol.layer_views import HiddenLayers, Hide
+from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.object_attributes import uncopied_attributes
 from gostore.protocol.rounds import SYNCHRONOUS
-from gostore.protocol.state_graph import plain_graph, pointer_graph, shown_state, state_graph
+from gostore.protocol.state_graph import EdgeSelector, plain_graph, pointer_graph, shown_state, state_graph
 from gostore.protocol.topology import Topology
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import Cluster, check_number
@@ -163,7 +166,7 @@ class GraphCluster(Cluster):
 
     # results
 
-    def graph(self, *, edges: str | None = None, plain: bool = False) -> Any:
+    def graph(self, *, edges: EdgeSelector | None = None, plain: bool = False, hide: Hide = None) -> Any:
         """Return the cluster as a networkx graph.
 
         On a graph, the result has your labels and the working links. A node has its original attributes, ``name``,
@@ -173,17 +176,21 @@ class GraphCluster(Cluster):
         graph's own, or that cannot be copied from a real process.
 
         ``edges="parent"`` returns a directed graph instead, with an edge from each node to the nodes that this
-        attribute names. With ``plain``, all values are numbers or strings, as ``networkx.write_graphml`` requires.
+        attribute names. It may be a dotted name, or a function of a node's object. With ``plain``, all values are
+        numbers or strings, as ``networkx.write_graphml`` requires.
+
+        The attributes of a layer have dotted names, such as ``detector.suspected``. ``hide`` omits those of a class.
         """
+        hidden = self.hidden_layers(hide)
         if self.topology is None and edges is None:
-            return self._add_state(super().graph(plain=plain), plain=plain)
+            return self._add_state(self._snapshot_graph(hidden, plain=plain), hidden, plain=plain)
         topology = self.topology or self._unlinked_nodes()
         objects, sent = self._graph_state()
         _warn_of_gaps(objects, {name: {"name": name, "alive": True} for name in objects}, "replaces")
         if edges is not None:
-            graph = pointer_graph(topology, objects, edges)
+            graph = pointer_graph(topology, objects, edges, hidden)
         else:
-            graph = state_graph(topology, objects)
+            graph = state_graph(topology, objects, hidden)
             for source, target, _ in topology.edges():
                 messages = sum(sent.get(a, {}).get(b, 0) for a, b in topology.directions(source, target))
                 graph.edges[topology.labels[source], topology.labels[target]]["messages"] = messages
@@ -192,7 +199,7 @@ class GraphCluster(Cluster):
     def _unlinked_nodes(self) -> Topology:
         return Topology.build([(name, name, {}) for name in self.nodes], (), is_directed=False)
 
-    def _add_state(self, graph: Any, *, plain: bool) -> Any:
+    def _add_state(self, graph: Any, hidden: HiddenLayers, *, plain: bool) -> Any:
         """Add the nodes' attributes to the graph of a snapshot, whose own keys keep their meaning."""
         try:
             objects, _ = self._graph_state()
@@ -202,10 +209,23 @@ class GraphCluster(Cluster):
             warnings.warn(f"the graph lacks the nodes' attributes: {error.message}", RuntimeWarning, stacklevel=3)
             return graph
         _warn_of_gaps(objects, graph.nodes, "is hidden by")
-        with_state = state_graph(self._unlinked_nodes(), objects)
+        with_state = state_graph(self._unlinked_nodes(), objects, hidden)
         for name, state in (plain_graph(with_state) if plain else with_state).nodes(data=True):
             graph.nodes[name].update(state | graph.nodes[name])
         return graph
+
+    def _snapshot_graph(self, hidden: HiddenLayers, *, plain: bool) -> Any:
+        if not hidden.classes:
+            return super().graph(plain=plain)
+        snapshot = self.snapshot_sync()
+        objects, _ = self._graph_state()
+        nodes = [{**node, "attributes": attributes_of(objects.get(node["name"]), hidden)} for node in snapshot["nodes"]]
+        messages = [row for row in snapshot["messages"] if not hidden.has_label(row["type"])]
+        return load_view("graph_of", "graph")({**snapshot, "nodes": nodes, "messages": messages}, plain=plain)
+
+    @abstractmethod
+    def hidden_layers(self, hide: Hide) -> HiddenLayers:
+        """Validate the argument ``hide`` of a view. Raises :class:`BadRequest`."""
 
     @abstractmethod
     def _graph_state(self) -> tuple[Mapping[str, Any], Mapping[str, Mapping[str, int]]]:

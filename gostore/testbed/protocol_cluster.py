@@ -37,6 +37,7 @@ from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
 from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.class_loading import Runnable
+from gostore.protocol.layer_views import HiddenLayers, Hide, class_names_in
 from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.roles import role_of
 from gostore.protocol.rounds import SYNCHRONOUS
@@ -394,7 +395,7 @@ class ProtocolCluster(GraphCluster):
             submissions.insert(next(later, len(submissions)), late)
         return submissions, list(self._restarts)
 
-    async def totals(self) -> dict[str, Any]:
+    async def totals(self, *, hide: Hide = None) -> dict[str, Any]:
         """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`.
 
         With synchronous channels, ``rounds`` is the number of rounds that have ended.
@@ -402,11 +403,21 @@ class ProtocolCluster(GraphCluster):
         A simulation includes the removed nodes, and accounts for every message: ``sent + duplicated`` equals
         ``received + in_flight + sum(dropped.values())``. The reasons in ``dropped`` are ``loss``, ``cut`` (a partition
         or a failed link), ``down`` (the receiver), ``sender crashed``, ``buffer full`` and ``fault`` (dropped by hand).
+
+        ``hide`` is the class of a layer, or a list. Its messages are then left out of ``messages``, ``sent``,
+        ``received`` and ``bytes``, but not out of the other counts.
         """
         rounds = {"rounds": self.rounds} if self.channels == SYNCHRONOUS else {}
-        return sum_statistics([*(await self.statistics()).values(), *self._other_statistics()]) | rounds
+        totals = sum_statistics([*(await self.statistics()).values(), *self._other_statistics()]) | rounds
+        return self.hidden_layers(hide).visible_totals(totals)
 
     totals_sync = sync_twin(totals)
+
+    def hidden_layers(self, hide: Hide) -> HiddenLayers:
+        """Validate the argument ``hide`` of a view. Raises :class:`BadRequest`."""
+        return HiddenLayers.of(
+            hide, lambda: class_names_in(program.source.source for program in self.original_programs().values())
+        )
 
     def _other_statistics(self) -> list[dict[str, Any]]:
         """Return the parts of :meth:`totals` that no present node has counted."""

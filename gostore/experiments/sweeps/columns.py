@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 import sys
 from typing import Any, Final
 
@@ -16,6 +17,9 @@ UNITS: Final = {
     "bytes": "bytes", "kb": "kB", "mb": "MB", "gb": "GB", "kib": "KiB", "mib": "MiB", "gib": "GiB",
 }  # fmt: skip
 """Maps the suffix of a column name (``ms`` in ``latency_ms``) to the unit shown in labels."""
+
+_ROLE_LABEL: Final = re.compile(r"<role\((?P<cls>\w+)(?:, (?P<arguments>.*))?\)>")
+_CLASS_LABEL: Final = re.compile(r"<(?:.*<locals>\.)?(?P<name>[A-Z][\w.]*)>")
 
 
 def _split(column: str) -> tuple[str, str]:
@@ -67,8 +71,16 @@ def canonical(value: Any) -> Any:
 
 
 def name_of(value: Any) -> str:
-    """Format a setting's value as a string. NaN becomes "None", because pandas stores None as NaN among numbers."""
-    return str(canonical(value))
+    """Format a setting's value as a string. NaN becomes "None", because pandas stores None as NaN among numbers.
+
+    A table has ``<Raft>`` for a class and ``<role(Raft, q=2)>`` for a role. These become "Raft" and "Raft(q=2)".
+    """
+    text = str(canonical(value))
+    if role := _ROLE_LABEL.fullmatch(text):
+        return f"{role['cls']}({role['arguments']})" if role["arguments"] else role["cls"]
+    if cls := _CLASS_LABEL.fullmatch(text):
+        return cls["name"]
+    return text
 
 
 def is_finite_number(value: Any) -> bool:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import linecache
 import logging
 import re
 import sys
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import PurePath
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError
@@ -88,6 +90,18 @@ def line_of(error: BaseException, source: PolicySource) -> tuple[int, str]:
     return (number, lines[number - 1].rstrip()) if 0 < number <= len(lines) else (0, "")
 
 
+def _line_in_module(error: BaseException) -> str:
+    """Return the place and the text of the innermost line of a node's modules in the traceback, or "" if there is none.
+
+    A callback that an imported base or layer defines has no line in the source of the class.
+    """
+    for frame, number in reversed(list(traceback.walk_tb(error.__traceback__))):
+        if "__step__" in frame.f_builtins:  # only the copy of a node counts steps
+            file = frame.f_code.co_filename
+            return f"{PurePath(file).name}, line {number}: {linecache.getline(file, number).strip()}"
+    return ""
+
+
 UNREAD: Final = "# Not read: {}, {}\n"
 """A template for a comment in generated source: an undefined name, and the syntax error in the cell that defines it."""
 
@@ -118,7 +132,7 @@ def describe_failure(error: BaseException, source: PolicySource) -> str:
     """Return a message, with the offending line, for an exception raised while loading or calling a user's class."""
     number, text = line_of(error, source)
     if not number:
-        return f"{source.name}: {describe_user_error(error, source.source)}"
+        return f"{source.name}: {describe_user_error(error, source.source)}{line_below('', _line_in_module(error))}"
     location = source.place(number)
     if not location:
         return f"{source.name}, in code that it uses: {describe_user_error(error, source.source)}\n    | {text}"
@@ -133,6 +147,8 @@ def failure_facts(source: PolicySource, callback: str, error: BaseException) -> 
     """
     number, text = line_of(error, source)
     _, line = source.place_of(number)
+    if not number:
+        text = _line_in_module(error)
     message = describe_user_error(error, source.source)[:ERROR_CHARACTERS]
     return {"callback": callback, "error": message, "line": line, "text": text.strip()}
 

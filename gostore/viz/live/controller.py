@@ -313,7 +313,7 @@ class LiveViewController(Following, Steering):
     def _on_event(self, event: Event) -> None:
         if self._protocol is not None:
             self._protocol.add(event)
-            if self._protocol.was_shown_in_flight(event):
+            if self._protocol.was_shown_in_flight(event) or self._protocol.encodings.hidden.has_event(event):
                 return
         with self._counting:
             self._sampler.add(event)

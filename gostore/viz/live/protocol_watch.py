@@ -26,7 +26,7 @@ from gostore.core.events import Event
 from gostore.faults.link_rules import LinkRule
 from gostore.protocol.request_discovery import find_request_kinds
 from gostore.protocol.rounds import ROUND_TIMER
-from gostore.protocol.state_outline import Field, Outline, compact_text
+from gostore.protocol.state_outline import Field, Outline, compact_text, without_layers
 from gostore.protocol.topology import Topology
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import InFlight, ProtocolControl
@@ -180,6 +180,8 @@ class ProtocolWatch:
 
     def add(self, event: Event) -> None:
         """Note the type of a message, or an event that takes or releases a lock."""
+        if self.encodings.hidden.has_event(event):
+            return
         if event.kind in ("send", "recv"):
             if len(self._types) < TYPES_MAX:
                 self._types.setdefault(event.data["function"], len(self._types))
@@ -269,7 +271,7 @@ class ProtocolWatch:
                 self._state.series.add(*self._samples.popleft())
             self._callbacks_at_read, self._callbacks_at_sample = control.progress[1], 0
             self._take_in(control.outlines(self._fields_of), control.now_s)
-            self._flights = control.in_flight()
+            self._flights = [one for one in control.in_flight() if not self.encodings.hidden.has_label(one.label)]
             self._contents = {message: control.content_of(message) for message in self._flights[:FLIGHTS_MAX]}
             self._invariants = control.invariants()
             return before != (self._state.appearance(), self._invariants, len(self._types))
@@ -280,7 +282,8 @@ class ProtocolWatch:
             if (status := state_after([event])) is not None:
                 holders = self._state.lock_holders
                 (holders.add if status == "inside" else holders.discard)(event.node)
-        for node, outline in outlines.items():
+        for node, whole in outlines.items():
+            outline = without_layers(whole, self.encodings.hidden)
             timers = tuple(timer for timer in outline.timers if timer[0] != _ROUND_TIMER_TEXT)
             self._changes += self._state.observe(node, outline._replace(timers=timers), time_s)
         self._state.sample(outlines, time_s)

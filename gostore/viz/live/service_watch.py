@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from types import SimpleNamespace
 from typing import Any
 
+from gostore.core.errors import BadRequest
 from gostore.protocol.state_outline import Outline
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.viz.cluster.view_model import Picture
@@ -47,9 +48,13 @@ class ServiceWatch(ProtocolWatch):
 
 def watch_of(cluster: Any, arguments: Mapping[str, Any]) -> ProtocolWatch | None:
     """Return the watch for the arguments of a view or plot, or None if the store's ring is to be drawn."""
+    encodings = {name: value for name, value in arguments.items() if name != "hide"}
     if isinstance(cluster, ProtocolCluster):
-        return ProtocolWatch(cluster, Encodings.of(**arguments))
+        hidden = cluster.hidden_layers(arguments.get("hide"))
+        return ProtocolWatch(cluster, Encodings.of(hidden=hidden, **encodings))
+    if arguments.get("hide") is not None:
+        raise BadRequest("hide= leaves out layers of your own class, so it needs a cluster with protocol=")
     if getattr(cluster, "services", ()) and any(value is not None for value in arguments.values()):
-        return ServiceWatch(cluster, Encodings.of(**arguments))
+        return ServiceWatch(cluster, Encodings.of(**encodings))
     refuse_encodings(arguments)
     return None

@@ -31,6 +31,7 @@ from gostore.viz.widget_base import FallbackWidget
 if TYPE_CHECKING:
     import networkx as nx
 
+    from gostore.protocol.layer_views import Hide
     from gostore.viz.live.cluster_interface import ViewSource
     from gostore.viz.protocol_state.encodings import Encoding, Show
 
@@ -101,6 +102,7 @@ class ClusterView(PictureView, LiveViewController):
 
     What is not given is chosen automatically from ``show``: all attributes, a list of their names, or a function that
     returns a dictionary of values or a role. :class:`BadRequest` is raised for an argument that fits no node.
+    ``hide`` is the class of a layer whose messages, timers and attributes are left out, or a list of such classes.
     With ``dock``, the view appears beside the notebook; see :meth:`dock`.
     """
 
@@ -120,12 +122,14 @@ class ClusterView(PictureView, LiveViewController):
         chart: Encoding = None,
         layout: Any = None,
         show: Show = None,
+        hide: Hide = None,
         dock: bool = False,
         update_s: float = UPDATE_S,
     ) -> None:
         self._prepare(
-            source, update_s, show, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout
-        )
+            source, update_s, show, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout,
+            hide=hide,
+        )  # fmt: skip
         try:
             picture, ring = self._drawn()
         except BaseException:

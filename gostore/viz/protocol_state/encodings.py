@@ -11,7 +11,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest
-from gostore.protocol.state_outline import Field, fields_in, selected_field
+from gostore.protocol.layer_views import NOTHING_HIDDEN, HiddenLayers
+from gostore.protocol.state_outline import Field, Outline, fields_in, selected_field, without_layers
 
 Selector = str | Callable[[Any], Any]
 Encoding = Selector | Sequence[Selector] | Mapping[str, Selector] | bool | None
@@ -35,9 +36,10 @@ class Encodings:
     show: Show = None
     channels: Mapping[str, Mapping[str, Selector]] = field(default_factory=dict)
     layout: Any = None
+    hidden: HiddenLayers = NOTHING_HIDDEN
 
     @classmethod
-    def of(cls, show: Show = None, **channels: Any) -> Encodings:
+    def of(cls, show: Show = None, hidden: HiddenLayers = NOTHING_HIDDEN, **channels: Any) -> Encodings:
         """Validate the arguments of a view or a plot. Raises :class:`BadRequest`."""
         if isinstance(show, str):
             show = [show]
@@ -46,7 +48,7 @@ class Encodings:
             raise BadRequest(
                 f'show must be a list of attribute names, such as ["term"], or a function, got {show!r:.60}'
             )
-        return cls(show).updated(channels)
+        return cls(show, hidden=hidden).updated(channels)
 
     def updated(self, changes: Mapping[str, Any]) -> Encodings:
         """Return these encodings with some channels replaced. Raises :class:`BadRequest`."""
@@ -84,7 +86,8 @@ class Encodings:
         fields: dict[str, Field] = {}
         errors = {}
         try:
-            fields = {one.path: one for one in fields_in(self._shown_state(app), nodes)}
+            outline = Outline(fields_in(self._shown_state(app), nodes))
+            fields = {one.path: one for one in without_layers(outline, self.hidden).fields}
         except Exception as error:  # the user's code may raise anything, which must not end the run
             errors["show"] = f"show: {type(error).__name__}: {error}"
         for channel, selectors in self.channels.items():

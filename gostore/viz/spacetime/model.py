@@ -22,6 +22,8 @@ from gostore import viz
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.plural import plural
+from gostore.protocol.layer_messages import layers_in_label
+from gostore.protocol.layer_views import HiddenLayers, Hide
 from gostore.system.gc_tuning import collection_paused
 from gostore.testbed.state_history import StateHistory
 from gostore.trace import Causality, Journal
@@ -174,6 +176,7 @@ def space_time(
     until_s: float | None = None,
     nodes: Iterable[str] | None = None,
     categories: Iterable[str] | None = None,
+    hide: Hide = None,
     title: str = "",
     events_max: int = EVENTS_MAX,
     width_px: int = WIDTH_PX,
@@ -192,7 +195,8 @@ def space_time(
     ``since_s`` and ``until_s`` (seconds since the cluster's start, as in its view), ``nodes`` and ``categories`` filter
     the events. If a journal holds every message, a time window is mostly gossip, so ``categories=("db", "cls",
     "fault")`` may be more informative. If more than ``events_max`` events match, the static diagram shows the latest,
-    which are those nearest to ``event``, and states how many it omits.
+    which are those nearest to ``event``, and states how many it omits. ``hide`` leaves out the messages of a layer,
+    given by its class, or of a list of layers.
 
     ``violation`` lists the events that show a violation. ``too_late`` is the number, or an event, of the step that made
     it unavoidable (``found.turning_point()``). ``landmarks`` are further events to point out, each with a label. In the
@@ -217,7 +221,8 @@ def space_time(
         last = targets[-1] if targets else None
         title = f"What led to {last.kind.replace('_', ' ')} on {last.node}" if last else "Space-time diagram"
     window = run.event_time(since_s), run.event_time(until_s)
-    shown, visible, total = _select(run, event, targets, window, nodes, categories, events_max)
+    hidden = HiddenLayers.of(hide, lambda: _layers_in(causality.events))
+    shown, visible, total = _select(run, event, targets, window, nodes, categories, events_max, hidden)
     shown_nodes = _nodes(sorted(shown, key=causality.position), visible)
     shown = [e for e in shown if e.node in shown_nodes]
     note = _note(shown, total, run.origin_s, nearest=isinstance(event, Sequence))
@@ -252,7 +257,7 @@ def _round_ends(causality: Causality, shown: Sequence[Event]) -> list[tuple[int,
 def _select(
     run: Run, event: Event | Sequence[Event] | None, targets: Sequence[Event],
     window: tuple[float | None, float | None], nodes: Iterable[str] | None, categories: Sequence[str] | None,
-    events_max: int,
+    events_max: int, hidden: HiddenLayers,
 ) -> tuple[list[Event], list[Event], int]:  # fmt: skip
     """Return the nodes' events and the faults for the static diagram, and the number of events that were eligible.
 
@@ -264,6 +269,9 @@ def _select(
     fitting = causality.events
     if is_filtered:
         fitting = [fitting[index] for index in select_indexes(causality, (), nodes, wanted, since_s, until_s)]
+    if hidden.classes:
+        fitting = [e for e in fitting if not hidden.has_event(e)]
+        is_filtered = True
     turning = _turning_events(run)
     required = {id(e): e for e in (*run.facts, *turning, *(marked for marked, _ in run.landmarks), *targets)}
 
@@ -301,6 +309,10 @@ def _select(
     elif event is not None or is_filtered:
         run.selection = [*chosen, *visible]
     return shown, visible, len(chosen)
+
+
+def _layers_in(events: Iterable[Event]) -> set[str]:
+    return {layer for e in events if e.kind == "send" for layer in layers_in_label(e.data["function"])}
 
 
 def _within(name: str, value: int, low: int, high: int) -> None:
