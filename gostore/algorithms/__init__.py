@@ -22,6 +22,15 @@ if TYPE_CHECKING:
     # Agreement
 
     # Replication
+    from gostore.algorithms.paxos import Paxos as Paxos
+    from gostore.algorithms.raft import Raft as Raft
+    from gostore.algorithms.multi_paxos import MultiPaxos as MultiPaxos
+    from gostore.algorithms.viewstamped_replication import ViewstampedReplication as ViewstampedReplication
+    from gostore.algorithms.abd import ABD as ABD
+    from gostore.algorithms.dynamo import Dynamo as Dynamo
+    from gostore.algorithms.streamlet import Streamlet as Streamlet
+    from gostore.algorithms.nakamoto import Nakamoto as Nakamoto
+    from gostore.algorithms.regions import FIVE_REGIONS as FIVE_REGIONS
 
     # Overlays
 
@@ -35,6 +44,15 @@ MODULES: dict[str, str] = {
     # Election and mutual exclusion
     # Agreement
     # Replication
+    "Paxos": "paxos",
+    "Raft": "raft",
+    "MultiPaxos": "multi_paxos",
+    "ViewstampedReplication": "viewstamped_replication",
+    "ABD": "abd",
+    "Dynamo": "dynamo",
+    "Streamlet": "streamlet",
+    "Nakamoto": "nakamoto",
+    "FIVE_REGIONS": "regions",
     # Overlays
 }
 

@@ -1,0 +1,95 @@
+"""The part that the blockchains share: a tree of blocks, of which one chain is executed."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+import gostore as gs
+from gostore.algorithms.replica import MempoolReplica, batch_of
+from gostore.algorithms.state_machines import Command
+
+
+@dataclass(frozen=True)
+class Block:
+    """A batch of commands. ``id`` stands for the block's hash, and ``parent`` is the ``id`` of the previous block."""
+
+    id: Any
+    parent: Any
+    commands: tuple[Command, ...] = ()
+
+
+GENESIS: Final = Block(0, None)
+
+
+class Blockchain(MempoolReplica):
+    """A replica whose log is a chain of blocks. ``tip`` ends the longest chain, and ``final`` the executed one."""
+
+    def __init__(self, me: gs.Me, **parameters: Any) -> None:
+        super().__init__(me, **parameters)
+        self.blocks: dict[Hashable, Block] = {GENESIS.id: GENESIS}
+        self.heights: dict[Hashable, int] = {GENESIS.id: 0}
+        self.orphans: dict[Hashable, list[Block]] = {}  # by their missing parent
+        self.tip = GENESIS
+        self.final = GENESIS
+
+    @property
+    def height(self) -> int:
+        """The length of the longest chain."""
+        return self.heights[self.tip.id]
+
+    def is_better(self, block: Block) -> bool:
+        """The fork choice: the longest chain wins, and among equally long ones the first that this node has seen."""
+        return self.heights[block.id] > self.height
+
+    def add(self, block: Block) -> list[Block]:
+        """Add a block to the tree, or keep it until its parent arrives. Return the blocks that the tree has gained."""
+        if block.parent not in self.blocks:
+            self.orphans.setdefault(block.parent, []).append(block)
+            return []
+        added = []
+        waiting = [block]
+        while waiting:
+            block = waiting.pop()
+            if block.id in self.blocks:
+                continue
+            self.blocks[block.id] = block
+            self.heights[block.id] = self.heights[block.parent] + 1
+            if self.is_better(block):
+                self.tip = block
+            added.append(block)
+            waiting.extend(self.orphans.pop(block.id, ()))
+        return added
+
+    def chain_to(self, block: Block, height: int) -> list[Block]:
+        """Return the blocks above ``height`` in the chain that ends with ``block``, oldest first."""
+        chain = []
+        while self.heights[block.id] > height:
+            chain.append(block)
+            block = self.blocks[block.parent]
+        return chain[::-1]
+
+    def next_block(self, block_id: Hashable) -> Block:
+        """Return a block that extends the tip with the oldest commands that its chain lacks."""
+        unfinished = self.chain_to(self.tip, self.heights[self.final.id])
+        included = {command.id for block in unfinished for command in block.commands}
+        missing = (command for command in self.pool.values() if command.id not in included)
+        return Block(block_id, self.tip.id, batch_of(missing))
+
+    def finalize(self, block: Block) -> None:
+        """Execute the chain up to ``block``, unless it is executed already."""
+        chain = self.chain_to(block, self.heights[self.final.id])
+        if chain:
+            self.final = block
+            self.commit(command for each in chain for command in each.commands)
+
+
+def common_prefix(nodes: Mapping[str, Any]) -> str | None:
+    """The invariant of a blockchain: the executed chains of all correct nodes are prefixes of one chain."""
+    chains = {name: node.chain_to(node.final, 0) for name, node in nodes.items() if hasattr(node, "final")}
+    longest = max(chains, key=lambda name: len(chains[name]))
+    for name, chain in chains.items():
+        if [block.id for block in chain] != [block.id for block in chains[longest][: len(chain)]]:
+            return f"{name} and {longest} have executed conflicting blocks"
+    return None

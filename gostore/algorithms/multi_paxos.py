@@ -1,0 +1,335 @@
+"""Multi-Paxos with flexible quorums: a replicated log with one instance of Paxos for each slot."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Hashable
+from dataclasses import dataclass
+from typing import Any, Final
+
+import gostore as gs
+from gostore.algorithms.parameters import check_count
+from gostore.algorithms.paxos import NO_BALLOT, Ballot
+from gostore.algorithms.replica import LeaderReplica, batch_of
+from gostore.algorithms.state_machines import Command
+
+WINDOW_SLOTS: Final = 256
+"""How far the leader may run ahead of the first slot that is not chosen; the paper calls this α. A larger window
+allows more requests per round trip, but its burst of messages could overflow a receive buffer.
+"""
+
+
+@dataclass(frozen=True)
+class Proposal:
+    """A command for a slot, or None for a no-op."""
+
+    ballot: Ballot
+    slot: int
+    command: Command | None
+
+
+@dataclass(frozen=True)
+class Prepare:
+    """Phase 1a for all slots from ``first`` on."""
+
+    ballot: Ballot
+    first: int
+
+
+@dataclass(frozen=True)
+class Promise:
+    """Phase 1b, with the accepted proposals. If they do not fit into one message, the candidate asks for the rest."""
+
+    ballot: Ballot
+    accepted: tuple[Proposal, ...]
+    is_complete: bool
+
+
+@dataclass(frozen=True)
+class Accept:
+    """Phase 2a. It also tells the acceptor that the first ``chosen`` slots are chosen."""
+
+    proposal: Proposal
+    chosen: int
+
+
+@dataclass(frozen=True)
+class Accepted:
+    """Phase 2b."""
+
+    ballot: Ballot
+    slot: int
+
+
+@dataclass(frozen=True)
+class Heartbeat:
+    """The leader is alive, and the first ``chosen`` slots are chosen."""
+
+    ballot: Ballot
+    chosen: int
+
+
+@dataclass(frozen=True)
+class Reject:
+    """An acceptor has promised a higher ballot."""
+
+    promised: Ballot
+
+
+@dataclass(frozen=True)
+class Fetch:
+    """A learner asks for the chosen commands from the slot ``first`` on."""
+
+    first: int
+
+
+@dataclass(frozen=True)
+class Chosen:
+    """A batch of chosen commands from the slot ``first`` on. The sender knows ``total`` of them."""
+
+    first: int
+    commands: tuple[Command | None, ...]
+    total: int
+
+
+@gs.assumes(channels="lossy", topology="complete", faults="crash-recovery", tolerates="minority")
+class MultiPaxos(LeaderReplica[Command | None]):
+    """Multi-Paxos runs phase 1 of Paxos once for all slots of a log, and phase 2 for each command.
+
+    Problem: State machine replication. Any node accepts ``read``, ``write`` and ``cas``, or the requests of
+    ``state_machine``. ``log`` holds the chosen commands, from slot 0 on.
+
+    Assumptions: A fixed set of nodes that crash and recover with their disks. Messages may be lost, duplicated,
+    reordered and delayed. Phase 2 needs ``q2`` acceptors, by default a majority, and phase 1 needs ``q1``, by default
+    n - q2 + 1. Safety needs only q1 + q2 > n, so a small ``q2`` buys fast commits with a more demanding election.
+
+    Guarantee: Requests are linearizable, and a retried request takes effect once. A leader commits while it reaches
+    ``q2`` nodes including itself, and can be replaced while ``q1`` nodes communicate within ``timeout_s``.
+
+    Cost: One round trip and 2(n - 1) messages per request at the leader, and two more messages at another node. Each
+    heartbeat takes n - 1 messages.
+
+    Left out: Snapshots, reconfiguration, leases, and grid quorums, for which a variant overrides the two quorum rules.
+
+    Source: Lamport, "Paxos Made Simple", ACM SIGACT News 32(4), 2001, section 3; Howard, Malkhi and Spiegelman,
+    "Flexible Paxos: Quorum Intersection Revisited", OPODIS 2016.
+    """
+
+    def __init__(self, me: gs.Me, q1: int | None = None, q2: int | None = None, **parameters: Any) -> None:
+        super().__init__(me, **parameters)
+        n = len(me.nodes())
+        self.q2 = check_count("q2", q2, n)
+        self.q1 = n - self.q2 + 1 if q1 is None else check_count("q1", q1, n)
+        if q1 is not None and q2 is None:
+            self.q2 = n - self.q1 + 1
+        if self.q1 + self.q2 <= n:
+            raise ValueError(f"q1 = {q1} and q2 = {q2}: the quorums must intersect, so choose q1 + q2 > {n}")
+        # The acceptor, for the slots beyond the log
+        self.promised: Ballot = me.storage.get("promised", NO_BALLOT)
+        self.accepted = {each.slot: each for each in me.storage.values() if isinstance(each, Proposal)}
+        # The proposer; its ballot is ``promised``
+        self.is_candidate = False
+        self.promises: set[str] = set()
+        self.reported: dict[int, Proposal] = {}
+        self.queue: deque[Command | None] = deque()
+        self.next_slot = 0
+        self.votes: dict[int, set[str]] = {}
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a failover: n1 and n2 cannot talk to each other, and compete for the acceptor n3."""
+        return gs.Specification(
+            cls,
+            3,
+            ask={"n1": [("write", 1)], "n2": ["read"]},
+            check="register",
+            timers={"n1": 1, "n2": 2},
+            partition=[["n1"], ["n2"]],
+        )
+
+    def on_start(self) -> None:
+        super().on_start()
+        self.commit(self.log)
+
+    def on_message(self, sender: str, message: object) -> None:
+        match message:
+            case Prepare(ballot) | Accept(Proposal(ballot)) | Heartbeat(ballot) if self.is_obsolete(ballot):
+                self.me.send(sender, Reject(self.promised))
+            case Prepare():
+                self.on_prepare(sender, message)
+            case Promise(self.promised) if self.is_candidate:
+                self.on_promise(sender, message)
+            case Accept(proposal, chosen):
+                self.on_heartbeat(proposal.ballot, chosen)
+                self.accept(proposal)
+                self.me.send(sender, Accepted(proposal.ballot, proposal.slot))
+            case Accepted(self.promised, slot) if slot in self.votes:
+                self.on_accepted(sender, slot)
+            case Heartbeat(ballot, chosen):
+                self.on_heartbeat(ballot, chosen)
+                if len(self.log) < chosen:
+                    self.me.send(sender, Fetch(len(self.log)))
+            case Reject(ballot):
+                self.promise(ballot)
+            case Fetch(first):
+                self.send_chosen(sender, first)
+            case Chosen() if not self.is_leader:
+                self.on_chosen(sender, message)
+            case _:
+                super().on_message(sender, message)
+
+    def is_phase1_quorum(self, acceptors: set[str]) -> bool:
+        """Return whether ``acceptors`` intersect every quorum of phase 2."""
+        return len(acceptors) >= self.q1
+
+    def is_phase2_quorum(self, acceptors: set[str]) -> bool:
+        """Return whether the votes of ``acceptors`` choose a command."""
+        return len(acceptors) >= self.q2
+
+    # The acceptor
+
+    def is_obsolete(self, ballot: Ballot) -> bool:
+        """Return whether the acceptor has promised to reject ``ballot``."""
+        return ballot < self.promised
+
+    def promise(self, ballot: Ballot) -> None:
+        """Durably promise to reject the ballots below ``ballot``, including an earlier one of this node."""
+        if ballot > self.promised:
+            self.promised = ballot
+            self.me.storage["promised"] = ballot
+            self.is_candidate = False
+            self.votes = {}
+            self.follow(None)
+
+    def on_prepare(self, candidate: str, prepare: Prepare) -> None:
+        self.promise(prepare.ballot)
+        if prepare.first < len(self.log):
+            # The votes for chosen slots are deleted, so the candidate must learn those slots before it gets a promise.
+            self.send_chosen(candidate, prepare.first)
+            return
+        proposals = [self.accepted[slot] for slot in sorted(self.accepted) if slot >= prepare.first]
+        batch = batch_of(proposals)
+        self.me.send(candidate, Promise(prepare.ballot, batch, len(batch) == len(proposals)))
+
+    def accept(self, proposal: Proposal) -> None:
+        """Durably vote for a proposal. A slot that is known to be chosen needs no record."""
+        if proposal.slot >= len(self.log):
+            self.accepted[proposal.slot] = proposal
+            self.me.storage["accepted", proposal.slot] = proposal
+
+    # The proposer: phase 1
+
+    def on_leader_timeout(self) -> None:
+        self.promise(Ballot(self.promised.number + 1, self.me.name))
+        self.is_candidate = True
+        self.promises = set()
+        self.reported = {}
+        self.broadcast(Prepare(self.promised, len(self.log)))
+        self.on_promise(self.me.name, Promise(self.promised, tuple(self.accepted.values()), True))
+
+    def on_promise(self, acceptor: str, promise: Promise) -> None:
+        for proposal in promise.accepted:
+            if proposal.ballot >= self.reported.get(proposal.slot, proposal).ballot:
+                self.reported[proposal.slot] = proposal
+        if not promise.is_complete:
+            self.restart_timer()
+            self.me.send(acceptor, Prepare(self.promised, promise.accepted[-1].slot + 1))
+            return
+        self.promises.add(acceptor)
+        if self.is_phase1_quorum(self.promises):
+            self.become_leader()
+
+    def recovered_command(self, slot: int) -> Command | None:
+        """Return the slot's command with the highest ballot, since it may have been chosen, or a no-op for a gap."""
+        return self.reported[slot].command if slot in self.reported else None
+
+    def become_leader(self) -> None:
+        """Finish the slots that earlier leaders have begun, ahead of all new commands."""
+        self.is_candidate = False
+        self.next_slot = len(self.log)
+        slots = range(self.next_slot, max(self.reported, default=-1) + 1)
+        self.queue = deque(self.recovered_command(slot) for slot in slots)
+        self.send_heartbeats()
+        self.follow(self.me.name)
+        self.fill_window()
+
+    # The proposer: phase 2
+
+    def propose(self, command: Command | None) -> None:
+        self.queue.append(command)
+        self.fill_window()
+
+    def fill_window(self) -> None:
+        """Assign the next slots to the commands that wait."""
+        while self.queue and self.next_slot < len(self.log) + WINDOW_SLOTS:
+            slot = self.next_slot
+            self.next_slot += 1
+            self.accept(Proposal(self.promised, slot, self.queue.popleft()))
+            self.votes[slot] = {self.me.name}
+            self.request_votes(slot)
+            self.learn_from_votes()
+
+    def request_votes(self, slot: int) -> None:
+        """Send a slot's proposal to the acceptors that have not voted, and repeat that after a timeout."""
+        self.me.timer(("slot", slot), self.timeout_s)
+        for peer in self.me.peers:
+            if peer not in self.votes[slot]:
+                self.me.send(peer, Accept(self.accepted[slot], len(self.log)))
+
+    def on_timer(self, name: Hashable) -> None:
+        match name:
+            case ("slot", slot) if slot in self.votes:
+                self.request_votes(slot)
+            case _:
+                super().on_timer(name)
+
+    def on_accepted(self, acceptor: str, slot: int) -> None:
+        self.votes[slot].add(acceptor)
+        self.learn_from_votes()
+        self.fill_window()
+
+    def learn_from_votes(self) -> None:
+        """Extend the log by the chosen slots that follow it. Slots are chosen in any order, but executed in order."""
+        while (slot := len(self.log)) in self.votes and self.is_phase2_quorum(self.votes[slot]):
+            del self.votes[slot]
+            self.me.cancel(("slot", slot))
+            self.learn(self.accepted[slot].command)
+
+    def send_heartbeats(self) -> None:
+        self.broadcast(Heartbeat(self.promised, len(self.log)))
+
+    # The learner
+
+    def learn(self, command: Command | None) -> None:
+        """Execute the chosen command of the next slot, which then replaces the acceptor's vote."""
+        self.commit([command])
+        self.accepted.pop(len(self.log), None)
+        self.me.storage.pop(("accepted", len(self.log)), None)
+        self.append(command)
+
+    def is_chosen(self, vote: Proposal, ballot: Ballot) -> bool:
+        """Return whether a vote has the command that the leader of ``ballot`` knows to be chosen for its slot."""
+        return vote.ballot == ballot
+
+    def on_heartbeat(self, ballot: Ballot, chosen: int) -> None:
+        self.promise(ballot)
+        self.follow(ballot.proposer)
+        for slot in range(len(self.log), chosen)[:WINDOW_SLOTS]:
+            vote = self.accepted.get(slot)
+            if vote is None or not self.is_chosen(vote, ballot):
+                break
+            self.learn(vote.command)
+
+    def send_chosen(self, learner: str, first: int) -> None:
+        """Help a node that lags behind."""
+        self.me.send(learner, Chosen(first, self.entries_after(first), len(self.log)))
+
+    def on_chosen(self, sender: str, chosen: Chosen) -> None:
+        news = chosen.commands[len(self.log) - chosen.first :] if chosen.first <= len(self.log) else ()
+        for command in news:
+            self.learn(command)
+        if news and self.is_candidate:
+            self.restart_timer()
+            self.broadcast(Prepare(self.promised, len(self.log)))
+        elif news and len(self.log) < chosen.total:
+            self.me.send(sender, Fetch(len(self.log)))

@@ -1,0 +1,139 @@
+"""Nakamoto consensus: miners extend the longest chain, and a block counts once it is deep enough."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.blockchain import GENESIS, Block, Blockchain, common_prefix
+from gostore.algorithms.parameters import check_seconds
+from gostore.algorithms.state_machines import Register
+
+
+@dataclass(frozen=True)
+class GetBlock:
+    """A request for the block ``id`` or, with None, for the receiver's tip."""
+
+    id: Hashable
+
+
+@gs.assumes(channels="reliable", topology="complete", faults="crash-recovery", tolerates="minority", max_delay_s=0.05)
+class Nakamoto(Blockchain):
+    """Bitcoin's longest-chain protocol orders commands without votes: a lottery picks who appends the next block.
+
+    Problem: State machine replication. Any node accepts ``read``, ``write`` and ``cas``, or the requests of
+    ``state_machine``. A command is executed when it has ``confirmations`` blocks, counting its own.
+
+    Assumptions: A block reaches all nodes in much less than ``block_interval_s``, the mean time between blocks. Nodes
+    crash and recover with their disks. An exponential timer stands for the proof of work, so an attacker may withhold
+    its blocks but not make more of them. ``power`` gives each node's weight in the lottery; a missing node has 1.
+
+    Guarantee: Requests are linearizable, and a retried request takes effect once, unless a fork outgrows
+    ``confirmations``. The probability of that falls exponentially with ``confirmations``, if an attacker has less
+    than half of the power. A long partition makes it certain; the losing side then rolls back, which ``rollbacks``
+    counts.
+
+    Cost: n - 1 messages per request, and n - 1 per block. A request takes ``confirmations`` block intervals.
+
+    Left out: Hashing, difficulty adjustment, rewards, and relaying blocks over a sparse network.
+
+    Source: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System", 2008, sections 4, 5 and 11.
+    """
+
+    def __init__(
+        self,
+        me: gs.Me,
+        confirmations: int = 6,
+        block_interval_s: float = 0.5,
+        power: Mapping[str, float] | None = None,
+        state_machine: Callable[[], object] = Register,
+        **parameters: Any,
+    ) -> None:
+        super().__init__(me, state_machine=state_machine, **parameters)
+        weights = dict.fromkeys(me.nodes(), 1.0) | dict(power or {})
+        if len(weights) > len(me.nodes()) or min(weights.values()) < 0 or not any(weights.values()):
+            raise ValueError(
+                f"power = {power!r}: expected names of nodes with weights of at least 0, not all of them 0"
+            )
+        if confirmations < 1 or confirmations % 1:
+            raise ValueError(f"confirmations = {confirmations!r}: expected a whole number of at least 1")
+        self.confirmations = int(confirmations)
+        share = weights[me.name] / sum(weights.values())
+        self.blocks_per_s = share / check_seconds("block_interval_s", block_interval_s)
+        self.state_machine = state_machine
+        self.rollbacks = 0
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return two miners that find three blocks: too few for two chains with two confirmations each."""
+        miner = gs.role(cls, confirmations=2)
+        return gs.Specification(miner, 2, ask={"n1": [("write", 1)]}, always=common_prefix, timers=3)
+
+    def on_start(self) -> None:
+        for block in self.me.storage.values():
+            self.add(block)
+        self.confirm()
+        if self.me.life > 1:
+            self.broadcast(GetBlock(None))
+        self.start_mining()
+
+    def on_message(self, sender: str, message: object) -> None:
+        match message:
+            case Block():
+                self.on_block(sender, message)
+            case GetBlock(None) if self.height:
+                self.me.send(sender, self.tip)
+            case GetBlock(block_id) if block_id in self.blocks:
+                self.me.send(sender, self.blocks[block_id])
+            case _:
+                super().on_message(sender, message)
+
+    def start_mining(self) -> None:
+        """Wait for this node's next block. The lottery is memoryless, so a new tip need not restart the timer."""
+        if self.blocks_per_s:
+            self.me.timer("mine", self.me.random.expovariate(self.blocks_per_s))
+
+    def on_timer(self, name: Hashable) -> None:
+        if name != "mine":
+            super().on_timer(name)
+            return
+        block = self.next_block((self.me.name, self.me.life, len(self.blocks)))
+        self.accept(block)
+        self.publish(block)
+        self.start_mining()
+
+    def publish(self, block: Block) -> None:
+        """Announce a block that this node has found. A selfish miner would wait."""
+        self.broadcast(block)
+
+    def on_block(self, sender: str, block: Block) -> None:
+        if block.parent not in self.blocks:
+            self.me.send(sender, GetBlock(block.parent))
+        self.accept(block)
+
+    def accept(self, block: Block) -> None:
+        """Store a block, and execute whatever it confirms."""
+        for added in self.add(block):
+            self.me.storage[added.id] = added
+        self.confirm()
+
+    def confirm(self) -> None:
+        """Execute the blocks of the longest chain that have enough confirmations."""
+        chain = self.chain_to(self.tip, self.heights[self.final.id])
+        if chain and chain[0].parent != self.final.id:
+            self.roll_back()
+            chain = self.chain_to(self.tip, 0)
+        if len(chain) >= self.confirmations:
+            self.finalize(chain[-self.confirmations])
+
+    def roll_back(self) -> None:
+        """Start again from the genesis block, because the executed chain has lost. Its commands are pending again."""
+        self.rollbacks += 1
+        undone = {command.id: command for block in self.chain_to(self.final, 0) for command in block.commands}
+        self.pool = undone | self.pool
+        self.machine = self.state_machine()
+        self.results.clear()
+        self.backlog.clear()
+        self.final = GENESIS

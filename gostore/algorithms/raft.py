@@ -1,0 +1,255 @@
+"""Raft: a replicated log with a strong leader."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.replica import BATCH_ENTRIES_MAX, LeaderReplica
+from gostore.algorithms.state_machines import Command
+
+
+class Role(Enum):
+    """The state of a server in its current term."""
+
+    FOLLOWER = "follower"
+    CANDIDATE = "candidate"
+    LEADER = "leader"
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A command, or None for a no-op, with the term in which a leader received it."""
+
+    term: int
+    command: Command | None
+
+
+@dataclass(frozen=True)
+class RequestVote:
+    """A candidate's request for a vote."""
+
+    term: int
+    last_log_index: int
+    last_log_term: int
+
+
+@dataclass(frozen=True)
+class Vote:
+    """A granted vote. A server that refuses its vote does not reply."""
+
+    term: int
+
+
+@dataclass(frozen=True)
+class AppendEntries:
+    """The leader's request to store entries. Without entries, it is a heartbeat."""
+
+    term: int
+    prev_log_index: int
+    prev_log_term: int
+    entries: tuple[Entry, ...]
+    leader_commit: int
+
+
+@dataclass(frozen=True)
+class AppendReply:
+    """A follower's log matches the leader's up to ``index`` or, without ``success``, the leader should resume there."""
+
+    term: int
+    success: bool
+    index: int
+
+
+@gs.assumes(channels="lossy", topology="complete", faults="crash-recovery", tolerates="minority")
+class Raft(LeaderReplica[Entry]):
+    """Raft replicates a state machine through a log that only flows from an elected leader to its followers.
+
+    Problem: State machine replication. Any node accepts ``read``, ``write`` and ``cas``, or the requests of
+    ``state_machine``. ``timeout_s`` is the shortest election timeout.
+
+    Assumptions: A fixed set of nodes that crash and recover with their disks. Messages may be lost, duplicated,
+    reordered and delayed.
+
+    Guarantee: Requests are linearizable, and a retried request takes effect once. Requests complete while a majority
+    can communicate within the timeout.
+
+    Cost: One round trip and 2(n - 1) messages per request at the leader, and two more messages at another node. Each
+    heartbeat takes 2(n - 1) messages.
+
+    Left out: Snapshots, membership changes, pre-vote, and reads that bypass the log.
+
+    Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", USENIX ATC 2014, Figure 2. Log
+    indexes start at 1, as they do there.
+    """
+
+    def __init__(self, me: gs.Me, **parameters: Any) -> None:
+        super().__init__(me, **parameters)
+        self.term: int = me.storage.get("term", 0)
+        self.voted_for: str | None = me.storage.get("voted_for")
+        self.role = Role.FOLLOWER
+        self.commit_index = 0
+        self.votes: set[str] = set()
+        self.next_index: dict[str, int] = {}
+        self.match_index: dict[str, int] = {}
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a failover: n1 and n2 cannot talk to each other, and compete for the vote of n3."""
+        return gs.Specification(
+            cls,
+            3,
+            ask={"n1": [("write", 1)], "n2": ["read"]},
+            check="register",
+            timers={"n1": 1, "n2": 2},
+            crashes=1,
+            partition=[["n1"], ["n2"]],
+        )
+
+    def on_message(self, sender: str, message: object) -> None:
+        if isinstance(message, RequestVote | Vote | AppendEntries | AppendReply) and message.term > self.term:
+            self.enter_term(message.term)
+        match message:
+            case RequestVote(term=self.term):
+                self.on_request_vote(sender, message)
+            case Vote(term=self.term) if self.role is Role.CANDIDATE:
+                self.on_vote(sender)
+            case AppendEntries(term=self.term):
+                self.on_append_entries(sender, message)
+            case AppendEntries():
+                self.me.send(sender, AppendReply(self.term, False, len(self.log)))  # deposes a stale leader
+            case AppendReply(term=self.term) if self.role is Role.LEADER:
+                self.on_append_reply(sender, message)
+            case _:
+                super().on_message(sender, message)
+
+    def is_majority(self, count: int) -> bool:
+        """Return whether ``count`` servers are a quorum."""
+        return 2 * count > len(self.me.nodes())
+
+    def term_at(self, index: int) -> int:
+        """Return the term of the entry at ``index``, or 0 for the index before the first entry."""
+        return self.log[index - 1].term if index else 0
+
+    # Leader election (section 5.2)
+
+    def save_term_and_vote(self) -> None:
+        """Persist the term and the vote, so that a restarted server cannot vote twice in one term."""
+        self.me.storage["term"] = self.term
+        self.me.storage["voted_for"] = self.voted_for
+
+    def enter_term(self, term: int) -> None:
+        """Become a follower in a later term."""
+        self.term = term
+        self.voted_for = None
+        self.save_term_and_vote()
+        self.role = Role.FOLLOWER
+        self.votes = set()
+        if self.is_leader:
+            self.follow(None)
+        # A follower's timer keeps running, or candidates that cannot win could postpone its own candidacy for ever.
+        self.leader = None
+
+    def on_leader_timeout(self) -> None:
+        self.enter_term(self.term + 1)
+        self.role = Role.CANDIDATE
+        self.voted_for = self.me.name
+        self.save_term_and_vote()
+        self.broadcast(RequestVote(self.term, len(self.log), self.term_at(len(self.log))))
+        self.on_vote(self.me.name)
+
+    def is_up_to_date(self, request: RequestVote) -> bool:
+        """The election restriction (section 5.4.1): a new leader must have every committed entry."""
+        return (request.last_log_term, request.last_log_index) >= (self.term_at(len(self.log)), len(self.log))
+
+    def on_request_vote(self, candidate: str, request: RequestVote) -> None:
+        if self.voted_for in (None, candidate) and self.is_up_to_date(request):
+            self.voted_for = candidate
+            self.save_term_and_vote()
+            self.restart_timer()
+            self.me.send(candidate, Vote(self.term))
+
+    def on_vote(self, voter: str) -> None:
+        self.votes.add(voter)
+        if self.is_majority(len(self.votes)):
+            self.become_leader()
+
+    def become_leader(self) -> None:
+        """Take office, and announce it with a first AppendEntries."""
+        self.role = Role.LEADER
+        self.next_index = dict.fromkeys(self.me.peers, len(self.log) + 1)
+        self.match_index = dict.fromkeys(self.me.peers, 0)
+        if self.commit_index < len(self.log):
+            self.propose(None)  # entries of earlier terms commit only together with one of this term (section 8)
+        else:
+            self.send_heartbeats()
+        self.follow(self.me.name)
+
+    # Log replication (section 5.3)
+
+    def propose(self, command: Command | None) -> None:
+        self.append(Entry(self.term, command))
+        self.send_heartbeats()
+        self.advance_commit_index()
+
+    def send_heartbeats(self) -> None:
+        for follower in self.me.peers:
+            self.replicate_to(follower)
+
+    def replicate_to(self, follower: str) -> None:
+        """Send a follower its next entries. Requests are pipelined: the next one does not wait for the reply."""
+        previous = self.next_index[follower] - 1
+        entries = self.entries_after(previous)
+        self.next_index[follower] += len(entries)
+        self.me.send(follower, AppendEntries(self.term, previous, self.term_at(previous), entries, self.commit_index))
+
+    def has_entry(self, index: int, term: int) -> bool:
+        """The consistency check: two logs that have the same term at an index are equal up to that index."""
+        return index <= len(self.log) and self.term_at(index) == term
+
+    def on_append_entries(self, leader: str, request: AppendEntries) -> None:
+        self.role = Role.FOLLOWER
+        self.follow(leader)
+        index = request.prev_log_index
+        if not self.has_entry(index, request.prev_log_term):
+            # Go back by a whole batch after a conflict, but not into the committed entries, which always match.
+            resume = len(self.log) if index > len(self.log) else max(self.commit_index, index - BATCH_ENTRIES_MAX)
+            self.me.send(leader, AppendReply(self.term, False, resume))
+            return
+        for entry in request.entries:
+            index += 1
+            # Only a conflict truncates the log: a delayed request must not delete the entries of a later one.
+            if not self.has_entry(index, entry.term):
+                self.truncate(index - 1)
+                self.append(entry)
+        self.me.send(leader, AppendReply(self.term, True, index))
+        self.commit_up_to(min(request.leader_commit, index))
+
+    def on_append_reply(self, follower: str, reply: AppendReply) -> None:
+        if reply.success:
+            self.match_index[follower] = max(self.match_index[follower], reply.index)
+            self.advance_commit_index()
+        else:
+            resume = min(self.next_index[follower] - 1, reply.index)
+            self.next_index[follower] = max(self.match_index[follower], resume) + 1
+        if self.next_index[follower] <= len(self.log):
+            self.replicate_to(follower)
+
+    def may_commit(self, index: int) -> bool:
+        """The commit rule: a majority stores the entry, and it is of the current term (section 5.4.2, Figure 8)."""
+        replicas = 1 + sum(match >= index for match in self.match_index.values())
+        return self.is_majority(replicas) and self.term_at(index) == self.term
+
+    def advance_commit_index(self) -> None:
+        """As the leader, commit as much of the log as the commit rule allows."""
+        for index in sorted({len(self.log), *self.match_index.values()}):
+            if index > self.commit_index and self.may_commit(index):
+                self.commit_up_to(index)
+
+    def commit_up_to(self, index: int) -> None:
+        """Raise the commit index to ``index``, and execute the newly committed entries."""
+        entries = self.log[self.commit_index : index]
+        self.commit_index += len(entries)
+        self.commit(entry.command for entry in entries)

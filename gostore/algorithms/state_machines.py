@@ -1,0 +1,103 @@
+"""The state machines that the replication protocols replicate, and the commands that they execute.
+
+A state machine is a plain, deterministic class whose public methods are the requests that it serves::
+
+    class Counter:
+        total = 0
+
+        def add(self, amount):
+            self.total += amount
+            return self.total
+
+    cluster = gs.simulate(gs.role(gs.algorithms.Raft, state_machine=Counter), 3)
+    cluster.ask_sync("n2", "add", 5)
+
+An exception refuses the request, so a method should raise before it changes anything. The optional attribute ``reads``
+names the methods that never change the state; chain replication runs those at one node only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from copy import deepcopy
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(frozen=True)
+class Command:
+    """A client's request on its way through a log. ``origin`` is the node at which the client waits for the result."""
+
+    id: Hashable
+    origin: str
+    kind: str
+    args: tuple[Any, ...] = ()
+
+
+@dataclass(frozen=True)
+class Result:
+    """The outcome of the command ``id``: a value, or the reason why the state machine refused the command."""
+
+    id: Hashable
+    value: Any = None
+    error: str = ""
+
+
+def run_command(machine: object, command: Command) -> Result:
+    """Call the method of ``machine`` that ``command`` names, and return the outcome."""
+    method = getattr(machine, command.kind, None)
+    if command.kind.startswith("_") or not callable(method):
+        kinds = [name for name in dir(machine) if not name.startswith("_") and callable(getattr(machine, name))]
+        return Result(command.id, error=f"there is no request {command.kind!r}; use one of {', '.join(kinds)}")
+    try:
+        # Without the copies, the machine could later change a log entry or a stored result that it has kept.
+        return Result(command.id, deepcopy(method(*deepcopy(command.args))))
+    except Exception as error:
+        # Every replica would meet the same exception, so letting it through would crash the whole cluster.
+        return Result(command.id, error=f"{type(error).__name__}: {error}")
+
+
+def split_key(kind: str, args: tuple[Any, ...], *operands: str) -> tuple[Hashable, tuple[Any, ...]]:
+    """Return the optional key that begins a request to a register, or None, and the remaining arguments.
+
+    Raises:
+        TypeError: The arguments do not fit the names in ``operands``, or the key is not hashable.
+    """
+    if len(args) == len(operands):
+        return None, args
+    if len(args) == len(operands) + 1:
+        hash(args[0])
+        return args[0], args[1:]
+    with_key = ", ".join(("key", *operands))
+    raise TypeError(f"expected {kind}({', '.join(operands)}) or {kind}({with_key}), got {len(args)} arguments")
+
+
+class Register:
+    """The default state machine: ``read()``, ``write(value)`` and ``cas(expected, new)`` on a value, at first None.
+
+    Each request may begin with a key, as in ``write("x", 1)``, which makes the register a key-value store. The model
+    ``"register"`` of ``gs.check`` understands both forms.
+    """
+
+    reads = ("read",)
+
+    def __init__(self) -> None:
+        self.values: dict[Hashable, Any] = {}
+
+    def read(self, *args: Any) -> Any:
+        """Return the value."""
+        key, _ = split_key("read", args)
+        return self.values.get(key)
+
+    def write(self, *args: Any) -> None:
+        """Replace the value."""
+        key, (value,) = split_key("write", args, "value")
+        self.values[key] = value
+
+    def cas(self, *args: Any) -> bool:
+        """Compare and set: replace the value if it is the expected one, and return whether it was."""
+        key, (expected, new) = split_key("cas", args, "expected", "new")
+        if self.values.get(key) != expected:
+            return False
+        self.values[key] = new
+        return True

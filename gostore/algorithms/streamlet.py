@@ -1,0 +1,162 @@
+"""Streamlet: a Byzantine fault-tolerant blockchain with one kind of vote."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from dataclasses import dataclass
+from typing import Any, Final
+
+import gostore as gs
+from gostore.algorithms.blockchain import Block, Blockchain, common_prefix
+
+EPOCHS_PER_LEADER: Final = 5
+"""The liveness proof needs five consecutive epochs with correct leaders. Each leader provides them on its own."""
+
+
+@dataclass(frozen=True)
+class Propose:
+    """The leader's block. A block's ``id`` is its epoch, since at most one block of an epoch is ever notarized."""
+
+    block: Block
+
+
+@dataclass(frozen=True)
+class Vote:
+    """A node's only vote in the block's epoch."""
+
+    block: Block
+
+
+@dataclass(frozen=True)
+class Echo:
+    """The sender knows that the block has a quorum of votes."""
+
+    block: Block
+
+
+@gs.assumes(channels="reliable", topology="complete", nodes_min=4, faults="byzantine", tolerates="third")
+class Streamlet(Blockchain):
+    """Streamlet votes on one block per epoch, and three notarized blocks of consecutive epochs finalize the second.
+
+    Problem: Byzantine state machine replication. Any node accepts ``read``, ``write`` and ``cas``, or the requests of
+    ``state_machine``. An epoch lasts ``timeout_s``.
+
+    Assumptions: Reliable, authenticated channels, and f < n/3 Byzantine nodes. Nothing is saved, so a restarted node
+    counts as one of them. Clients do not sign requests, so a Byzantine node can also act as any client.
+
+    Guarantee: Correct nodes execute the same commands in the same order, and a retried request takes effect once.
+    Requests complete when the clocks agree and three message delays fit into an epoch.
+
+    Cost: n - 1 messages per request, and (2n + 1)(n - 1) per block. A request takes two epochs, and one more after an
+    idle time.
+
+    Left out: Signatures and hashes. In the paper, nodes relay signed votes, so that all see the same notarized blocks.
+    Here, the last phase of Bracha's broadcast achieves that with one more message delay. Leaders take turns instead of
+    being drawn at random.
+
+    Source: Chan and Shi, "Streamlet: Textbook Streamlined Blockchains", AFT 2020, section 3.
+    """
+
+    def __init__(self, me: gs.Me, **parameters: Any) -> None:
+        super().__init__(me, **parameters)
+        self.f = (len(me.nodes()) - 1) // 3
+        self.epoch = 0
+        self.proposals: dict[int, Block] = {}
+        self.votes: dict[int, dict[str, Block]] = {}
+        self.echoes: dict[int, dict[str, Block]] = {}
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a leader that equivocates: its two copies propose different writes."""
+        ask = {"n1": [("write", 1), ("write", 2)]}
+        return gs.Specification(cls, 4, byzantine={"n1": "twins"}, ask=ask, always=common_prefix, timers=16)
+
+    def quorum_size(self) -> int:
+        """Return the size of a quorum. Any two quorums share a correct node."""
+        return (len(self.me.nodes()) + self.f) // 2 + 1
+
+    def leader_of(self, epoch: int) -> str:
+        """Return the node that may propose in an epoch."""
+        nodes = self.me.nodes()
+        return nodes[epoch // EPOCHS_PER_LEADER % len(nodes)]
+
+    def on_start(self) -> None:
+        self.on_timer("epoch")
+
+    def on_timer(self, name: Hashable) -> None:
+        if name != "epoch":
+            super().on_timer(name)
+            return
+        now = self.me.now()
+        epoch = round(now / self.timeout_s)
+        self.me.timer("epoch", (epoch + 1) * self.timeout_s - now)
+        if epoch > self.epoch:
+            self.start_epoch(epoch)
+
+    def start_epoch(self, epoch: int) -> None:
+        """Enter an epoch. Its leader proposes a block if any command still waits for finality."""
+        self.proposals.pop(self.epoch, None)
+        self.epoch = epoch
+        if self.leader_of(epoch) == self.me.name and self.pool:
+            self.announce(Propose(self.next_block(epoch)))
+        self.vote()
+
+    def announce(self, message: Propose | Vote | Echo) -> None:
+        """Send a message to all nodes, including this one."""
+        self.broadcast(message)
+        self.on_message(self.me.name, message)
+
+    def on_message(self, sender: str, message: object) -> None:
+        match message:
+            case Propose(block) if block.id >= self.epoch and sender == self.leader_of(block.id):
+                self.proposals.setdefault(block.id, block)
+                self.vote()
+            case Vote(block):
+                self.on_vote(sender, block)
+            case Echo(block):
+                self.on_echo(sender, block)
+            case _:
+                super().on_message(sender, message)
+
+    def may_vote(self, block: Block) -> bool:
+        """The voting rule: the block extends one of the longest notarized chains that this node has seen."""
+        return self.heights.get(block.parent) == self.height and block.parent < block.id
+
+    def vote(self) -> None:
+        """Vote for the first proposal of the current epoch, as soon as the voting rule allows it."""
+        block = self.proposals.get(self.epoch)
+        has_voted = self.me.name in self.votes.get(self.epoch, {})
+        if block is not None and not has_voted and self.may_vote(block):
+            self.announce(Vote(block))
+
+    def on_vote(self, voter: str, block: Block) -> None:
+        votes = self.votes.setdefault(block.id, {})
+        votes.setdefault(voter, block)
+        if list(votes.values()).count(block) >= self.quorum_size():
+            self.echo(block)
+
+    def echo(self, block: Block) -> None:
+        """Tell all nodes, once, that the block has a quorum."""
+        if self.me.name not in self.echoes.get(block.id, {}):
+            self.announce(Echo(block))
+
+    def on_echo(self, sender: str, block: Block) -> None:
+        echoes = self.echoes.setdefault(block.id, {})
+        echoes.setdefault(sender, block)
+        if list(echoes.values()).count(block) > self.f:
+            self.echo(block)  # at least one correct node knows of the quorum
+        # Of 2f + 1 echoes, f + 1 reach every correct node, so all of them will notarize the block too.
+        if list(echoes.values()).count(block) > 2 * self.f and block.id not in self.blocks:
+            self.notarize(block)
+
+    def finalizes_parent(self, block: Block) -> bool:
+        """The finalization rule: the block, its parent and its grandparent are of consecutive epochs."""
+        parent = self.blocks[block.parent]
+        return parent.id == block.id - 1 and parent.parent == block.id - 2
+
+    def notarize(self, block: Block) -> None:
+        """Add a block that has a quorum of votes to the tree."""
+        final = [added.parent for added in self.add(block) if self.finalizes_parent(added)]
+        if final:
+            self.finalize(self.blocks[max(final)])
+        self.vote()

@@ -1,0 +1,193 @@
+"""Paxos, the replicated logs, and the leaderless registers."""
+
+import gostore as gs
+from tests.algorithms import replication_bugs as bugs
+from tests.algorithms.entry import Cost, Entry, sent
+from tests.algorithms.replication_trials import (
+    abd_trial,
+    dynamo_trial,
+    failovers,
+    log_trial,
+    partitions,
+    paxos_trial,
+    random_faults,
+)
+
+TITLE = "Consensus and replication"
+
+DELAY_S = 0.002
+LOG = "a linearizable state machine"
+BYZANTINE_LOG = "one order of commands, with f < n/3 Byzantine nodes"
+TWINS = {"byzantine": {"n1": "twins"}}
+
+
+def three_or_five(rng, size):
+    return min(size, rng.choice([3, 3, 5]))
+
+
+def cost_of(cluster, node, *request):
+    """Return the messages that one request causes in a cluster that is otherwise silent."""
+    before = sent(cluster)
+    cluster.ask_sync(node, *request)
+    cluster.sleep_sync(0.1)
+    return sent(cluster) - before
+
+
+def measure_paxos():
+    for n in (3, 4, 7):
+        with gs.simulate(gs.algorithms.Paxos, n, latency=DELAY_S) as cluster:
+            yield Cost(cost_of(cluster, "n1", "propose", 1), 5 * (n - 1))
+
+
+def measure_leader(name):
+    def measure():
+        for n in (3, 4, 7):
+            with gs.simulate(gs.role(getattr(gs.algorithms, name), timeout_s=100), n, latency=DELAY_S) as cluster:
+                cluster.ask_sync("n1", "write", 0, timeout_s=1000)
+                cluster.sleep_sync(1)  # the next heartbeat is still 19 s away
+                leader = cluster.instances()["n1"].leader
+                follower = next(node for node in cluster.nodes if node != leader)
+                yield Cost(cost_of(cluster, leader, "write", 1), 2 * (n - 1))
+                yield Cost(cost_of(cluster, follower, "write", 2), 2 * (n - 1) + 2)
+
+    return measure
+
+
+def measure_abd():
+    for n in (3, 4, 7):
+        with gs.simulate(gs.algorithms.ABD, n, latency=DELAY_S) as cluster:
+            yield Cost(cost_of(cluster, "n1", "write", 1), 4 * (n - 1))
+            yield Cost(cost_of(cluster, "n2", "read"), 4 * (n - 1))
+
+
+def measure_dynamo():
+    for n in (3, 5):
+        with gs.simulate(gs.role(gs.algorithms.Dynamo, n=n), 7, latency=DELAY_S) as cluster:
+            owner = cluster.instances()["n1"].preference_list(repr("x"))[0]
+            yield Cost(cost_of(cluster, owner, "write", "x", 1), 4 * (n - 1))
+            yield Cost(cost_of(cluster, owner, "read", "x"), 2 * (n - 1))
+
+
+def measure_streamlet():
+    for n in (4, 7):
+        with gs.simulate(gs.algorithms.Streamlet, n, latency=DELAY_S) as cluster:
+            messages = cost_of(cluster, "n2", "write", 1)
+            blocks = cluster.instances()["n1"].height
+            yield Cost(messages, (n - 1) + blocks * (2 * n + 1) * (n - 1))
+
+
+def measure_nakamoto():
+    for n in (2, 5):
+        with gs.simulate(gs.algorithms.Nakamoto, n, latency=1e-6) as cluster:
+            cluster.ask_sync("n1", "write", 1)
+            blocks = len(cluster.instances()["n1"].blocks) - 1
+            yield Cost(sent(cluster), (n - 1) + blocks * (n - 1))
+
+
+ENTRIES = [
+    Entry(
+        name="Paxos",
+        guarantee="consensus, if a minority crashes",
+        cost="5(n - 1) messages",
+        measure=measure_paxos,
+        trial=paxos_trial,
+        nodes=three_or_five,
+        latency_s=0.2,
+        mistakes=(bugs.PaxosIgnoresPromises, bugs.PaxosNeverSaves),
+        planted_bugs=(bugs.PaxosIgnoresPromises, bugs.PaxosNeverSaves),
+    ),
+    Entry(
+        name="Raft",
+        guarantee=LOG,
+        cost="2(n - 1) messages per request",
+        measure=measure_leader("Raft"),
+        trial=log_trial(failovers, random_faults),
+        nodes=three_or_five,
+        latency_s=0.04,
+        mistakes=(bugs.RaftVotesForAnyLog,),
+        planted_bugs=(
+            bugs.RaftVotesForAnyLog,
+            bugs.RaftForgetsTerm,
+            bugs.RaftForgetsLog,
+            bugs.RaftChecksOnlyLength,
+            bugs.RaftExecutesDuplicates,
+        ),
+    ),
+    Entry(
+        name="MultiPaxos",
+        guarantee=f"{LOG}, with flexible quorums",
+        cost="2(n - 1) messages per request",
+        measure=measure_leader("MultiPaxos"),
+        trial=log_trial(failovers, random_faults),
+        nodes=three_or_five,
+        latency_s=0.04,
+        mistakes=(bugs.MultiPaxosIgnoresPromises,),
+        planted_bugs=(
+            bugs.MultiPaxosIgnoresPromises,
+            bugs.MultiPaxosForgetsVotes,
+            bugs.MultiPaxosWithDisjointQuorums,
+            bugs.MultiPaxosLearnsStaleVotes,
+        ),
+    ),
+    Entry(
+        name="ViewstampedReplication",
+        guarantee=LOG,
+        cost="2(n - 1) messages per request",
+        measure=measure_leader("ViewstampedReplication"),
+        trial=log_trial(failovers, random_faults),
+        nodes=three_or_five,
+        latency_s=0.04,
+        mistakes=(bugs.PrimaryKeepsOwnLog,),
+        planted_bugs=(
+            bugs.PrimaryKeepsOwnLog,
+            bugs.PrimaryTakesLongestLog,
+            bugs.ReplicaForgetsView,
+            bugs.ReplicaForgetsLog,
+        ),
+    ),
+    Entry(
+        name="ABD",
+        guarantee="a linearizable register without a leader",
+        cost="4(n - 1) messages per request",
+        measure=measure_abd,
+        trial=abd_trial,
+        nodes=three_or_five,
+        latency_s=0.1,
+        mistakes=(bugs.ABDWithoutWriteBack,),
+        planted_bugs=(bugs.ABDWithoutWriteBack, bugs.ABDStoresAnyVersion),
+    ),
+    Entry(
+        name="Dynamo",
+        guarantee="no overwritten value is read, if r + w > n",
+        cost="2(n - 1) messages per read, for n replicas",
+        measure=measure_dynamo,
+        trial=dynamo_trial,
+        latency_s=0.1,
+        mistakes=(bugs.DynamoReadsOneReplica,),
+        planted_bugs=(bugs.DynamoReadsOneReplica, bugs.DynamoIgnoresContext),
+    ),
+    Entry(
+        name="Streamlet",
+        guarantee=BYZANTINE_LOG,
+        cost="(2n + 1)(n - 1) messages per block",
+        measure=measure_streamlet,
+        trial=log_trial(partitions, random_faults, byzantine=["n1"], timeout_s=10),
+        nodes=4,
+        real_nodes=4,
+        latency_s=0.04,
+        options=TWINS,
+        mistakes=(bugs.StreamletFinalizesAtOnce,),
+        planted_bugs=(bugs.StreamletWithSmallQuorums, bugs.StreamletFinalizesAtOnce, bugs.StreamletVotesForAnyChain),
+        sampling={"seed": 1, "max_states": 5_000},
+    ),
+    Entry(
+        name="Nakamoto",
+        guarantee="one order of commands, with high probability",
+        cost="n - 1 messages per block",
+        measure=measure_nakamoto,
+        trial=log_trial(random_faults, random_faults, timeout_s=10),
+        latency_s=0.04,
+        mistakes=(bugs.NakamotoTrustsOneBlock,),
+        planted_bugs=(bugs.NakamotoTrustsOneBlock, bugs.NakamotoPrefersOwnChain, bugs.NakamotoFollowsLatestBlock),
+    ),
+]
