@@ -441,7 +441,7 @@ def test_statistics_diagrams_and_graphs_show_and_hide_layers():
         cluster.sleep_sync(1)
         assert cluster.totals_sync()["messages"]["Reliable/BestEffort/Data"]["sent"] == 12
         assert "BestEffort: Data(origin=n1" in cluster.space_time().text()
-        assert list(cluster.attributes_sync()["n2"]) == ["sent", "delivered", "held", "below.seen"]
+        assert list(cluster.attributes_sync()["n2"]) == ["sent", "counts", "held", "below.seen"]
         assert "below.seen" in dict(cluster.graph().nodes["n2"]["attributes"])
         for hide in (Reliable, "Reliable", [Counter, Reliable]):
             totals = cluster.totals_sync(hide=hide)

@@ -41,7 +41,7 @@ class Fifo:
     def __init__(self, me):
         self.me = me
         self.sent = 0
-        self.delivered = dict.fromkeys(me.nodes(), 0)
+        self.counts = dict.fromkeys(me.nodes(), 0)
         self.held = {}
         self.below = me.use(Reliable, on_deliver=self.hold)
 
@@ -52,8 +52,8 @@ class Fifo:
 
     def hold(self, data):
         self.held[data.origin, data.number] = data.payload
-        while (key := (data.origin, self.delivered[data.origin] + 1)) in self.held:
-            self.delivered[data.origin] += 1
+        while (key := (data.origin, self.counts[data.origin] + 1)) in self.held:
+            self.counts[data.origin] += 1
             self.me.deliver(self.held.pop(key))
 
 
@@ -61,7 +61,7 @@ class FlatFifo:
     def __init__(self, me):
         self.me = me
         self.sent = 0
-        self.delivered = dict.fromkeys(me.nodes(), 0)
+        self.counts = dict.fromkeys(me.nodes(), 0)
         self.held = {}
         self.seen = set()
 
@@ -80,8 +80,8 @@ class FlatFifo:
         self.seen.add(data)
         self.broadcast(data)
         self.held[data.origin, data.number] = data.payload
-        while (key := (data.origin, self.delivered[data.origin] + 1)) in self.held:
-            self.delivered[data.origin] += 1
+        while (key := (data.origin, self.counts[data.origin] + 1)) in self.held:
+            self.counts[data.origin] += 1
             self.me.deliver(self.held.pop(key))
 
 
