@@ -114,8 +114,8 @@ def repeat_simulation(config: Setup, goal: Predicate | None, seed: int, limits: 
         if simulations.failed_cluster is None:
             simulations.run_model(seed + 1, 0)
     findings = Findings(bounds={"mode": "simulation", "seed": seed})
-    if (run := simulations.failed_cluster) is not None and run.violation is not None:
-        violation = run.violation._replace(hint="result.simulation is the cluster of this run.")
+    if (run := simulations.failed_cluster) is not None and run.finding is not None:
+        violation = run.finding._replace(hint="result.simulation is the cluster of this run.")
         return replace(findings, violation=violation, simulation=run.cluster)
     if (failed := simulations.failed) is not None:
         return replace(findings, counterexample=(failed.rules, failed.failure))
@@ -134,11 +134,11 @@ def _with_failure(findings: Findings, simulations: _Simulations, *, has_default_
     findings = replace(findings, simulation=run.cluster if run else None)
     if failed is not None and simulations.is_within_bounds(failed.timeouts):
         return replace(findings, counterexample=(failed.rules, failed.failure))
-    if run is not None and run.violation is not None:
-        subject, claim = f"a simulation {_describe_seed(run.cluster.seed)}", run.violation.text
+    if run is not None and run.finding is not None:
+        subject, claim = f"a simulation {_describe_seed(run.cluster.seed)}", run.finding.text
         if simulations.is_within_bounds(run.timeouts):
             hint = f"Only {subject} shows this, so there are no steps; see result.simulation."
-            return replace(findings, violation=run.violation._replace(hint=hint), covered=None)
+            return replace(findings, violation=run.finding._replace(hint=hint), covered=None)
     elif failed is not None:
         subject, claim = f"a random execution {_describe_seed(failed.seed)}", failed.failure.what
     else:
@@ -191,10 +191,10 @@ class _Simulations:
                 continue
             if run.error is not None:
                 self._excuse(run.error, run.timeouts)
-            elif run.violation is not None and self.is_within_bounds(run.timeouts):
+            elif run.finding is not None and self.is_within_bounds(run.timeouts):
                 self.failed_cluster = run
                 return
-            elif run.violation is not None:
+            elif run.finding is not None:
                 self.failed_cluster = self.failed_cluster or run
 
     def _excuse(self, error: Exception, timeouts: Counter[str]) -> None:

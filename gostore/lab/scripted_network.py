@@ -8,14 +8,12 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 from collections.abc import Collection, Iterable
-from typing import Any, Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import NotSupported
-from gostore.explore.replay.director import ManualNetwork
 from gostore.protocol import LOSSY_FIFO
 from gostore.protocol.rounds import SYNCHRONOUS
-from gostore.sim.net import Host
-from gostore.sim.protocol_packets import SimProtocolMessage
+from gostore.sim.steering import SentMessage, SteeredNetwork
 
 STEP_S: Final = 0.002
 """The virtual time that follows a delivery. It exceeds the latency of a reply to a client."""
@@ -33,19 +31,6 @@ class Message(NamedTuple):
     data: bytes
 
 
-class _TimedNetwork(ManualNetwork):
-    """Also records when each message was sent."""
-
-    def __init__(self, sim: Any) -> None:
-        super().__init__()
-        self._sim = sim
-        self.sent_s: defaultdict[str, list[float]] = defaultdict(list)
-
-    def send(self, source: Host, target: Host, data: bytes) -> None:
-        self.sent_s[source.name].append(self._sim.now)
-        super().send(source, target, data)
-
-
 class ScriptedNetwork:
     """Holds every message of a simulated cluster, including those of a node to itself, until a check delivers it.
 
@@ -59,17 +44,15 @@ class ScriptedNetwork:
         if cluster.channels == LOSSY_FIFO:
             raise NotSupported("a scripted network does not keep lossy FIFO channels in order; use a search instead")
         self._cluster = cluster
-        self._usual = cluster.mail.carrier
-        self._manual = cluster.mail.carrier = _TimedNetwork(cluster.sim)
+        self._network = SteeredNetwork(cluster)
         self._held: list[Message] = []
         self._seen: dict[str, int] = {}
 
     def held(self, senders: Collection[str] | None = None, receivers: Collection[str] | None = None) -> list[Message]:
         """Return the messages that were neither taken nor dropped. Those of each sender are in the order of sending."""
-        for sender, sent in self._manual.sent.items():
-            for number in range(self._seen.get(sender, 0), len(sent)):
-                _, target, packet = sent[number]
-                self._held.append(Message(sender, number, target.name, cast(SimProtocolMessage, packet).parts[4]))
+        for sender, sent in self._network.sent.items():
+            for one in sent[self._seen.get(sender, 0) :]:
+                self._held.append(Message(sender, one.number, one.target.name, one.packet.parts[4]))
             self._seen[sender] = len(sent)
         return [
             message
@@ -86,11 +69,11 @@ class ScriptedNetwork:
 
     def age_s(self, message: Message) -> float:
         """Return the virtual time since a message was sent."""
-        return float(self._cluster.sim.now - self._manual.sent_s[message.sender][message.number])
+        return float(self._cluster.sim.now - self._sent(message).sent_s)
 
     def label_of(self, message: Message) -> str:
         """Return the label of a message, such as the name of its class."""
-        return cast(SimProtocolMessage, self._manual.sent[message.sender][message.number][2]).parts[3]
+        return self._sent(message).packet.parts[3]
 
     def drop(self, senders: Collection[str] | None = None, receivers: Collection[str] | None = None) -> None:
         """Lose the selected messages. Diagrams show them as lost."""
@@ -101,7 +84,7 @@ class ScriptedNetwork:
         for message in messages:
             if message.sender != message.receiver:  # those to itself end with a node's crash
                 self._cluster.faults.guard("loss", {})
-            self._lose(message, "loss")
+            self._network.drop(self._sent(message))
 
     def deliver(self, messages: Iterable[Message]) -> None:
         """Deliver messages from :meth:`take`, in order. A message that is delivered again arrives as a duplicate.
@@ -110,12 +93,12 @@ class ScriptedNetwork:
         that is down is lost.
         """
         for message in messages:
-            if (message.sender, message.number) in self._manual.consumed:
+            if not self._network.is_in_flight(self._sent(message)):
                 self._cluster.faults.guard("duplicate", {})
             if self._cluster.process_state(message.receiver).alive:
-                self._manual.deliver(message.sender, message.number)
+                self._network.deliver(self._sent(message))
             else:
-                self._lose(message, "down")
+                self._network.drop(self._sent(message), "down")
 
     async def settle(self) -> None:
         """Wait until the nodes have handled the delivered messages, finished their saves and sent their responses."""
@@ -130,12 +113,10 @@ class ScriptedNetwork:
     def release(self) -> None:
         """Lose the held messages, and let the cluster's usual network carry all later ones."""
         self.drop()
-        self._cluster.mail.carrier = self._usual
+        self._network.release()
 
-    def _lose(self, message: Message, reason: str) -> None:
-        source, target, packet = self._manual.sent[message.sender][message.number]
-        self._manual.consumed.add((message.sender, message.number))
-        self._cluster.sim.net.dropped(reason, source.index, target.index, packet)
+    def _sent(self, message: Message) -> SentMessage:
+        return self._network.sent[message.sender][message.number]
 
 
 class FifoNetwork(ScriptedNetwork):

@@ -12,6 +12,7 @@ import asyncio
 import copy
 import os
 import socket
+import time
 from collections import deque
 from collections.abc import Callable, Hashable, Sized
 from functools import partial
@@ -38,6 +39,7 @@ from gostore.protocol.neighbourhood import (
     on_graph,
     peers_from_wire,
 )
+from gostore.protocol.punctual_timer import PunctualTimer
 from gostore.protocol.request_identity import RequestId, RequestNumber
 from gostore.protocol.rounds import SYNCHRONOUS, needs_round
 from gostore.protocol.saved_value import begin_incarnation
@@ -60,6 +62,12 @@ JOURNAL_TIMEOUT_S: Final = 2.0
 """How long a failed node waits for its failure event to reach the journal before it exits, in seconds."""
 
 Take = tuple[str, int, int, float, str, bytes]
+
+_CLOCK_TICK_S_MAX: Final = 0.05
+"""The most by which the wall clock and the monotonic clock differ in measuring a duration, unless one is set."""
+
+_JUST_AFTER_S: Final = 1e-6
+"""The least time by which a timer is late. It exceeds the rounding of Unix times."""
 
 
 class Peers:
@@ -401,7 +409,11 @@ class ProtocolNode(StoppableNode):
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
         if self._channels == SYNCHRONOUS:
             return self.rounds.call_later(seconds, function, name)
-        return asyncio.get_running_loop().call_later(seconds, function, name)
+        loop = asyncio.get_running_loop()
+        if not seconds:
+            return loop.call_later(seconds, function, name)
+        left_s = partial(_left_s, time.monotonic() + seconds, time.time() + seconds)
+        return PunctualTimer(loop.call_later, seconds, left_s, partial(function, name))
 
     def asked(self) -> int:
         return self._last_request + self.rounds.turns
@@ -446,6 +458,15 @@ async def _serve(
             await node.wait_ended()
             await node.stop()
         return node.status_code
+
+
+def _left_s(steady_deadline_s: float, wall_deadline_s: float) -> float:
+    """Return the time until the machine's clocks are both past a deadline, or 0."""
+    left_s = steady_deadline_s - time.monotonic()
+    wall_left_s = wall_deadline_s - time.time()
+    if wall_left_s < left_s + _CLOCK_TICK_S_MAX:  # Otherwise the wall clock has been set back.
+        left_s = max(left_s, wall_left_s)
+    return max(left_s + _JUST_AFTER_S, 0.0)
 
 
 def _repeat(function: Callable[[], None]) -> None:

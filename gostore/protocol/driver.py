@@ -335,6 +335,8 @@ class Driver:
         match action:
             case Reply():
                 self._reply(action)
+            case SetTimer():
+                self._set_timer(action)
             case CancelTimer(name):
                 self._cancel(name)
             case Deliver(data):

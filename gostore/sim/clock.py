@@ -17,16 +17,22 @@ class SimClock:
     It reads ``base + (virtual time - since) * rate``. Monotonic time (``loop.time()``) is never affected.
     """
 
-    __slots__ = ("_base", "_rate", "_scheduler", "_since")
+    __slots__ = ("_base", "_rate", "_scheduler", "_since", "jumps_s")
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
         self._base = EPOCH_S + scheduler.now
         self._since = scheduler.now
         self._rate = 1.0
+        self.jumps_s = 0.0
+        """The sum of the amounts by which the clock has been set forward."""
 
     def wall_s(self) -> float:
         return self._base + (self._scheduler.now - self._since) * self._rate
+
+    @property
+    def rate(self) -> float:
+        return self._rate
 
     def jump(self, seconds: float) -> None:
         """Set the clock forward by ``seconds`` immediately, or back if ``seconds`` is negative."""
@@ -50,6 +56,7 @@ class SimClock:
         self._rebase(EPOCH_S + self._scheduler.now, 1.0)
 
     def _rebase(self, wall_s: float, rate: float) -> None:
+        self.jumps_s += wall_s - self.wall_s()
         self._base = wall_s
         self._since = self._scheduler.now
         self._rate = rate

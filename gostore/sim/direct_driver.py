@@ -73,7 +73,7 @@ class DirectDriver(Driver):
                 departs, latency_s = net.transit(link, source, target, packet)
                 scheduler.seq = seq = scheduler.seq + 1
                 heappush(scheduler.heap, (departs + latency_s, seq, _arrive, (source, target, link, packet, parts)))
-            elif type(action) is SetTimer:
+            elif type(action) is SetTimer and not wire._node.is_clock_read:
                 name, seconds = action
                 if name in self._timers:
                     self._cancel(name)

@@ -10,7 +10,7 @@ from gostore.check.deliveries import is_delivery_check
 from gostore.check.history import Outcome
 from gostore.check.models import NEVER_BLOCKING
 from gostore.check.planned_requests import PlannedRequest, parse_client_requests
-from gostore.check.predicates import subject_of
+from gostore.check.predicates import argument_of, subject_of
 from gostore.check.property_names import DEADLOCK_FREEDOM, describe_check, describe_property
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
@@ -20,6 +20,9 @@ from gostore.sim.specified_run import RunViolation, SpecifiedRun
 
 PATIENCE_S: Final = 120
 """The virtual time for which a client waits for a reply, and a healed run for ``eventually``."""
+
+STABLE_S: Final = 30
+"""The virtual time for which a predicate of ``eventually_always`` must stay true."""
 
 PAUSES_S: Final = (0.0, 0.005, 2.0)
 """The longest pause of a client before a request. Short pauses make requests race, and long ones let faults between."""
@@ -65,19 +68,28 @@ class FaultyRun(SpecifiedRun):
 
         ``expects_replies`` says that the requests were those of ``ask``, and that no fault excuses a missing reply.
         """
-        self.await_goals()
-        for _ in range(PATIENCE_S):
-            if self.open_goal is None:
-                break
-            self.cluster.sleep_sync(1)
-            self.check_state()  # A predicate may read a clock, and then change without a callback.
+        has_converged = self._await_convergence()
         self.apply_check()
-        if self.open_goal is not None:
+        if not has_converged and self.latest_miss is not None:
             if self.is_quiescent():
                 self.fail_open_goal()
-            subject = subject_of("eventually", self.open_goal)
-            return f"{subject} is still false {PATIENCE_S} s after the faults, while the nodes are busy"
+            goal = self.latest_miss.goal
+            subject = subject_of(argument_of(goal), goal)
+            return f"{subject} has not settled on true {PATIENCE_S} s after the faults, while the nodes are busy"
         return self._judge_replies() if expects_replies else ""
+
+    def _await_convergence(self) -> bool:
+        """Let the run go on until its goals are met, and return whether they are."""
+        began_s = self.cluster.sim.now
+        self.await_goals()
+        for _ in range(PATIENCE_S):
+            true_since_s = began_s if self.latest_miss is None else self.latest_miss.time_s
+            is_stable = self.spec.eventually_always is None or self.cluster.sim.now - true_since_s >= STABLE_S
+            if self.open_goal is None and is_stable:
+                return True
+            self.cluster.sleep_sync(1)
+            self.check_state()  # A predicate may read a clock, and then change without a callback.
+        return False
 
     def _judge_replies(self) -> str:
         spec = self.spec

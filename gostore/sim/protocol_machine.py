@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import logging
+import math
 from array import array
 from collections.abc import Callable
 from contextvars import Context
 from random import Random
-from typing import Any, Final, cast
+from typing import Any, Final, NamedTuple, cast
 
 from gostore.core.events import Events
 from gostore.env import Env, Tasks
@@ -22,6 +23,19 @@ COMPACT_FROM: Final = 100
 """The number of hosts after which the others begin with :class:`_FirstDraws` instead of a generator."""
 
 FIRST_DRAWS: Final = 24
+
+_TICK_S: Final = math.ulp(EPOCH_S)
+"""The precision of a wall clock, whose Unix time is a float."""
+
+_ROUNDING_S_MAX: Final = 20e-6
+"""The most by which a reading is rounded up to a deadline. A periodic timer gains up to a tick in each period."""
+
+
+class Deadline(NamedTuple):
+    """The readings of a machine's clocks from which a timer may fire. ``elapsed_s`` leaves out the jumps of a skew."""
+
+    elapsed_s: float
+    steady_s: float
 
 
 class _FirstDraws:
@@ -76,6 +90,10 @@ def _rng_after_seed(machine: ProtocolMachine) -> Random:
 class ProtocolMachine(SimNode):
     """A machine whose process is a protocol's driver, which runs in callbacks and has no main task."""
 
+    is_clock_read = False
+    """Whether the node has read a clock. Until then, it cannot tell whether a timer is early."""
+    _elapsed_min_s = _steady_min_s = -math.inf
+
     def __init__(self, world: ProtocolWorld, name: str, host: Host, processor: Processor, main: Main | None) -> None:
         super().__init__(world, name, host, processor, main)
         self._start_node = world.start_node
@@ -106,7 +124,32 @@ class ProtocolMachine(SimNode):
 
     def since_start_s(self) -> float:
         """Return the seconds since the cluster's start, by this machine's wall clock."""
-        return self.clock.wall_s() - EPOCH_S
+        self.is_clock_read = True
+        return max(self.clock.wall_s() - EPOCH_S, self._elapsed_min_s + self.clock.jumps_s)
+
+    def steady_s(self) -> float:
+        """Return the time on this machine's monotonic clock."""
+        self.is_clock_read = True
+        return max(self._scheduler.now, self._steady_min_s)
+
+    def deadline_after(self, seconds: float) -> Deadline:
+        """Return the first readings of the clocks that are after the deadline of a timer that is set now."""
+        elapsed_s = self.since_start_s() - self.clock.jumps_s + seconds
+        steady_s = self.steady_s() + seconds
+        next_tick_s = (math.floor(elapsed_s / _TICK_S) + 1) * _TICK_S
+        return Deadline(next_tick_s, steady_s + 2 * math.ulp(steady_s))
+
+    def reach(self, deadline: Deadline) -> float:
+        """Let the clocks show ``deadline`` if only rounding is in the way. Otherwise return the seconds until they do.
+
+        Correcting the readings rather than the time of the timer keeps the order of events of released seeds.
+        """
+        left_s = deadline.elapsed_s - (self.clock.wall_s() - EPOCH_S - self.clock.jumps_s)
+        if left_s > _ROUNDING_S_MAX:
+            return left_s / self.clock.rate
+        self._elapsed_min_s = max(self._elapsed_min_s, deadline.elapsed_s)
+        self._steady_min_s = max(self._steady_min_s, deadline.steady_s)
+        return 0.0
 
 
 class ProtocolWorld(World):

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import socket
 import weakref
 from collections.abc import Callable, Hashable, Iterable
 from contextvars import Context
 from dataclasses import dataclass, field
+from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
@@ -18,6 +20,7 @@ from gostore.env import Env, Tasks
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, MessageStamper, NodeCounters, Timer, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES, content_of
+from gostore.protocol.punctual_timer import PunctualTimer
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import unpack
 from gostore.sim.deferred import deferred
@@ -150,7 +153,7 @@ class NodeWire:
         self._scheduler = scheduler = self._net.scheduler
         self._noted = cluster.noted(place, node.incarnation)
         node.env.events = self._postmark = _Events(node.env, scheduler, cluster.events, cluster._model_bus)
-        self._driver = self._new_driver(Clock(self._node.since_start_s, self._loop.time))
+        self._driver = self._new_driver(Clock(self._node.since_start_s, self._node.steady_s))
         self._noted.driver = self._driver
         self.watch()
 
@@ -226,8 +229,14 @@ class NodeWire:
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
         if self._mail.rounds is not None and name == ROUND_TIMER:
             return self._mail.rounds.set_timer(self._host, seconds)
+        if self._node.is_clock_read and 0 < seconds < math.inf:
+            left_s = partial(self._node.reach, self._node.deadline_after(seconds))
+            return PunctualTimer(self._start_timer, seconds, left_s, partial(function, name))
+        return self._start_timer(seconds, function, name)
+
+    def _start_timer(self, seconds: float, *call: Any) -> Timer:
         scheduler = self._scheduler
-        return self._loop.start(PlainTimer(scheduler.now + seconds, (function, name), self._context, scheduler))
+        return self._loop.start(PlainTimer(scheduler.now + seconds, call, self._context, scheduler))
 
     def fault(self, to: str) -> LinkFault:
         return self._net.links.get(self._host.name, to).fault

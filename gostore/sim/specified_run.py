@@ -13,13 +13,14 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import fields
 from itertools import permutations, product
-from typing import Final, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 from gostore.check.planned_requests import PlannedRequest
 from gostore.check.predicates import (
+    EVENTUALLY_ALWAYS,
     Invariants,
     Predicate,
-    functions_in,
+    argument_of,
     name_of,
     satisfies,
     subject_of,
@@ -34,7 +35,7 @@ from gostore.sim.protocol_cluster import SimProtocolCluster
 _OF_CLUSTER: Final = ("protocol", "nodes", "others", "byzantine", "channels")
 _OF_RUN: Final = (
     "ask", "partition", "prune", "check", "consistency", "initial", "kinds", "always", "sometimes", "eventually",
-    "deadlock",
+    "eventually_always", "deadlock",
 )  # fmt: skip
 _OF_EXHAUSTIVE_SEARCH: Final = ("timers", "crashes", "symmetric", "fair_draws")
 """The fields that only bound or reduce a search. A violation in a run is real whatever they are."""
@@ -42,17 +43,21 @@ _OF_EXHAUSTIVE_SEARCH: Final = ("timers", "crashes", "symmetric", "fair_draws")
 ViolationKind = Literal["exception", "always", "check", "eventually", "deadlock", "missing delivery"]
 
 
-def refuse_unchecked_fields(spec: Specification, runner: str, respected: Collection[str] = ()) -> None:
-    """Raise :class:`ConfigError` if ``spec`` sets a field that neither a run nor its ``runner`` takes into account."""
+def unchecked_fields(spec: Specification, respected: Collection[str] = ()) -> dict[str, Any]:
+    """Return the fields that ``spec`` sets, and that neither a run nor its runner respects, with their defaults."""
     known = {*_OF_CLUSTER, *_OF_RUN, *_OF_EXHAUSTIVE_SEARCH, *respected}
     plain = Specification()
-    for field in fields(spec):
-        default = getattr(plain, field.name)
-        if field.name not in known and getattr(spec, field.name) != default:
-            raise ConfigError(
-                f"{runner} cannot check a specification with {field.name}=; use gs.explore, or leave the field out "
-                f"with spec.replace({field.name}={default!r})"
-            )
+    defaults = {field.name: getattr(plain, field.name) for field in fields(spec) if field.name not in known}
+    return {name: default for name, default in defaults.items() if getattr(spec, name) != default}
+
+
+def refuse_unchecked_fields(spec: Specification, runner: str, respected: Collection[str] = ()) -> None:
+    """Raise :class:`ConfigError` for the first of the :func:`unchecked_fields`."""
+    for name, default in unchecked_fields(spec, respected).items():
+        raise ConfigError(
+            f"{runner} cannot check a specification with {name}=; use gs.explore, or leave the field out with "
+            f"spec.replace({name}={default!r})"
+        )
 
 
 class RunViolation(NamedTuple):
@@ -61,6 +66,13 @@ class RunViolation(NamedTuple):
     kind: ViolationKind
     name: str
     text: str
+    time_s: float
+
+
+class GoalMiss(NamedTuple):
+    """A time at which an awaited goal was false."""
+
+    goal: Predicate
     time_s: float
 
 
@@ -79,11 +91,14 @@ class SpecifiedRun:
         """An exception of the user's property, which has ended the run."""
         self.is_over = False
         self.reads_messages = bool(spec.message_functions)
+        self._reads_nodes = spec.reads_nodes
         self._has_started = False
         self._awaited_goals: list[Predicate] = []
+        self.open_goal: Predicate | None = None
+        """An awaited goal that is false. One of ``eventually`` is no longer awaited once it has been true."""
+        self.latest_miss: GoalMiss | None = None
         self._checked_effects = 0
-        if spec.reads_nodes:
-            cluster.watch_invariants(Invariants([lambda nodes: self.check_state()], (), lambda skipped: None))
+        cluster.watch_invariants(Invariants([lambda nodes: self.check_state()], (), lambda skipped: None))
 
     # the runner's choices
 
@@ -132,8 +147,10 @@ class SpecifiedRun:
         cluster = self.cluster
         if cluster.failures:
             self.fail("exception", "", str(cluster.failures[-1]))
+        if not self._reads_nodes:
+            return
         nodes = cluster.running_instances()
-        self._has_started |= len(nodes) == len(cluster.nodes)
+        self._has_started |= len(nodes) >= len(cluster.nodes)
         if self.is_over or not self._has_started or self.is_transient():
             return
         messages = cluster.messages_in_flight() if self.reads_messages else None
@@ -142,7 +159,7 @@ class SpecifiedRun:
             violation = self.checks.invariant(nodes, messages)
             if not violation:
                 self.checks.observe(nodes, messages, ("sometimes",))
-                self._awaited_goals = [goal for goal in self._awaited_goals if not self._is_true("eventually", goal)]
+                self._check_goals()
                 is_pruned = self.spec.prune is not None and self._is_true("prune", self.spec.prune)
         if self.is_over:
             return
@@ -170,19 +187,22 @@ class SpecifiedRun:
             self.fail("missing delivery" if ending else "check", self.spec.check_name, result.violation)
 
     def await_goals(self) -> None:
-        """Begin to wait for the predicates of ``eventually``, because the faults and requests are over."""
-        self._awaited_goals = list(functions_in(self.spec.eventually))
+        """Begin to evaluate ``eventually`` and ``eventually_always``, because the faults and requests are over."""
+        self._awaited_goals = list(self.spec.goals)
         self.check_state()
 
-    @property
-    def open_goal(self) -> Predicate | None:
-        """A predicate of ``eventually`` that has not been true since :meth:`await_goals`, or None."""
-        return next(iter(self._awaited_goals), None)
+    def _check_goals(self) -> None:
+        missed = [goal for goal in self._awaited_goals if not self._is_true(argument_of(goal), goal)]
+        lasting = [goal for goal in self._awaited_goals if argument_of(goal) == EVENTUALLY_ALWAYS]
+        self._awaited_goals = list(dict.fromkeys([*missed, *lasting]))
+        self.open_goal = next(iter(missed), None)
+        if self.open_goal is not None:
+            self.latest_miss = GoalMiss(self.open_goal, self.cluster.sim.now)
 
     def fail_open_goal(self) -> None:
         """Report :attr:`open_goal`, if there is one, in a run in which nothing is left to happen."""
         if (goal := self.open_goal) is not None:
-            text = f"{subject_of('eventually', goal)} is false, and nothing is left to happen"
+            text = f"{subject_of(argument_of(goal), goal)} is false, and nothing is left to happen"
             self.fail("eventually", name_of(goal), text)
 
     def fail_unanswered(self, kind: str) -> None:

@@ -3,41 +3,35 @@
 The nodes are live objects on simulated machines. Their timers, disks and random numbers are those of ``gs.simulate``,
 and the checkers those of ``gs.check``, so a run relies neither on the model's rules nor on its copies of states.
 
-The simulator's own faults would exceed what a search assumes: they bound neither delays nor duplicates, and a skewed
-clock does not affect timers. A run therefore has its own carrier of messages, and wraps each node's core.
+The simulator's own faults would exceed what a search assumes, since they bound neither delays nor duplicates. This
+module therefore chooses the fate of each message and the rate of each clock, and :class:`SpecifiedRun` judges the run.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from dataclasses import replace
-from itertools import count
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import contextmanager
 from random import Random
-from typing import Any, Final, Unpack, cast
+from typing import Any, Final
 
 from gostore.check.planned_requests import PlannedRequest
-from gostore.check.predicates import Predicate, name_of, satisfies, subject_of, violated_invariant
+from gostore.check.predicates import Predicate
 from gostore.core.errors import GoStoreError
 from gostore.explore.findings import FailureKind, Violation
 from gostore.explore.liveness.fair_model import WAITS_S
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import DOUBLES, Network
-from gostore.explore.sampling.conditions import QUANTUM_S, Conditions, DriftingClocks, quantized
+from gostore.explore.sampling.conditions import QUANTUM_S, Conditions, DriftingClocks, deadline_after, quantized
 from gostore.explore.search_config import Setup
 from gostore.explore.vacuity import NO_EXCEPTION
 from gostore.protocol.class_loading import Runnable, StartArguments
-from gostore.protocol.node import Action, Core, Send, SetTimer
+from gostore.protocol.node import Action, Core, Send
 from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
-from gostore.sim import simulate
 from gostore.sim.loop import Processor
-from gostore.sim.net import Host
-from gostore.sim.property_checks import PropertyChecks
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.protocol_process import deliver
-from gostore.testbed.protocol_cluster import PRINTED_MAX
+from gostore.sim.specified_run import SpecifiedRun, unchecked_fields
+from gostore.sim.steering import SentMessage, SteeredNetwork, SteeredNodes, TimerSetting
 from gostore.usercode.runtime.error_reports import quiet
 
 CALLBACKS_MAX: Final = 150
@@ -49,22 +43,30 @@ SLICE_CALLBACKS: Final = 25
 HORIZON_S: Final = 2.0**31
 """The virtual time at which a run ends. Up to here, floats have room for the quantum of time."""
 
+_RESPECTED_FIELDS: Final = ("clock_drift", "clock_resolution_s", "clock_ticks", "max_delay_s", "restarts")
+
+_FAILURE_KINDS: Final = {
+    "exception": FailureKind.EXCEPTION,
+    "always": FailureKind.INVARIANT,
+    "check": FailureKind.CHECK,
+    "eventually": FailureKind.LIVENESS,
+    "deadlock": FailureKind.DEADLOCK,
+    "missing delivery": FailureKind.MISSING_DELIVERY,
+}
+
 
 def can_simulate(config: Setup) -> bool:
     """Return whether a run can check ``config``. Asking for ``peek`` would change it, and ``start`` has no copy."""
-    return config.is_local and config.start is None and config.peek is None
+    return config.is_local and config.start is None and not unchecked_fields(config.spec, _RESPECTED_FIELDS)
 
 
-class ClusterRun:
+class ClusterRun(SpecifiedRun):
     """One run of ``config`` with any number of timeouts. It violates a ``goal`` only by ending without it.
 
     ``durations_s`` collects the durations of timers, to which later runs adapt their delays.
     """
 
     def __init__(self, config: Setup, goal: Predicate | None, seed: int, durations_s: set[float]) -> None:
-        self.violation: Violation | None = None
-        self.error: Exception | None = None
-        """An exception of the user's property, which has ended the run."""
         self.timeouts = Counter[str]()
         """The number of timers that have expired at each node."""
         self.config = config
@@ -72,29 +74,21 @@ class ClusterRun:
         self.rng = Random(seed)
         self.conditions = Conditions.drawn(self.rng, len(config.names), sorted(durations_s), isolates=bool(seed % 2))
         self.clocks = DriftingClocks(self.rng, config.spec.clock_drift or 0, 0.0, (0.0,) * len(config.names))
-        rules = config.rules(Network.of(config.channels), Budget())
+        self._channels = Network.of(config.channels)
+        rules = config.rules(self._channels, Budget())
         self.steering = rules.steering
         self.has_faults = self.steering.groups is not None
         self._monitor = rules.clients.monitor
-        self._goal = goal
-        self._reads_messages = bool(config.spec.message_functions)
-        self._checks = PropertyChecks(config.spec)
-        self._checked_effects = 0
         self._callbacks = 0
-        self._is_over = False
-        self._has_started = False
+        self._duplicates_left = DOUBLES
+        self._arrivals_s: dict[tuple[int, int], float] = {}
         self._slice_ended = asyncio.Event()
         self._outage = asyncio.Lock()
         self._tasks: list[asyncio.Task[None]] = []
-        self.cluster = self._new_cluster(seed)
-
-    def _new_cluster(self, seed: int) -> SimProtocolCluster:
-        config = self.config
-        programs: Any = {name: _Program(one, self) for name, one in zip(config.names, config.programs, strict=True)}
-        cluster: SimProtocolCluster = simulate(
+        cluster = _DriftingNodes(self).simulate(
             config.names,
-            protocol=programs[config.names[0]],
-            others=programs,
+            dict(zip(config.names, config.programs, strict=True)),
+            config.classes,
             channels=config.channels,
             seed=seed,
             virtual_s_max=2 * HORIZON_S,
@@ -102,14 +96,18 @@ class ClusterRun:
             hashed=False,
         )
         cluster.disable_recording()
-        cluster.classes = config.classes
-        cluster.printed = PRINTED_MAX  # The nodes' output appears only in the diagram.
         if config.channels != SYNCHRONOUS:
-            cluster.mail.carrier = _Carrier(self)
-        links = cluster.sim.net.links
-        links.default = replace(links.default, latency_s=0.0)  # Clients get their replies at once, as in a search.
-        cluster.always(lambda nodes: self._check_state())
-        return cluster
+            self._network = SteeredNetwork(cluster, self._plan_arrivals)
+        # If nothing is left to happen, a goal of either kind is violated only if it is false.
+        super().__init__(config.spec.replace(sometimes=None, eventually=goal, eventually_always=None), cluster)
+
+    @property
+    def finding(self) -> Violation | None:
+        """The violation of this run in the terms of a search, or None."""
+        if self.violation is None:
+            return None
+        name = NO_EXCEPTION if self.violation.kind == "exception" else self.violation.name
+        return Violation(_FAILURE_KINDS[self.violation.kind], name, self.violation.text)
 
     def perform(self, check_limits: Callable[[], None]) -> None:
         """Run the scenario, and stop the cluster. ``check_limits`` may end the run with an exception."""
@@ -118,11 +116,11 @@ class ClusterRun:
                 with self._reporting_failed_nodes():
                     self.cluster.start_sync()
                     self.cluster.run(self._begin())
-                    while not self._is_over:  # Each slice has further callbacks, or reaches the horizon.
+                    while not self.is_over:  # Each slice has further callbacks, or reaches the horizon.
                         self.cluster.run(self._run_slice())
                         check_limits()
             finally:
-                self._is_over = True
+                self.is_over = True
                 self.cluster.stop_sync()
 
     @contextmanager
@@ -133,13 +131,13 @@ class ClusterRun:
         except GoStoreError:
             if not self.cluster.failures:
                 raise
-            self._check_state()
+            self.check_state()
 
-    # the scenario
+    # the choices
 
     async def _begin(self) -> None:
-        scripts = [self._crash_nodes(), *map(self._send_requests, self.config.asks)]
-        self._tasks = [asyncio.create_task(script) for script in scripts]
+        clients = [self.send_requests(requests, 2 * HORIZON_S) for requests in self.config.asks]
+        self._tasks = [asyncio.create_task(script) for script in (self._crash_nodes(), *clients)]
 
     async def _run_slice(self) -> None:
         try:
@@ -147,19 +145,14 @@ class ClusterRun:
                 await self._slice_ended.wait()
             self._slice_ended.clear()
         except TimeoutError:
-            self._check_effects()
+            self.check_effects()
             self._check_end()
-            self._end()
+            self.end()
 
-    async def _send_requests(self, requests: Sequence[PlannedRequest]) -> None:
-        for client, node, kind, args in requests:
-            await asyncio.sleep(self.conditions.pause_s(self.rng))
-            async with self._outage:
-                name = self.config.names[node]
-                if not self.cluster.process_state(name).alive:
-                    return
-            with suppress(GoStoreError):  # The history has the outcome.
-                await self.cluster.ask(name, kind, *args, client=client, timeout_s=2 * HORIZON_S)
+    async def wait_to_send(self, request: PlannedRequest) -> bool:
+        await asyncio.sleep(self.conditions.pause_s(self.rng))
+        async with self._outage:
+            return self.cluster.process_state(self.config.names[request.node]).alive
 
     async def _crash_nodes(self) -> None:
         for _ in range(self.config.spec.crashes):
@@ -170,11 +163,28 @@ class ClusterRun:
             self.has_faults = True
             async with self._outage:
                 await self.cluster.faults.power_cut(name)
-                self._check_state()
-                if not self.config.spec.has_final_crashes:
+                self.check_state()
+                if not self.spec.has_final_crashes:
                     await asyncio.sleep(self.conditions.pause_s(self.rng))
                     with self._reporting_failed_nodes():
                         await self.cluster.faults.restart(name)
+
+    def _plan_arrivals(self, message: SentMessage) -> None:
+        """Delay, lose or duplicate a new message, as the conditions of the run say."""
+        link = self.config.names.index(message.source.name), self.config.names.index(message.target.name)
+        delays_s = self.conditions.delays_s(self.rng, self._channels, link, message.sent_s, self.spec.max_delay_s)
+        if self.steering.has_lossy_queues and self.conditions.loses(self.rng, link, message.sent_s):
+            delays_s = []
+        del delays_s[1 + self._duplicates_left :]
+        self._duplicates_left -= len(delays_s[1:])
+        self.has_faults |= len(delays_s) != 1
+        if not delays_s:
+            self._network.drop(message)
+        for copy, delay_s in enumerate(delays_s, 1):
+            arrival_s = message.sent_s + delay_s
+            if self._channels is Network.FIFO:
+                arrival_s = self._arrivals_s[link] = max(arrival_s, self._arrivals_s.get(link, 0))
+            self._network.deliver_at(arrival_s, message, keeps_copy=copy < len(delays_s))
 
     def admit_callback(self, node: int, deadline_s: float | None = None) -> bool:
         """Set the clocks for an event at ``node``, and return whether the run goes on. A timer has a deadline."""
@@ -182,200 +192,111 @@ class ClusterRun:
         if not self._callbacks % SLICE_CALLBACKS:
             self._end_slice()
         if deadline_s is not None or self._callbacks > CALLBACKS_MAX:
-            self._check_effects()  # before another timeout is counted
+            self.check_effects()  # before another timeout is counted
         if self._callbacks > CALLBACKS_MAX:
-            self._end()
+            self.end()
         if deadline_s is None:
             self.clocks.advance(quantized(max(self.cluster.sim.now, self.clocks.now_s)) + QUANTUM_S)
         else:
             self.clocks.advance_to_deadline(node, deadline_s)
         # A message that is about to be handled is neither in flight nor at its node.
-        if self.config.spec.is_timed and not self._reads_messages:
-            self._check_state()
-        return not self._is_over
+        if self.spec.is_timed and not self.reads_messages:
+            self.check_state()
+        return not self.is_over
 
     def _end_slice(self) -> None:
         self.cluster.sim.client().loop.call_soon(self._slice_ended.set)
 
-    def _end(self) -> None:
-        self._is_over = True
+    def end(self) -> None:
+        super().end()
         self._end_slice()
 
-    # the properties
+    # when the properties apply
 
-    def _fail(self, kind: FailureKind, name: str, text: str) -> None:
-        if not self._is_over:
-            self.violation = Violation(kind, name, text)
-            self._end()
+    def is_transient(self) -> bool:
+        # On lossy channels, a search takes a crash and its restart as one step.
+        are_up = len(self.cluster.running_instances()) == len(self.config.names)
+        is_restarting = self.spec.channels == "lossy" and self.spec.restarts and not are_up
+        return is_restarting or super().is_transient()
 
-    @contextmanager
-    def _evaluating(self) -> Iterator[None]:
-        try:
-            yield
-        except Exception as error:  # The caller decides whether the property had to be defined here.
-            self.error = error
-            self._end()
-
-    def _check_state(self) -> None:
-        cluster, spec = self.cluster, self.config.spec
-        if cluster.failures:
-            self._fail(FailureKind.EXCEPTION, NO_EXCEPTION, str(cluster.failures[-1]))
-        nodes = cluster.running_instances()
-        are_up = len(nodes) == len(self.config.names)
-        self._has_started |= are_up
-        is_transient = cluster.is_within_round or (spec.channels == "lossy" and spec.restarts and not are_up)
-        if self._is_over or is_transient or not self._has_started:
-            return
-        messages = cluster.messages_in_flight() if self._reads_messages else None
-        with self._evaluating():
-            if violation := self._checks.invariant(nodes, messages):
-                self._fail(FailureKind.INVARIANT, violated_invariant(violation), str(violation))
-            elif spec.prune is not None and satisfies("prune", spec.prune, nodes, spec.names, messages):
-                self._check_effects()
-                self._end()
-
-    def _check_effects(self) -> None:
-        """Check the replies and deliveries for safety, if there are new ones."""
-        if self.config.check is None:
-            return
-        effects = len(self.cluster.deliveries) + sum(operation.finished for operation in self.cluster.history)
-        if self._is_over or effects == self._checked_effects or self._monitor.checks_only_at_end:
-            return
-        self._checked_effects = effects
-        with self._evaluating():
-            if (result := self._checks.find_violation(self.cluster)) is not None:
-                self._fail(FailureKind.CHECK, self.config.spec.check_name, result.violation)
+    def check_effects(self) -> None:
+        if not self._monitor.checks_only_at_end:
+            super().check_effects()
 
     def _check_end(self) -> None:
         """Check what must be true if nothing is left to happen but the passing of time."""
-        cluster, goal, name = self.cluster, self._goal, self.config.spec.check_name
-        timers = {timer for driver in cluster.drivers().values() for timer, _ in driver.timers_left()}
-        waiting = [operation for operation in cluster.history if not operation.finished]
+        waiting = [operation for operation in self.cluster.history if not operation.finished]
         is_pausing = sum(not task.done() for task in self._tasks) > len(waiting)
-        if self._is_over or is_pausing or timers - {ROUND_TIMER} or cluster.under_way():
+        if self.is_over or is_pausing or not self.is_quiescent():
             return
-        with self._evaluating():
-            if not self._reaches_goal() and goal is not None:
-                text = f"{subject_of('eventually', goal)} is false, and nothing is left to happen"
-                self._fail(FailureKind.LIVENESS, name_of(goal), text)
-            if self.has_faults or not self._monitor.checks_end:
+        self._await_goal()
+        self.fail_open_goal()
+        if self.is_over or self.has_faults or not self._monitor.checks_end:
+            return
+        if self._monitor.checks_requests and waiting:
+            self.fail_unanswered(waiting[0].kind)
+        else:
+            self.apply_check(self._monitor)
+
+    def _await_goal(self) -> None:
+        """Let time pass without events, until the goal is true. Invariants apply meanwhile."""
+        idle_since_s = self.clocks.now_s
+        self.await_goals()
+        for seconds in WAITS_S if self.spec.is_timed else ():
+            if self.spec.eventually is not None and self.open_goal is None:
                 return
-            if self._monitor.checks_requests and waiting:
-                self._fail(FailureKind.DEADLOCK, name, f"the request {waiting[0].kind} is never answered")
-            elif (result := self._checks.find_violation(cluster, self._monitor)) is not None:
-                self._fail(FailureKind.MISSING_DELIVERY, name, result.violation)
-
-    def _reaches_goal(self) -> bool:
-        """Let time pass without events, and return whether the goal is true meanwhile. Invariants apply too."""
-        idle_since_s, nodes = self.clocks.now_s, self.cluster.running_instances()
-        for seconds in WAITS_S if self.config.spec.is_timed else (0.0,):
             self.clocks.advance(idle_since_s + quantized(seconds))
-            self._check_state()
-            if self._goal is not None and satisfies("eventually", self._goal, nodes, self.config.names, []):
-                return True
-        return False
+            self.check_state()
 
 
-class _Carrier:
-    """Delays, loses and duplicates the messages of a run, as its conditions say."""
-
-    own = True
+class _DriftingNodes(SteeredNodes):
+    """The nodes of ``run``: their timers follow their drifting clocks, and they ignore events once the run is over."""
 
     def __init__(self, run: ClusterRun) -> None:
+        super().__init__()
         self._run = run
-        self._network = Network.of(run.config.channels)
-        self._duplicates_left = DOUBLES
-        self._in_flight: dict[int, tuple[Host, Host, bytes]] = {}
-        self._serials = count()
-        self._arrivals_s: dict[tuple[Host, Host], float] = {}
+        self._is_at_deadline = False
+        self._indexes = {name: index for index, name in enumerate(run.config.names)}
 
-    def send(self, source: Host, target: Host, data: bytes) -> None:
-        run, scheduler = self._run, source.net.scheduler
-        link = run.config.names.index(source.name), run.config.names.index(target.name)
-        delays_s = run.conditions.delays_s(run.rng, self._network, link, scheduler.now, run.config.spec.max_delay_s)
-        if run.steering.has_lossy_queues and run.conditions.loses(run.rng, link, scheduler.now):
-            delays_s = []
-        del delays_s[1 + self._duplicates_left :]
-        self._duplicates_left -= len(delays_s[1:])
-        run.has_faults |= len(delays_s) != 1
-        if not delays_s:
-            source.net.dropped("loss", source.index, target.index, data)
-        for delay_s in delays_s:
-            arrival_s = scheduler.now + delay_s
-            if self._network is Network.FIFO:
-                arrival_s = self._arrivals_s[source, target] = max(arrival_s, self._arrivals_s.get((source, target), 0))
-            serial = next(self._serials)
-            self._in_flight[serial] = source, target, data
-            scheduler.at(arrival_s, self._arrive, serial)
+    def read_clock(self, node: str) -> float:
+        if self._is_at_deadline:  # Only a callback that looks sees that its timer is late, so the others stay on time.
+            self._is_at_deadline = False
+            self._run.clocks.step_past_deadline()
+        return self._run.clocks.values_s[self._indexes[node]]
 
-    def _arrive(self, serial: int) -> None:
-        source, target, data = self._in_flight.pop(serial)
-        deliver(target, source, data)
+    def delay_timer(self, node: str, name: Hashable, setting: TimerSetting) -> float:
+        if name == ROUND_TIMER or not setting.seconds:
+            return setting.seconds
+        self._run.durations_s.add(float(f"{setting.seconds:.1g}"))
+        due_s = self._run.clocks.time_of(self._indexes[node], setting.clock_s + setting.seconds)
+        return max(due_s - setting.set_s, 0.0)
 
-    def waiting(self) -> list[tuple[Host, Host, bytes]]:
-        return list(self._in_flight.values())
-
-
-class _Program:
-    """Wraps a protocol so that each of its nodes belongs to ``run``."""
-
-    def __init__(self, program: Runnable, run: ClusterRun) -> None:
-        self.name = program.name
-        self.source = program.source
-        self._program = program
-        self._run = run
-
-    def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
-        run, node = self._run, self._run.config.names.index(name)
-        run.cluster.sim.node(name).disk.sync_s = None  # Saves take no time.
+    def create_core(self, program: Runnable, node: str, peers: tuple[str, ...], start: StartArguments) -> Core:
+        self.cluster.sim.node(node).disk.sync_s = None  # Saves take no time.
         if start["life"] > 1:
-            run.admit_callback(node)
-        start["clock"] = lambda: run.clocks.values_s[node]
-        return cast(Core, _Core(self._program.core(name, peers, **start), run, node))
+            self._run.admit_callback(self._indexes[node])
+        return super().create_core(program, node, peers, start)
 
-
-class _Core:
-    """Wraps the core of ``node``: its timers follow its drifting clock, and it ignores events once the run is over."""
-
-    def __init__(self, core: Core, run: ClusterRun, node: int) -> None:
-        self._core = core
-        self._run = run
-        self._node = node
-        self._timers: dict[Hashable, tuple[float, float]] = {}
-        """The clock's value when each timer was set, and its duration."""
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._core, name)
-
-    def start(self) -> list[Action]:
-        return self._adapted(self._core.start())
-
-    def written(self) -> list[Action]:
-        return self._adapted(self._core.written())
-
-    def message(self, *args: Any) -> list[Action]:
-        return self._adapted(self._core.message(*args)) if self._run.admit_callback(self._node) else []
-
-    def request(self, *args: Any) -> list[Action]:
-        return self._adapted(self._core.request(*args)) if self._run.admit_callback(self._node) else []
-
-    def timer(self, name: Hashable) -> list[Action]:
-        set_s, seconds = self._timers.get(name, (0.0, 0.0))
-        if not self._run.admit_callback(self._node, set_s + seconds):
+    def handle(self, node: str, event: str, handler: Callable[..., list[Action]], *args: Any) -> list[Action]:
+        index = self._indexes[node]
+        if event in ("message", "request") and not self._run.admit_callback(index):
             return []
-        self._run.timeouts[self._core.name] += seconds > 0  # A timer of 0 s and the end of a round use no budget.
-        return self._adapted(self._core.timer(name))
+        if event == "timer" and not self._admit_timer(node, args[0]):
+            return []
+        actions = handler(*args)
+        self._is_at_deadline = False
+        return [action for action in actions if not self._is_cut(index, action)]
 
-    def _adapted(self, actions: list[Action]) -> list[Action]:
-        run, adapted = self._run, list[Action]()
-        for action in actions:
-            match action:
-                case SetTimer(name, seconds) if name != ROUND_TIMER:
-                    self._timers[name] = run.clocks.values_s[self._node], seconds
-                    run.durations_s.update([float(f"{seconds:.1g}")] if seconds else [])
-                    adapted.append(SetTimer(name, seconds / run.clocks.rates[self._node]))
-                case Send(to) if not run.steering.connects(self._node, run.config.names.index(to)):
-                    pass
-                case _:
-                    adapted.append(action)
-        return adapted
+    def _admit_timer(self, node: str, name: Hashable) -> bool:
+        run, index = self._run, self._indexes[node]
+        setting = self.timers.get((node, name))
+        if setting is None or name == ROUND_TIMER or not setting.seconds:  # these use no budget, and take no time
+            return run.admit_callback(index, 0.0)
+        if not run.admit_callback(index, deadline_after(setting.clock_s, setting.seconds)):
+            return False
+        run.timeouts[node] += 1
+        self._is_at_deadline = True
+        return True
+
+    def _is_cut(self, sender: int, action: Action) -> bool:
+        return isinstance(action, Send) and not self._run.steering.connects(sender, self._indexes[action.to])

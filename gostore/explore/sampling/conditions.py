@@ -104,6 +104,16 @@ class DriftingClocks:
         self.advance(self.time_of(node, deadline_s))
         self.values_s[node] = value_s
 
+    def step_past_deadline(self) -> None:
+        """Advance all clocks by a few microseconds, as if the timer that is due fired just after its deadline."""
+        self.advance(quantized(self.now_s) + 3 * QUANTUM_S)
+
+
+def deadline_after(clock_s: float, seconds: float) -> float:
+    """Return the first reading at which a timer that was set at ``clock_s`` is not early, also after rounding."""
+    deadline_s = clock_s + seconds
+    return deadline_s if deadline_s - clock_s >= seconds else math.nextafter(deadline_s, math.inf)
+
 
 def quantized(seconds: float) -> float:
     return math.floor(seconds / QUANTUM_S) * QUANTUM_S

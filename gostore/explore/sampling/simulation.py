@@ -19,7 +19,7 @@ from gostore.explore.model.global_state import GlobalState, Rules, Step, opening
 from gostore.explore.model.network import Network
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event, Outcome
-from gostore.explore.sampling.conditions import QUANTUM_S, Conditions, DriftingClocks, quantized
+from gostore.explore.sampling.conditions import QUANTUM_S, Conditions, DriftingClocks, deadline_after, quantized
 from gostore.explore.timing.exact_time import ExactTime, Instant
 
 OBSERVATIONS: Final = 4
@@ -202,7 +202,7 @@ class SimulatedRun:
     def _plan_effects(self, node: int, outcome: Outcome) -> None:
         for name, seconds in outcome.timers_set:
             duration_s = self._rng.uniform(shortest(seconds), longest(seconds))
-            self._deadlines_s[node, name] = self._clocks.values_s[node] + duration_s
+            self._deadlines_s[node, name] = deadline_after(self._clocks.values_s[node], duration_s)
         for message in self._rules.travelling(outcome.sent):
             self._send(message)
 

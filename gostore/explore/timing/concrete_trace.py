@@ -47,7 +47,7 @@ Row = dict[int, Rational]
 
 
 class _Margins(NamedTuple):
-    """The seconds by which strict constraints and the other comparisons must hold, and by which timers may be off."""
+    """The seconds by which strict constraints and the other comparisons must hold, and by which timers may be late."""
 
     strict_s: Fraction
     comparison_s: Fraction = Fraction(0)
@@ -63,6 +63,9 @@ _ATTEMPTS: Final = (
     _EXACT,
 )
 """Rounding can tip a comparison that holds exactly. Margins and powers of two avoid that where they are possible."""
+
+_LATE: Final = _Margins(Fraction(1, 2**21), timer_s=Fraction(TOLERANCE_S) / 2)
+"""The margins for an execution in which a timer fires just after its deadline."""
 
 
 class _Moment(NamedTuple):
@@ -111,7 +114,8 @@ def exact_counterexamples(
         cases = program.timing.cases(program.last.time, *invariant_test(rules, config.invariants, program.last))
         endings = [guards for guards, violation in cases if violation]
     for ending in endings:
-        for margins in _ATTEMPTS if program.solution(ending, _EXACT) is not None else ():
+        attempts = _ATTEMPTS if program.solution(ending, _EXACT) is not None else ()
+        for margins in (*attempts, _LATE) if program.has_late_timer else attempts:
             solution = program.solution(ending, margins)
             if solution is not None and (found := _execute(config, exact_rules, failure, program, solution)):
                 yield exact_rules, found
@@ -127,6 +131,7 @@ class _LinearProgram:
         self.opening = [step for step in steps if step.kind == StepKind.START]
         self.first_starts = rules.first_starts()
         self.moments: list[_Moment] = []
+        self.has_late_timer = False
         self._drift = exact(timing.zones.drift)
         self._presents = list(map(present_of, range(rules.count)))
         self._unknowns = count(len(steps) + 1)  # the first ones are the real durations
@@ -148,11 +153,15 @@ class _LinearProgram:
     def _take(self, walk: Walk, step: Step) -> None:
         rules, before, encoded = walk.rules, walk.state, walk.encode(step)
         self._pass_time()
+        exact_step = step
+        if step.clock is not None and step.clock.is_late:  # Its comparisons must hold for the real reading.
+            self.has_late_timer = True
+            exact_step = step._replace(clock=step.clock._replace(is_late=False))
         try:
             walk.take(step)
-            update = self.timing.update(rules, before, step, walk.state)
+            update = self.timing.update(rules, before, exact_step, walk.state)
         except ViolationFound:
-            update = ZoneUpdate(tuple(self.timing.conditions(rules, before, step)), ())
+            update = ZoneUpdate(tuple(self.timing.conditions(rules, before, exact_step)), ())
         values = self._apply(update)
         self.moments.append(_Moment(encoded, rules.outcome(before, step), self._real[self._presents[0]], values))
 
@@ -199,7 +208,8 @@ def _margin_of(constraint: Constraint, margins: _Margins) -> Rational:
     if constraint.is_strict:
         return margins.strict_s
     if VariableKind.DEADLINE in kinds:
-        return -margins.timer_s
+        is_overdue_bound = any(one.kind is VariableKind.DEADLINE and factor < 0 for one, factor in constraint.terms)
+        return -margins.timer_s if is_overdue_bound else 0  # a timer is never early
     return 0 if VariableKind.NEW_DEADLINE in kinds or constraint.is_real else margins.comparison_s
 
 

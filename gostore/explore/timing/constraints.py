@@ -66,6 +66,11 @@ class Constraint(NamedTuple):
         terms = tuple((variable, -factor) for variable, factor in self.terms)
         return Constraint(terms, -self.bound_ns, not self.is_strict, self.is_real)
 
+    def just_after(self, variable: TimeVariable) -> Constraint:
+        """Return the condition under which this one holds if ``variable`` is later by an infinitesimal amount."""
+        factor = dict(self.terms).get(variable)
+        return self._replace(is_strict=factor > 0) if factor else self
+
     def difference(self) -> tuple[TimeVariable, TimeVariable] | None:
         """Return ``(x, y)`` if the sum is ``x - y``. A zone can express only such a constraint."""
         match self.terms:

@@ -3,6 +3,10 @@
 The zone has a variable for each pending timer, for each clock reading that a node, a disk or a message holds and, with
 ``max_delay_s``, for each message in flight. It includes all that the passing of time makes of it, so time needs no step
 of its own. A step is enabled if some time in the zone satisfies its constraints.
+
+A timer expires exactly at its deadline, but a real one is a little late. So if its callback makes a comparison that the
+least delay would change, such as ``now - heard > PATIENCE``, the step has a second branch in which the reading is later
+by an infinitesimal amount. That changes only which comparisons are strict, so no delay accumulates in the zones.
 """
 
 from __future__ import annotations
@@ -56,6 +60,11 @@ class Evaluation(NamedTuple):
 def deadline_of(node: int, index: int) -> TimeVariable:
     """Return the variable for the pending timer ``index`` of ``node``."""
     return TimeVariable(VariableKind.DEADLINE, node, index)
+
+
+def _depends_on_lateness(outcome: Outcome, node: int) -> bool:
+    """Return whether a comparison in a callback of ``node`` may have another result a moment later."""
+    return any(guard.just_after(present_of(node)) != guard for guard, _ in (outcome.clock or NO_USE).guards)
 
 
 def _reply_to(client: int) -> TimeVariable:
@@ -123,34 +132,44 @@ class ContinuousTime(Timing):
                 use = outcome.clock or NO_USE
                 yield self._preconditions(rules, state, step, use), use, (timed._replace(draws=draws), outcome)
 
+        runs = [(guards, *result) for guards, result in self._possible_runs(state.time, run)]
+        if step.kind == StepKind.TIMER and any(_depends_on_lateness(outcome, step.node) for *_, outcome in runs):
+            for guards, (branch, outcome) in self._possible_runs(state.time, run, present_of(step.node)):
+                runs.append((guards, branch._replace(clock=branch.clock._replace(is_late=True)), outcome))
         seen = set()
-        for guards, (branch, outcome) in self._possible_runs(state.time, run):
+        for guards, branch, outcome in runs:
             if (guards, outcome.draws) not in seen:
                 seen.add((guards, outcome.draws))
                 self._note_visible_readings(outcome)
                 yield branch, outcome
 
     def _possible_runs(
-        self, zone: Zone, run: Callable[[frozenset[Constraint]], Iterable[tuple[Guards, ClockUse, T]]]
+        self,
+        zone: Zone,
+        run: Callable[[frozenset[Constraint]], Iterable[tuple[Guards, ClockUse, T]]],
+        late: TimeVariable | None = None,
     ) -> Iterator[tuple[Guards, T]]:
         """Yield each result that ``run`` can have at some time in ``zone``, with the constraints on that time.
 
         None is missed. Take any time, and a run that agrees with it on the first comparisons and assumes nothing else.
         If it disagrees on the next one, it has taken that as false, and the loop queues the run in which it is true.
+        The comparisons are made just after the variable ``late``, if there is one.
         """
         queue: list[frozenset[Constraint]] = [frozenset()]
         for assumed in queue:
             for given, use, result in run(assumed):
-                known = *given, *use.definitions
+                known = times = *given, *use.definitions
                 for guard, _ in use.guards:
-                    if guard not in assumed and self.zones.allows(zone, (*known, guard.negated())):
+                    condition = guard if late is None else guard.just_after(late)
+                    if guard not in assumed and self.zones.allows(zone, (*times, condition.negated())):
                         other = assumed.intersection(known) | {guard.negated()}
                         if other not in queue:
                             queue.append(other)
                     known = *known, guard
-                if not use.is_impossible and (not known or self.zones.allows(zone, known)):
+                    times = *times, condition
+                if not use.is_impossible and (not times or self.zones.allows(zone, times)):
                     self._note(use)
-                    yield known, result
+                    yield times, result
 
     def _preconditions(self, rules: Rules, state: GlobalState, step: Step, use: ClockUse) -> Guards:
         """Return when ``step`` can happen: a timer at its deadline, and a reading after those that precede it."""
@@ -232,7 +251,10 @@ class ContinuousTime(Timing):
     def conditions(self, rules: Rules, state: GlobalState, step: Step) -> list[Constraint]:
         """Return the constraints on the time of ``step``."""
         use = rules.outcome(state, step).clock or NO_USE
-        return [*self._preconditions(rules, state, step, use), *use.definitions, *(guard for guard, _ in use.guards)]
+        guards = [guard for guard, _ in use.guards]
+        if step.clock is not None and step.clock.is_late:
+            guards = [guard.just_after(present_of(step.node)) for guard in guards]
+        return [*self._preconditions(rules, state, step, use), *use.definitions, *guards]
 
     def update(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> ZoneUpdate:
         """Return what ``step``, which leads from ``before`` to ``after``, means for time."""

@@ -59,6 +59,8 @@ class ClockInput(NamedTuple):
     assumed: frozenset[Constraint] = frozenset()
     reserved: frozenset[TimeVariable] = frozenset()
     is_at_origin: bool = False
+    is_late: bool = False
+    """Whether a timer's callback reads its clock just after the deadline, instead of exactly at it."""
 
 
 @dataclass(frozen=True, slots=True)

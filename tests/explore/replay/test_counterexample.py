@@ -134,7 +134,7 @@ def test_a_replay_says_if_no_seed_gives_the_disks_of_the_search(monkeypatch):
 
     class OtherDisks(counterexample.Director):
         def perform(self):
-            self.disks["n2"] = b"never written"
+            self._nodes.disks["n2"] = b"never written"
             super().perform()
 
     monkeypatch.setattr(counterexample, "Director", OtherDisks)

@@ -1,0 +1,94 @@
+"""The nodes of a replayed counterexample, which have the clocks, the random numbers and the crashes of the search."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from gostore.explore.counterexample_token import Token
+from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
+from gostore.explore.model.transitions import Outcome
+from gostore.protocol.class_loading import Runnable, StartArguments
+from gostore.protocol.node import Action, Core, Write
+from gostore.protocol.state_observer import Observation
+from gostore.sim.steering import SteeredNodes, TimerSetting
+from gostore.testbed.state_history import StateHistory, observe
+
+
+@dataclass(slots=True)
+class Incarnation:
+    """The progress of one node since its latest start."""
+
+    answers: FixedRandom
+    latest: Callable[[], Observation]
+    events: int = 0
+    writes: int = 0
+    """The number of saves that have reached the disk."""
+    writes_of_step: int = 0
+    is_writing: bool = False
+
+
+class DirectedNodes(SteeredNodes):
+    """Holds every timer until it is fired, and lets a node halt in the middle of a callback's saves.
+
+    ``draws`` has the scripted random numbers of each node's index and incarnation.
+    """
+
+    def __init__(
+        self, token: Token, programs: Mapping[str, Runnable], draws: Mapping[tuple[int, int], Sequence[Any]]
+    ) -> None:
+        super().__init__()
+        self.clocks: dict[str, float] = {}
+        self.disks: dict[str, bytes | None] = {}
+        """What each node must find on its disk when it restarts."""
+        self.has_strayed = False
+        """Whether a node restarted with other disk contents than in the search, so that another seed is needed."""
+        self.halts: dict[str, Outcome] = {}
+        """Maps a node to the crash point at which it halts, for crashes that a timed power cut cannot hit."""
+        self.incarnations: dict[str, Incarnation] = {}
+        # The input logs lack the clocks and random numbers of the search, so the states are observed as the run goes.
+        self.states = StateHistory(programs=dict(programs))
+        self._names = list(programs)
+        self._token = token
+        self._draws = draws
+
+    def read_clock(self, node: str) -> float:
+        return self.clocks.get(node, 0.0)
+
+    def delay_timer(self, node: str, name: Hashable, setting: TimerSetting) -> None:
+        return None
+
+    def create_core(self, program: Runnable, node: str, peers: tuple[str, ...], start: StartArguments) -> Core:
+        if start["saved"] != self.disks.get(node):
+            self.has_strayed = True
+        index, life = self._names.index(node), start["life"]
+        script = self._draws.get((index, life), ())
+        start["rng"] = answers = FixedRandom(self._token.answers, index, first_unique_id(index, life), script)
+        core = super().create_core(program, node, peers, start)
+        self.incarnations[node] = Incarnation(answers, observe(core, program))
+        return core
+
+    def handle(self, node: str, event: str, handler: Callable[..., list[Action]], *args: Any) -> list[Action]:
+        incarnation = self.incarnations[node]
+        incarnation.answers.begin()
+        actions = self._until_halt(node, event, handler(*args))
+        self.states.add(node, self.cluster.sim.now, incarnation.latest(), is_start=event == "start", actions=actions)
+        incarnation.events += 1
+        incarnation.writes += event == "written"
+        if event == "written" or not incarnation.is_writing:
+            incarnation.is_writing = any(isinstance(action, Write) for action in actions)
+        return actions
+
+    def _until_halt(self, node: str, event: str, actions: list[Action]) -> list[Action]:
+        """Return those actions of an event that precede the crash point at which ``node`` is to halt, if any."""
+        cut = self.halts.get(node)
+        if cut is None:
+            return actions
+        incarnation = self.incarnations[node]
+        incarnation.writes_of_step = incarnation.writes_of_step + 1 if event == "written" else 0
+        if incarnation.writes_of_step == cut.write:
+            return []
+        if incarnation.writes_of_step == cut.write - 1 and not cut.withheld:
+            return [action for action in actions if not isinstance(action, Write)]
+        return actions

@@ -1,0 +1,137 @@
+"""Performs the single steps of a counterexample in a simulated cluster. A timer never fires before it is due."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final
+
+from gostore.explore.model.global_state import Step
+from gostore.explore.model.step import StepKind
+from gostore.explore.model.transitions import Outcome
+from gostore.explore.replay.directed_nodes import DirectedNodes
+from gostore.explore.search_config import Setup
+from gostore.explore.walk import Walk
+from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
+from gostore.sim.steering import SentMessage, SteeredNetwork
+
+STEP_S: Final = 0.01
+"""The virtual time between two steps, which lets the effects of the first one finish."""
+
+SETTLE_MAX: Final = 10_000
+ASK_TIMEOUT_S: Final = 1e6
+MOMENT_S: Final = 1e-6
+
+WAIT_S_MAX: Final = 600.0
+"""The longest virtual time of a wait, so that no request times out. The nodes' clocks show the whole wait."""
+
+
+class StepPerformer:
+    """Turns the steps of ``walk`` into deliveries, timers, requests and power cuts of the ``nodes``.
+
+    In all methods, ``sent`` is the token's name for the message of a step: (sender, index among its messages).
+    """
+
+    def __init__(self, config: Setup, nodes: DirectedNodes, walk: Walk) -> None:
+        self.requests: list[asyncio.Task[Any]] = []
+        self._config = config
+        self._nodes = nodes
+        self._walk = walk
+        self._cluster = nodes.cluster
+        self._network = SteeredNetwork(nodes.cluster)
+
+    def is_possible(self, step: Step, sent: Any) -> bool:
+        """Return whether the message or timer that ``step`` needs exists in the simulated cluster.
+
+        It may be missing if the simulation has diverged from the model checker's execution.
+        """
+        names = self._config.names
+        if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE):
+            return bool(sent[1] < len(self._network.sent.get(names[sent[0]], ())))
+        return step.kind != StepKind.TIMER or (names[step.node], step.what) in self._nodes.timers
+
+    async def perform(self, step: Step, sent: Any) -> None:
+        """Perform a step from the present state of the walk, and wait for its effects."""
+        rules, state = self._walk.rules, self._walk.state
+        outcome = rules.outcome(state, step)
+        name = self._config.names[step.node]
+        self._nodes.clocks[name] = rules.nodes.states[outcome.state].clock_s
+        self._nodes.disks[name] = rules.nodes.states[state.nodes[step.node]].disk
+        if rules.is_round_step(state, step) and not self._cluster.is_within_round:
+            self._cluster.note_round(has_ended=False)
+        if step.cut:
+            await self._take_until_crash(name, step, sent, outcome.cuts[abs(step.cut) - 1])
+        else:
+            await self._take(name, step, sent)
+        await self.settle()
+
+    async def settle(self) -> None:
+        """Wait until all saves are on disk and all replies have arrived."""
+        await asyncio.sleep(STEP_S)
+        for _ in range(SETTLE_MAX):
+            if not any(incarnation.is_writing for incarnation in self._nodes.incarnations.values()):
+                return
+            await asyncio.sleep(STEP_S)
+
+    async def cancel_requests(self) -> None:
+        for task in self.requests:
+            task.cancel()
+        await asyncio.gather(*self.requests, return_exceptions=True)
+
+    def _message(self, sent: Any) -> SentMessage:
+        sender, index = sent
+        return self._network.sent[self._config.names[sender]][int(index)]
+
+    async def _take(self, name: str, step: Step, sent: Any) -> None:
+        cluster = self._cluster
+        match step.kind:
+            case StepKind.MESSAGE | StepKind.DOUBLE:
+                self._network.deliver(self._message(sent), keeps_copy=step.kind == StepKind.DOUBLE)
+            case StepKind.LOSE:
+                # The loss may be the violation or its turning point, which needs an event.
+                has_event = self._config.sees_losses or self._config.channels == SYNCHRONOUS
+                self._network.drop(self._message(sent), has_event=has_event)
+            case StepKind.TIMER:
+                setting = self._nodes.timers[name, step.what]
+                await asyncio.sleep(max(setting.set_s + setting.seconds - cluster.sim.now, 0.0))
+                cluster.fire(name, step.what)
+            case StepKind.ROUND:
+                cluster.fire(name, ROUND_TIMER)
+            case StepKind.WAIT if timing := self._walk.rules.timing:
+                await asyncio.sleep(min(timing.wait_s(self._walk.state, step), WAIT_S_MAX))
+            case StepKind.REQUEST:
+                client = self._config.asks[step.what]
+                ask = client[sum(task.get_name() == client[0].client for task in self.requests)]
+                coroutine = cluster.ask(name, ask.kind, *ask.args, client=ask.client, timeout_s=ASK_TIMEOUT_S)
+                self.requests.append(asyncio.create_task(coroutine, name=ask.client))
+            case StepKind.CRASH | StepKind.RESTART:
+                if cluster.process_state(name).alive:
+                    await cluster.faults.power_cut(name)
+                    await asyncio.sleep(MOMENT_S)  # so that the diagram shows the crash before the restart
+                if step.kind == StepKind.RESTART:
+                    await cluster.faults.restart(name)
+
+    async def _take_until_crash(self, name: str, step: Step, sent: Any, cut: Outcome) -> None:
+        """Execute a step up to the save at which the node crashes (``cut``), and cut the node's power.
+
+        The node then restarts, unless the step leaves it down.
+        """
+        halts, incarnation = self._nodes.halts, self._nodes.incarnations[name]
+        events_before = incarnation.events
+        writes_before = incarnation.writes
+        if cut.withheld or step.kind == StepKind.RESTART:
+            halts[name] = cut
+        await self._take(name, step, sent)
+        if name in halts:
+            await self.settle()
+            del halts[name]
+        else:
+            for _ in range(SETTLE_MAX):
+                if incarnation.events > events_before and incarnation.writes - writes_before >= cut.write - 1:
+                    break
+                await asyncio.sleep(MOMENT_S)
+            await asyncio.sleep(MOMENT_S)  # let replies reach their clients
+        self._nodes.disks[name] = self._walk.rules.nodes.states[cut.state].disk
+        await self._cluster.faults.power_cut(name)
+        await asyncio.sleep(MOMENT_S)
+        if step.cut > 0:
+            await self._cluster.faults.restart(name)
