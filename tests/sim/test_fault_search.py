@@ -340,6 +340,24 @@ def test_liveness_is_judged_after_healing():
     assert "true in no run" in search(telling(is_deaf=True).replace(eventually=None, sometimes=all_know)).reason
 
 
+def test_a_goal_that_keeps_relapsing_is_not_eventually_always_true():
+    class Blinking:
+        is_on = False
+
+        def on_start(self):
+            self.on_timer("blink")
+
+        def on_timer(self, name):
+            self.is_on = not self.is_on
+            self.me.timer(name, 3)
+
+    search = partial(gs.search_faults, faults=[], seeds=1)
+    assert search(gs.Specification(Blinking, 1, eventually=lambda nodes: nodes["n1"].is_on))
+    assert "busy" in search(gs.Specification(Blinking, 1, eventually_always=lambda nodes: nodes["n1"].is_on)).reason
+    assert search(telling(repeats=True).replace(eventually=None, eventually_always=all_know))
+    assert search(telling(is_deaf=True).replace(eventually=None, eventually_always=all_know)).outcome == "violated"
+
+
 def test_no_state_behind_a_pruned_one_is_checked():
     assert gs.search_faults(DOORS.replace(prune=lambda nodes: nodes["n1"].is_inside), both_enter, seeds=1, faults=[])
 
