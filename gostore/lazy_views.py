@@ -17,11 +17,12 @@ from gostore.system.extras import how_to_install
 HOMES: Final = {
     "ClusterView": "gostore.viz.live.widget",
     "HistoryDiagram": "gostore.viz.history_diagram",
-    "Recording": "gostore.viz.live.journal_player",
+    "Recording": "gostore.viz.live.film_player",
     "Steps": "gostore.viz.debugger.step_player",
     "attribute_changes": "gostore.testbed.attribute_history",
     "graph_of": "gostore.viz.cluster.networkx_graph",
     "open_failure": "gostore.play.player",
+    "play_counterexample": "gostore.viz.live.film_player",
     "plot_cluster": "gostore.viz.figures",
     "repeat_run": "gostore.replay.recording_replay",
     "situations_of": "gostore.play.situation_table",

@@ -370,7 +370,7 @@ MOVED_MODULES: Final[dict[str, str]] = {
     "gostore.viz.past": "gostore.viz.cluster.recent_events",
     "gostore.viz.placed": "gostore.viz.widget_base",
     "gostore.viz.pump": "gostore.viz.live.periodic",
-    "gostore.viz.recording": "gostore.viz.live.journal_player",
+    "gostore.viz.recording": "gostore.viz.live.journal_film",
     "gostore.viz.sampling": "gostore.viz.live.event_downsampling",
     "gostore.viz.scene": "gostore.viz.cluster.view_model",
     "gostore.viz.scenes": "gostore.viz.live.lecture_demos",
@@ -406,6 +406,7 @@ MERGED_MODULES: Final[dict[str, str]] = {
     "gostore.fence": "gostore.recovery.fence",
     "gostore.play.request_discovery": "gostore.protocol.request_discovery",
     "gostore.recover": "gostore.recovery.quorum_loss",
+    "gostore.viz.live.journal_player": "gostore.viz.live.journal_film",
 }
 """The module that has taken over the content of each removed module."""
 
@@ -996,9 +997,8 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.viz.live.protocol_watch:Show": "gostore.viz.protocol_state.encodings:Show",
     "gostore.viz.live:Live": "gostore.viz.live.controller:LiveViewController",
     "gostore.viz.moment:Moment": "gostore.viz.cluster.state:DisplayState",
-    "gostore.viz.motion:Moments": "gostore.viz.cluster.animation:AnimationFrames",
     "gostore.viz.motion:in_turn": "gostore.viz.cluster.animation:animate_frames",
-    "gostore.viz.motion:words_in": "gostore.viz.cluster.animation:frame_signature",
+    "gostore.viz.motion:words_in": "gostore.viz.film.frames:frame_signature",
     "gostore.viz.page:Page": "gostore.viz.live.web_page:LiveViewServer",
     "gostore.viz.page:TRAITS": "gostore.viz.live.controller:TRAITS",
     "gostore.viz.past:Past": "gostore.viz.cluster.recent_events:RecentEvents",
@@ -1017,7 +1017,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.viz.protocol_state.state_picture:SKY": "gostore.viz.protocol_state.color_scale:SKY",
     "gostore.viz.pump:LoopPump": "gostore.viz.live.periodic:PeriodicLoopTask",
     "gostore.viz.pump:Pump": "gostore.viz.live.periodic:PeriodicThread",
-    "gostore.viz.recording:film_of": "gostore.viz.live.journal_player:build_playback",
+    "gostore.viz.recording:Recording": "gostore.viz.live.film_player:Recording",
     "gostore.viz.sampling:figure": "gostore.viz.live.event_downsampling:format_number",
     "gostore.viz.saving:checked": "gostore.viz.saving:check_image_path",
     "gostore.viz.scene:plural": "gostore.core.plural:plural",
@@ -1040,6 +1040,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.viz.svg:text_at": "gostore.viz.cluster.svg_text:text_at",
     "gostore.viz.svg:words_of": "gostore.viz.cluster.svg:picture_alt_text",
     "gostore.viz.why:answers_of": "gostore.viz.cluster.explanations:build_explanations",
+    "gostore.viz.widget:PictureView": "gostore.viz.film.picture_view:PictureView",
     "gostore.workloads.kafka:SHOWN_MAX": "gostore.workloads.kafka_checker:SHOWN_MAX",
     "gostore.workloads.network:Exponential": "gostore.workloads.network:ExponentialLink",
     "gostore.workloads.network:Uniform": "gostore.workloads.network:UniformLink",
@@ -1125,8 +1126,10 @@ EXPORTS: Final[dict[str, str]] = {
     "gostore.system.browser_stubs:BrowserPlaceholder": "gostore.system.cell_notices:Placeholder",
     "gostore.testbed.protocol_cluster:PRINTED_MAX": "gostore.testbed.run_records:PRINTED_MAX",
     "gostore.usercode.capture.module_collection:imported_in": "gostore.usercode.imported_code:imported_in",
+    "gostore.viz.cluster.animation:frame_signature": "gostore.viz.film.frames:frame_signature",
     "gostore.viz.cluster.svg:text_at": "gostore.viz.cluster.svg_text:text_at",
     "gostore.viz.cluster.view_model:plural": "gostore.core.plural:plural",
+    "gostore.viz.live.journal_player:Recording": "gostore.viz.live.film_player:Recording",
 }
 """The same for names that a module imported and listed in ``__all__``."""
 

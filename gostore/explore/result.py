@@ -154,6 +154,13 @@ class Exploration(Verdict):
         """Open the counterexample in the interactive player. Raises :class:`BadRequest` if there is none."""
         return self._shown("play").play()
 
+    def film(self, **encodings: Any) -> Any:
+        """Return the counterexample as a film: ``found.film().save("bug.html")``, or ``"bug.gif"``.
+
+        ``encodings`` are those of ``cluster.view()``. Raises :class:`BadRequest` if there is no counterexample.
+        """
+        return self._shown("film").replayed.film(**encodings)
+
     def space_time(self, **options: Any) -> Any:
         """Draw the counterexample as a space-time diagram. Raises :class:`BadRequest` if there is none."""
         if not self.violation and self.witness is not None:

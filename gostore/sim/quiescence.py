@@ -37,6 +37,11 @@ async def wait_quiet(cluster: SimProtocolCluster, timeout_s: float, *, timers: b
     return list(_activities(cluster, timers=timers))
 
 
+def is_quiet(cluster: SimProtocolCluster) -> bool:
+    """Return whether no message, request, save, round or timer is pending."""
+    return not any(_activities(cluster, timers=True))
+
+
 def _activities(cluster: SimProtocolCluster, *, timers: bool) -> Iterator[str]:
     under_way = cluster.under_way()
     examples = {label: f"from {sender} to {to}" for sender, to, label, _ in under_way}

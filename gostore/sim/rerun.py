@@ -13,12 +13,12 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
-from gostore.core.errors import GoStoreError, NotSupported
+from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.protocol.state_outline import fields_in
 from gostore.protocol.values import unpack
 from gostore.sim.intervention_log import INTERVENTIONS_MAX, NODES_MAX, Intervention
@@ -52,12 +52,33 @@ class Rerun(ProtocolControl):
         """Whether other code has advanced the cluster, which then no longer follows the first run."""
         return self._scheduler.count != self._left_at
 
+    @property
+    def has_interventions(self) -> bool:
+        """Whether a request or a fault of the first run is still to come."""
+        return bool(self._pending)
+
     def advance(self, seconds: float, until: Callable[[], bool] | None = None) -> None:
         self.run_to(min(self.now_s + seconds, self.end_s), until or (lambda: False))
 
     def run_to_step(self, step: int) -> None:
         """Stop right after a step, before the interventions that follow it."""
         self.run_to(self.end_s, lambda: self.steps >= step)
+
+    def run_to_fault_or_step(self, step: int) -> bool:
+        """Stop right after the next intervention that is no request, or after a step. Return whether one was left."""
+        before = self.steps
+
+        def is_done() -> bool:
+            return self.steps >= max(step, before + 1)
+
+        with self.lock, _unlogged_failures():
+            while self._pending and self._approach(self._pending[0], is_done):
+                intervention = self._pending.popleft()
+                self._apply(intervention, is_done)
+                if intervention.kind != "ask":
+                    return True
+            self._drive(self.end_s, is_done)
+        return self.steps > before
 
     def run_to(self, time_s: float, is_done: Callable[[], bool]) -> None:
         """Advance to ``time_s``, or until ``is_done()``, which is called after every callback."""
@@ -173,6 +194,18 @@ class StepIndex:
     def step_at(self, time_s: float) -> int:
         """Return the last step up to a time, or else the first."""
         return self.steps[max(bisect_right(self.steps, time_s, key=self._times.__getitem__) - 1, 0)]
+
+    def position_of(self, step: int) -> tuple[float, int]:
+        """Return the time of a step, and the number of steps and interventions up to it. Raises :class:`BadRequest`."""
+        if type(step) is not int or not 0 <= step <= self.last:
+            raise BadRequest(f"step must be an integer from 0 to {self.last:,}, got {step!r:.40}")
+        step = self.steps[bisect_left(self.steps, step)]
+        time_s = self._times[step]
+        return time_s, step + sum(one.time_s <= time_s and one.step < step for one in self._interventions)
+
+    def count_faults(self) -> int:
+        """Return the number of interventions other than requests."""
+        return sum(intervention.kind != "ask" for intervention in self._interventions)
 
     def step_from(self, step: int, distance: int) -> int | None:
         """Return the step that is ``distance`` stops after ``step``, or None if that is beyond the last."""

@@ -48,16 +48,21 @@ def save(svg: str, path: str | Path) -> Path:
         write_output(path, _IMAGE, svg)
         return path
     refuse_without("matplotlib", f"A {path.suffix} file", f'use save("{path.stem}.svg") here')
+    write_figure(figure_of(svg).savefig, path, dpi=PNG_DPI)
+    return path
+
+
+def figure_of(svg: str, dpi: int = 100) -> Figure:
+    """Return a matplotlib figure that shows an SVG document."""
     from matplotlib.figure import Figure
 
     root = ElementTree.fromstring(svg)  # noqa: S314 - we generated this SVG
     width, height = (float(number) for number in root.attrib["viewBox"].split()[2:])
-    figure = Figure(figsize=(width / PX_PER_INCH, height / PX_PER_INCH))
+    figure = Figure(figsize=(width / PX_PER_INCH, height / PX_PER_INCH), dpi=dpi)
     ax = figure.add_axes((0, 0, 1, 1), xlim=(0, width), ylim=(height, 0))
     ax.set_axis_off()
     draw(root, ax, ax.transData)
-    write_figure(figure.savefig, path, dpi=PNG_DPI)
-    return path
+    return figure
 
 
 def check_image_path(path: str | Path) -> Path:

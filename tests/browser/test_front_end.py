@@ -192,7 +192,7 @@ def test_states_are_told_by_shape_and_word(opened: Open, feed: ModuleType) -> No
     looks = {node.get_attribute("data-node"): node.get_attribute("data-look") for node in query(page, ".gs-node")}
     assert looks["n1"] == "ok"
     assert (looks["n4"], looks["n7"], looks["n9"], looks["n12"]) == ("suspect", "paused", "arriving", "gone")
-    labels = [node.get_attribute("aria-label") for node in query(page, ".gs-node")]
+    labels = [node.get_attribute("aria-description") for node in query(page, ".gs-node")]
     assert labels[0] == "n1, online, master"
     assert labels[3] == "n4, suspected"
     assert [chip.text for chip in query(page, ".gs-chip")] == [

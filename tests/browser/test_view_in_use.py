@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from gostore.viz.live.journal_player import build_playback
+from gostore.viz.live.film_player import Recording
 from tests.support.modules import load
 
 HERE = Path(__file__).parent
@@ -203,16 +203,16 @@ def test_a_recorded_run_lists_what_has_happened_so_far(
     for word in ("kill", "restart"):
         source.at_s += 10
         run.append(source.event("testbed", "fault", fault=word, arguments={"node": "n2"}))
-    film = build_playback(run)
-    page = opened({"picture": film["frames"][0]["picture"], "ring": {"owners": [], "arcs": []}, "film": film})
-    assert events(page) == ["n1, n2 and n3 are ready to serve"]
+    page = opened({name: getattr(Recording(run), name) for name in ("picture", "ring", "playback")})
     bar = query(page, ".gs-range")[0]
-    bar.send_keys(tools.Keys.PAGE_DOWN * 3)
-    assert events(page)[0] == "n2 is killed"
-    bar.send_keys(tools.Keys.PAGE_DOWN)
+    bar.send_keys(tools.Keys.END)
     assert len(events(page)) == 3
-    bar.send_keys(tools.Keys.PAGE_UP * 4)
-    assert len(events(page)) == 1
+    tools.wait_for(
+        "the frame before the restart", lambda: bar.send_keys(tools.Keys.ARROW_LEFT) or len(events(page)) < 3
+    )
+    assert events(page) == ["n2 is killed", "n1, n2 and n3 are ready to serve"]
+    bar.send_keys(tools.Keys.HOME)
+    assert events(page) == []
 
 
 def test_every_word_explains_itself_and_the_journal_adds_why(opened: Callable[..., Any], feed: ModuleType) -> None:

@@ -166,6 +166,13 @@ class CounterexampleReplay(ReplayResult):
         shown.setdefault("violation", events_of(self.cluster, self.about) or (last if self.violation else ()))
         return self.cluster.space_time(**shown)
 
+    def film(self, **encodings: Any) -> Any:
+        """Return a player that shows the steps on the nodes, with captions. Its ``save`` writes a page or a GIF.
+
+        ``encodings`` are those of ``cluster.view()``, such as ``color``.
+        """
+        return load_view("play_counterexample", "film")(self, **encodings)
+
     def __repr__(self) -> str:
         deviations = "; ".join(self._deviations()) if self.violation else ""
         return self._describe(deviations and f"But {deviations}.")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import cmath
 import math
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import combinations
@@ -24,14 +25,20 @@ LABELLED_MAX: Final = 150
 NAMED_LABELS_MAX: Final = 20
 """With more nodes, only the key has the name of a single label."""
 MESH_MAX: Final = 8
+TIMED_MAX: Final = 40
+NAMED_MESSAGES_MAX: Final = 10
+CLIENTS: Final = complex(LEFT_PX + 20, TOP_PX + 20)
 ARROW_COLORS: Final = (INK, TYPE_COLORS["light"][2], TYPE_COLORS["light"][5])
 
 Node = Mapping[str, Any]
 Segment = tuple[complex, complex]
+"""Points are complex numbers, in pixels."""
 
 
-def draw_protocol(picture: Picture, topology: Mapping[str, Any] | None) -> list[str]:
-    """Return the SVG elements. Points are complex numbers, in pixels."""
+def draw_protocol(
+    picture: Picture, topology: Mapping[str, Any] | None, pulses: Sequence[Sequence[Any]], *, has_motion: bool
+) -> list[str]:
+    """Return the SVG elements. With ``has_motion``, they include the timers and the messages in flight."""
     nodes = picture["nodes"]
     project = _projection(picture)
     points = {node["id"]: project(complex(node["x"], node["y"])) for node in nodes}
@@ -43,10 +50,54 @@ def draw_protocol(picture: Picture, topology: Mapping[str, Any] | None) -> list[
         parts.append(_stroke([wall], DROP, 3, 'stroke-dasharray="12 7"'))
     for arrows, color in reversed(list(zip(picture["arrows"], ARROW_COLORS, strict=False))):
         width = max(0.7, min(2.0, radius / 6)) / (2 if len(arrows["pairs"]) > 2 * len(nodes) else 1)
-        parts += _arrows([(points[a], points[b]) for a, b in arrows["pairs"]], radius, color, width)
+        parts += arrow_paths([(points[a], points[b]) for a, b in arrows["pairs"]], radius, color, width)
+    parts += _link_labels(topology, points)
     parts += [_disc(node, points[node["id"]], radius) for node in nodes]
     labels, remark = _labels(picture, points, radius)
-    return [*parts, *labels, *_key(picture, remark)]
+    messages: list[str] = []
+    if has_motion and "motion" in picture:
+        parts += _timers(picture["motion"]["timers"], points, radius)
+        messages += _messages(picture, pulses, points, radius)
+    return [*parts, *labels, *messages, *_key(picture, remark)]
+
+
+def _timers(timers: Mapping[str, Sequence[Any]], points: Mapping[str, complex], radius: float) -> Iterator[str]:
+    """Yield an arc around a node for each of its timers, which is as long as the time that is left."""
+    for node, own in timers.items() if len(points) <= TIMED_MAX else ():
+        for number, (_, left_s, full_s) in enumerate(own[: 3 if radius > 18 else 1]):
+            angle = math.tau * min(left_s / (full_s or 1), 1)
+            reach = radius * (1.14 + 0.12 * number)
+            arc = [points[node] + cmath.rect(reach, angle * part / 24 - math.pi / 2) for part in range(25)]
+            yield _stroke([arc], GONE if number else MUTED, radius * (0.06 if number else 0.1))
+
+
+def _messages(
+    picture: Picture, pulses: Sequence[Sequence[Any]], points: Mapping[str, complex], radius: float
+) -> Iterator[str]:
+    """Yield a drop for each message in flight, which points to the receiver and has the colour of its type."""
+    motion = picture["motion"]
+    colors = {label: color for (label, _), color in zip(picture["types"], TYPE_COLORS["light"], strict=False)}
+    flights = [(one["from"], one["to"], one["type"], one["progress"]) for one in motion["flights"]]
+    flights += motion["dots"]
+    flights += [(a, b, kind.removeprefix("type:"), 0.5) for a, b, kind, *_ in pulses if kind != "drop"]
+    size = 6.5 * max(0.3, min(1.0, radius / 22))
+    lanes: Counter[tuple[str, str, int]] = Counter()
+    named = set()
+    for sender, receiver, label, progress in flights:
+        start, end = points.get(sender, CLIENTS), points.get(receiver, CLIENTS)
+        unit = cmath.rect(1, cmath.phase(end - start))
+        lane = lanes[sender, receiver, round(6 * progress)]  # messages that travel together are drawn side by side
+        lanes[sender, receiver, round(6 * progress)] += 1
+        along = radius + (0.15 + 0.7 * progress) * (abs(end - start) - 2 * radius)
+        at = start + unit * (along - 1j * size * (1 + 2.2 * lane))
+        if sender == receiver:
+            at = end - 1.4 * radius - size * (1 + 2.2 * lane)
+        back = [at + unit * cmath.rect(size, math.radians(degrees)) for degrees in range(60, 301, 30)]
+        color = colors.get(label, MUTED)
+        yield f'<path data-message={quoteattr(label)} d="{_path([[at + 1.8 * size * unit, *back]])}Z" fill="{color}"/>'
+        if len(flights) <= NAMED_MESSAGES_MAX and (sender, label) not in named:
+            named.add((sender, label))
+            yield _backed_text(at.real, at.imag - size - 4, short(label, 16), color)
 
 
 def _projection(picture: Picture) -> Callable[[complex], complex]:
@@ -79,7 +130,13 @@ def _stroke(lines: Iterable[Sequence[complex]], color: str, width: float, more: 
     return path and f'<path d="{path}" fill="none" stroke="{color}" stroke-width="{width:.2g}" {more}/>'
 
 
-def _arrows(segments: Iterable[Segment], radius: float, color: str, width: float) -> list[str]:
+def cross_paths(points: Iterable[complex]) -> str:
+    """Return a cross at each point, which marks a fault."""
+    return _stroke([(at - arm, at + arm) for at in points for arm in (4 + 4j, 4 - 4j)], DROP, 2)
+
+
+def arrow_paths(segments: Iterable[Segment], radius: float, color: str, width: float) -> list[str]:
+    """Return arrows that end at the rims of discs of this radius."""
     shafts, heads, size = [], [], 2 + 3.4 * width
     for start, end in segments:
         unit = cmath.rect(1, cmath.phase(end - start))
@@ -97,7 +154,7 @@ def _links(
     if topology is None:
         yield _stroke(combinations(points.values(), 2) if len(points) <= MESH_MAX else (), LINE, 1)
     elif topology["directed"]:
-        yield from _arrows(working, radius, GONE, min(1.0, radius / 8))
+        yield from arrow_paths(working, radius, GONE, min(1.0, radius / 8))
     else:
         yield _stroke(working, GONE, max(0.15, min(0.8, 6 / math.sqrt(len(working) or 1))))
     faulty = [link for link in picture["links"] if link["look"] == "slow" or not picture["walls"]]
@@ -106,18 +163,22 @@ def _links(
     yield _stroke(segments, DROP, 1.5, 'stroke-dasharray="2 4"')
     crosses = [(a + b) / 2 for a, b in failed]
     crosses += [0.4 * points[link["a"]] + 0.6 * points[link["b"]] for link in faulty if link["look"] == "blocked"]
-    yield _stroke([(at - arm, at + arm) for at in crosses for arm in (4 + 4j, 4 - 4j)], DROP, 2)
-    for a, b, has_failed, label in links:
-        if label and not has_failed:
+    yield cross_paths(crosses)
+
+
+def _link_labels(topology: Mapping[str, Any] | None, points: Mapping[str, complex]) -> Iterator[str]:
+    """Yield the weights of the links. They are drawn after the arrows, which would strike through them."""
+    for a, b, has_failed, label in topology["links"] if topology else ():
+        if label and not has_failed and a in points and b in points:
             at = points[a] + (points[b] - points[a]) * (0.62 if topology and topology["directed"] else 0.5)
-            yield _backed_text(at.real, at.imag + 4, label, MUTED)
+            yield _backed_text(at.real, at.imag + 4, label, MUTED, opacity=1)
 
 
-def _backed_text(x: float, y: float, text: str, color: str) -> str:
+def _backed_text(x: float, y: float, text: str, color: str, opacity: float = 0.8) -> str:
     """Return centred text on a patch that fades the lines behind it."""
     width = 0.9 * LETTER_PX * len(text) + 2
     patch = f'x="{x - width / 2:.1f}" y="{y - 9.5:.1f}" width="{width:.1f}" height="12"'
-    return f'<rect {patch} fill="{PAPER}" fill-opacity="0.8"/>' + text_at(
+    return f'<rect {patch} fill="{PAPER}" fill-opacity="{opacity:g}"/>' + text_at(
         x, y, text, size=11, color=color, anchor="middle"
     )
 

@@ -7,6 +7,7 @@ winner of an election). A saved notebook stores this version next to the widget.
 from __future__ import annotations
 
 import math
+import textwrap
 from collections.abc import Mapping, Sequence
 from itertools import combinations
 from typing import Any, Final
@@ -14,6 +15,7 @@ from xml.sax.saxutils import escape, quoteattr
 
 from gostore.protocol.values import short
 from gostore.viz.cluster.animation import Moment, animate_frames
+from gostore.viz.cluster.message_svg import draw_pulses, draw_walkthrough, walkthrough_places
 from gostore.viz.cluster.protocol_svg import draw_protocol
 from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.cluster.view_model import Picture
@@ -31,6 +33,9 @@ ON_RING_MIN: Final = 31
 """With at least this many nodes, the nodes are drawn on the ring itself instead of inside it."""
 EVENTS_SHOWN: Final = 7
 LOG_CELLS_SHOWN: Final = 5
+HEADLINE_PX: Final = 30
+"""The further height of a picture with a headline, which has three lines."""
+HEADLINE_CHARACTERS: Final = 80
 
 TROUBLES: Final = ("suspect", "cut", "paused", "busy", "alone")
 TROUBLE: Final = "#b34e00"
@@ -51,47 +56,75 @@ def svg_of(
     stable: bool = False,
     before: Sequence[Moment] = (),
     paper: str = PAPER,
+    pulses: Sequence[Sequence[Any]] = (),
+    walkthrough: Mapping[str, Any] | None = None,
 ) -> str:
     """Render the drawing data of a cluster or graph as an SVG document.
 
     The document has about 490 x 520 pixels, or is 790 wide with the statistics panel. ``before`` holds earlier frames,
-    which are animated (:mod:`gostore.viz.cluster.animation`). ``paper`` is the background colour.
+    which are animated (:mod:`gostore.viz.cluster.animation`). ``paper`` is the background colour. ``pulses`` are
+    messages to draw on their links, and ``walkthrough`` is a followed write or rumour, up to its step ``hop``.
     """
     full = picture["mode"] == "cluster" and not stable
     width = RING_PX + 2 * MARGIN_PX + (SIDE_PX if full else 0)
-    height = RING_PX + 2 * MARGIN_PX + 30
+    height = RING_PX + 2 * MARGIN_PX + 30 + (HEADLINE_PX if full else 0)
+    frames = [_moment(frame, frame_ring, stable=stable) for frame, frame_ring in before]
+    frames.append(_moment(picture, ring or {}, stable=stable, pulses=pulses, walkthrough=walkthrough))
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}" '
         f'role="img" aria-label={quoteattr(picture_alt_text(picture, stable=stable))} style="{FONT}">',
         _textures(picture),
         f'<rect width="{width}" height="{height}" fill="{paper}"/>',
-        animate_frames(
-            [_moment(frame, frame_ring, stable=stable) for frame, frame_ring in [*before, (picture, ring or {})]]
-        ),
+        animate_frames(frames),
     ]
     return printable("".join([*parts, "</svg>"]))
 
 
-def _moment(picture: Picture, ring: Mapping[str, Any], *, stable: bool) -> str:
+def _moment(
+    picture: Picture,
+    ring: Mapping[str, Any],
+    *,
+    stable: bool,
+    pulses: Sequence[Sequence[Any]] = (),
+    walkthrough: Mapping[str, Any] | None = None,
+) -> str:
     """Return the SVG elements for one state of a cluster or graph: the token ring, nodes, links and heading."""
     caption = picture["title"] if stable else " · ".join([picture["title"], *picture["facts"]])
-    full = picture["mode"] == "cluster" and not stable
-    title = picture["story"]["head"] if full else caption
-    parts = [text_at(MARGIN_PX, 30, title, size=15, weight=600)]
     if "shape" in picture:
-        parts += draw_protocol(picture, ring.get("topology"))
+        parts = draw_protocol(picture, ring.get("topology"), pulses, has_motion=not stable)
+    elif walkthrough and walkthrough["kind"] == "rumour":
+        places = walkthrough_places(walkthrough, picture, MIDDLE, RING_PX / 2)
+        parts = [*draw_walkthrough(walkthrough, places), *_nodes(picture, places, stable=stable, has_ring=False)]
     else:
         # With many nodes the names are outside the ring, so shrink it to make space.
         radius = RING_PX / 2 - (18 if len(picture["nodes"]) >= ON_RING_MIN else 0)
         positions = node_places(picture, MIDDLE, radius, ringed=bool(ring and ring["arcs"]))
-        parts += _ring(ring, picture, MIDDLE, radius)
+        parts = _ring(ring, picture, MIDDLE, radius)
         parts += _links(picture, positions)
         parts += _walls(picture, MIDDLE, radius, positions)
         parts += _replica_marks(picture["mark"], radius, positions) if picture.get("mark") else []
+        parts += draw_walkthrough(walkthrough, positions) if walkthrough else draw_pulses(pulses, positions)
         parts += _nodes(picture, positions, stable=stable)
-    if full:
-        parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, caption, color=MUTED, size=11))
-        parts += _side(picture, RING_PX + 2 * MARGIN_PX + 8)
+    if stable or picture["mode"] != "cluster":
+        return "".join([text_at(MARGIN_PX, 30, caption, size=15, weight=600), *parts])
+    parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, caption, color=MUTED, size=11))
+    parts += _side(picture, RING_PX + 2 * MARGIN_PX + 8)
+    return f'{_headline(picture, walkthrough)}<g transform="translate(0 {HEADLINE_PX})">{"".join(parts)}</g>'
+
+
+def _headline(picture: Picture, walkthrough: Mapping[str, Any] | None) -> str:
+    """Return three lines: the author's caption or else the headline, and then as much of the rest as fits."""
+    head, more = picture["story"]["head"], picture["story"]["more"]
+    if walkthrough:
+        steps, hop = walkthrough["steps"], walkthrough.get("hop", math.inf)
+        head, more = walkthrough["title"], steps[hop]["caption"] if hop < len(steps) else walkthrough["note"]
+    if picture.get("caption"):
+        head, more = picture["caption"], head
+    lines = textwrap.wrap(head, HEADLINE_CHARACTERS, max_lines=3, placeholder=" …")
+    parts = [text_at(MARGIN_PX, 22 + 17 * row, line, size=14, weight=600) for row, line in enumerate(lines)]
+    if len(lines) < 3:
+        rest = textwrap.wrap(more, 112, max_lines=3 - len(lines), placeholder=" …")
+        parts += [text_at(MARGIN_PX, 22 + 17 * row, line, color=MUTED) for row, line in enumerate(rest, len(lines))]
     return "".join(parts)
 
 
@@ -274,9 +307,11 @@ def _edge(link: Mapping[str, Any], start: tuple[float, float], end: tuple[float,
     return out
 
 
-def _nodes(picture: Picture, places: Mapping[str, tuple[float, float, float]], *, stable: bool) -> list[str]:
+def _nodes(
+    picture: Picture, places: Mapping[str, tuple[float, float, float]], *, stable: bool, has_ring: bool = True
+) -> list[str]:
     out = []
-    on_ring = picture["mode"] == "cluster" and len(places) >= ON_RING_MIN
+    on_ring = has_ring and picture["mode"] == "cluster" and len(places) >= ON_RING_MIN
     for node in picture["nodes"]:
         x, y, radius = places[node["id"]]
         look, color = node["look"], node["color"]
@@ -395,7 +430,7 @@ def _side(picture: Picture, x: float) -> list[str]:
         out.append(text_at(x, y, "Events", size=13, weight=600))
     for line in picture["ticker"][:EVENTS_SHOWN]:
         y += 18
-        text = line["text"] if len(line["text"]) <= 42 else line["text"][:41] + "…"
+        text = short(line["text"], 46 - len(line["time"]))
         out.append(text_at(x, y, f"{line['time']}  {text}", size=11, color=MUTED))
     return out
 

@@ -405,6 +405,6 @@ def _message_text(content: bytes | str) -> str:
         return ""
 
 
-def packed(document: Mapping[str, Any]) -> str:
+def packed(document: Mapping[str, Any], level: int = 1) -> str:
     """Return a document as compressed JSON in base64, which is safe to embed in a page."""
-    return base64.b64encode(zlib.compress(json.dumps(document, separators=(",", ":")).encode(), 1)).decode()
+    return base64.b64encode(zlib.compress(json.dumps(document, separators=(",", ":")).encode(), level)).decode()

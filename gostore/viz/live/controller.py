@@ -5,7 +5,8 @@ Theory of operation. Events arrive in the cluster's client thread, which only co
 One sends the counts to the front end, at most ten times per second. The other takes snapshots, immediately after a
 state change, and sets ``picture`` (the view model) and ``ring`` (the drawing data of the token ring). These two
 attributes hold the whole state, so a page that is opened late or reloaded can start from them. While no page is
-visible, nothing is sent. A bounded backlog of updates is kept and sent later, so that the user can rewind through it.
+visible, nothing is sent. The view records a film (:mod:`gostore.viz.live.filming`), and sends the frames that a page
+has missed when it becomes visible, so that the user can rewind through them.
 
 A simulated cluster has a clock (:mod:`gostore.viz.live.simulation_clock`), which the first thread advances. The third
 attribute, ``walkthrough``, holds a write or a rumour that is being followed (:mod:`gostore.viz.live.following`). For
@@ -15,6 +16,7 @@ a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes' states
 from __future__ import annotations
 
 import contextlib
+import math
 import threading
 import time
 from collections import deque
@@ -23,16 +25,19 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.core.errors import NotSupported
 from gostore.core.events import Event
+from gostore.core.hlc import stamp_wall_ms
+from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.rerun import Rerun
 from gostore.testbed.protocol_cluster import ProtocolCluster
-from gostore.viz.cluster.animation import frame_signature
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
 from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
+from gostore.viz.film.frames import Film, frame_signature
 from gostore.viz.live.cell_tracker import CellTracker
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.event_downsampling import Gauges, Sampler, apply_states, with_traffic
 from gostore.viz.live.event_ticker import LINES_MAX, SHOWN
+from gostore.viz.live.filming import Filming
 from gostore.viz.live.following import SAMPLE_PATH, Following
 from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
 from gostore.viz.live.lecture_demos import FAILS, DemoRunner
@@ -41,7 +46,8 @@ from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.run_navigator import RunNavigator
 from gostore.viz.live.service_watch import watch_of
 from gostore.viz.live.simulation_clock import AUTO, SimulationClock
-from gostore.viz.live.steering import OPEN_VIEWS, Steering
+from gostore.viz.live.steering import OPEN_VIEWS
+from gostore.viz.live.step_films import position_of
 from gostore.viz.protocol_state.encodings import Show
 
 if TYPE_CHECKING:
@@ -68,11 +74,8 @@ MARK_TEXT_MAX: Final = 1024
 """Maximum length, in characters, of a key or path that the front end may ask to locate."""
 VIEWS_MAX: Final = 64
 """Maximum number of displayed copies of a view whose visibility is tracked."""
-MISSED_MAX: Final = 600
-"""Maximum number of updates that are buffered while no page is visible. This covers a minute or more of a busy cluster.
-"""
-MISSED_NODES_MAX: Final = 100
-"""The pictures of more nodes are too large to be buffered."""
+STATE_PICTURES_MAX: Final = 12
+"""The most pictures that one update of a simulated store draws of its changes."""
 SIGHT_S: Final = 30.0
 """A page that has not reported its visibility for this many seconds counts as gone, for example because the browser was
 closed or the laptop is asleep.
@@ -87,7 +90,7 @@ CELL_GAP_S: Final = 0.2
 """Seconds after the start or end of a cell for which a simulation's clock waits. It then rests during "Run all"."""
 
 
-class LiveViewController(Following, Steering):
+class LiveViewController(Following, Filming):
     """Keeps the state of a live view up to date and handles messages from its front end.
 
     Subclasses supply the attributes ``picture`` (the view model), ``ring`` (the drawing data of the token ring) and
@@ -126,7 +129,9 @@ class LiveViewController(Following, Steering):
         """The time at which a cell last started or finished. Pages cannot report their visibility while a cell runs."""
         self._cell_event_s = -CELL_GAP_S
         self._was_seen = True
-        self._missed: deque[dict[str, Any]] = deque(maxlen=MISSED_MAX)
+        self._film = Film()
+        self._unseen_since_s = 0.0
+        """The cluster's time at the last update that was sent to a page."""
         self._recent_events: deque[Event] = deque(maxlen=EVENTS_MAX)
         self._event_count = 0
         """A counter that grows with each event relevant to the "why?" explanations; it tells when to rebuild ``_past``.
@@ -159,6 +164,7 @@ class LiveViewController(Following, Steering):
 
     def _start(self) -> None:
         """Subscribe to the cluster's events and start the threads that send updates to the live view's front end."""
+        self._begin_film(self._snapshot)
         self._subscribe()
         self._draw()
         self._kept, self._kept_s = frame_signature(self.picture), self.picture["time_s"]
@@ -176,6 +182,10 @@ class LiveViewController(Following, Steering):
             watch = ProtocolWatch(cluster, before.encodings, rerun)
             if is_same_run:
                 watch.adopt_style(before)
+            if not is_same_run:
+                self._film = Film()
+            elif rerun is None and isinstance(cluster, SimProtocolCluster):  # a branch leaves its old future behind
+                self._film = self._film.until(position_of(cluster))
             if watch.control is None:
                 cluster.watch_sync("message")
             with self._counting:
@@ -355,25 +365,39 @@ class LiveViewController(Following, Steering):
             quiet, time_s = self._sampler.quiet, self._sampler.time_s
             pulses, lines, states = self._sampler.take()
         if states:
-            with self._drawing:
-                snapshot = apply_states(self._snapshot, states)
-                if snapshot is not self._snapshot:
-                    # The rewind bar positions each picture by its time, so advance it to that of the latest event.
-                    self._snapshot = {**snapshot, "time_s": max(snapshot.get("time_s", 0.0), time_s)}
-                    self._draw()
+            self._draw_states(states)
             self._snapshots.nudge()
             if any(event.kind == "member" for event in states):
                 self._extend_rumour()
         message = {"type": "tick", "pulses": pulses, "lines": lines, "time_s": time_s}
         if motion is not None:
             message |= {"motion": motion, "time_s": motion["time_s"]}
+        if not quiet:
+            self._record_pulses(time_s, pulses)
         if self.seen:
             # Send even if nothing happened, so that the front end can distinguish an idle cluster from a dead kernel.
             self.send(message)
+            self._unseen_since_s = time_s
         else:
             self._was_seen = False
-            if not quiet:
-                self._missed.append(message)
+
+    def _draw_states(self, events: list[Event]) -> None:
+        """Draw changes of the cluster's state before the next snapshot confirms them.
+
+        A simulation makes many changes between two updates, so each gets a picture of its own for the film.
+        """
+        is_detailed = self._clock is not None and self._protocol is None
+        count = math.ceil(len(events) / STATE_PICTURES_MAX) if is_detailed else len(events)
+        with self._drawing:
+            for start in range(0, len(events), count):
+                batch = events[start : start + count]
+                before = self._snapshot
+                snapshot = apply_states(before, batch)
+                if snapshot is before:
+                    continue
+                time_s = (stamp_wall_ms(batch[-1].stamp) - (before.get("started_ms") or math.inf)) / 1000
+                self._snapshot = {**snapshot, "time_s": max(before.get("time_s", 0.0), time_s)}
+                self._draw()
 
     def _take_snapshot(self) -> dict[str, Any]:
         """Return a cluster snapshot with each node's process state (stopped, killed, ...) from the testbed."""
@@ -395,6 +419,8 @@ class LiveViewController(Following, Steering):
         except Exception as error:  # show any error in the view, and retry at the next refresh
             with self._drawing:
                 snapshot, note = self._snapshot, f"no answer: {str(error) or type(error).__name__}"
+        if self._clock is not None and self._protocol is None and self._sampler.has_states:
+            self._send_tick(at_once=True)  # the changes that have led to this snapshot precede it in the film
         locate = self._locator
         if locate is not None and _data_placement(snapshot) != _data_placement(self._snapshot):
             with contextlib.suppress(*FAILS):
@@ -464,6 +490,7 @@ class LiveViewController(Following, Steering):
             picture["status"] = "live" if clock["playing"] else "paused"
             is_slow = clock["speed"] == AUTO or clock["speed"] < SLOW
             picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if is_slow else 2)
+        picture["caption"] = self._film.captions.text_at(self._position(picture))
         return picture, ring
 
     def _draw(self) -> None:
@@ -475,18 +502,14 @@ class LiveViewController(Following, Steering):
             picture, ring = self._drawn()
             if ring != self.ring:
                 self.ring = ring
-            if (
-                not self.seen
-                and len(picture["nodes"]) <= MISSED_NODES_MAX
-                and picture["nodes"] != self.picture["nodes"]
-            ):
-                self._missed.append({"type": "picture", "time_s": picture["time_s"], "picture": picture, "ring": ring})
+            self._record_picture(picture, self.ring)
             self.picture = picture
 
     # -- from the front end, in the kernel's thread
 
     def _set_visibility(self, view: str, seen: bool) -> None:
-        self._visibility.pop(view, None)
+        if self._visibility.pop(view, None) is None and seen:  # a page that is opened late has no past yet
+            self._send_film(0.0)
         if len(self._visibility) < VIEWS_MAX:
             self._visibility[view] = seen, time.monotonic()
         self._on_visibility_change()
@@ -505,10 +528,7 @@ class LiveViewController(Following, Steering):
     def _on_visibility_change(self) -> None:
         before, self._was_seen = self._was_seen, self.seen
         if self._was_seen and not before:
-            missed = list(self._missed)
-            self._missed.clear()
-            if missed:
-                self.send({"type": "missed", "frames": missed})
+            self._send_film(self._unseen_since_s)
             self.send_state(list(TRAITS))
             self._snapshots.nudge()
 

@@ -79,6 +79,11 @@ class Sampler:
             self._links[key] = (count + 1, first_s)
 
     @property
+    def has_states(self) -> bool:
+        """Whether the cluster's state has changed since the last :meth:`take`."""
+        return bool(self._states)
+
+    @property
     def quiet(self) -> bool:
         """Whether the only activity since the last :meth:`take` was heartbeats and membership gossip."""
         return not self._states and not self.ticker.changed and all(kind == "gossip" for _, _, kind in self._links)

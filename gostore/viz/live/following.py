@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import NotFound, NotSupported
 from gostore.viz.cluster.recent_events import EVENTS_MAX
-from gostore.viz.live.walkthrough import rumour_walkthrough, write_walkthrough
+from gostore.viz.live.walkthrough import Walkthrough, rumour_walkthrough, write_walkthrough
 
 if TYPE_CHECKING:
     from gostore.trace.followed_write import FollowedWrite
     from gostore.trace.rumour import Rumour
+    from gostore.viz.film.frames import Film
     from gostore.viz.live.cluster_interface import ViewSource
 
 SAMPLE_PATH: Final = "/sample.txt"
@@ -27,6 +28,8 @@ class Following:
     walkthrough: Any
     picture: Any
     _source: ViewSource
+    _drawing: contextlib.AbstractContextManager[Any]
+    _film: Film
     _rumour: Rumour | None = None
 
     def follow_write(self, target: str = SAMPLE_PATH, *value: Any, **options: Any) -> FollowedWrite:
@@ -37,7 +40,7 @@ class Following:
         """
         write: FollowedWrite = self._store_method("follow_write_sync")(target, *value, **options)
         self._rumour = None
-        self.walkthrough = write_walkthrough(write, next(_ids))
+        self._show_walkthrough(write_walkthrough(write, next(_ids)))
         return write
 
     def follow_rumour(self, node: str | None = None, state: str | None = None, *, epoch: int | None = None) -> Rumour:
@@ -66,7 +69,13 @@ class Following:
     def _show_rumour(self, rumour: Rumour, number: int) -> None:
         self._rumour = rumour
         changes = self._source.journal.recent(EVENTS_MAX, kinds=["member"])
-        self.walkthrough = rumour_walkthrough(rumour, number, changes, [node["id"] for node in self.picture["nodes"]])
+        nodes = [node["id"] for node in self.picture["nodes"]]
+        self._show_walkthrough(rumour_walkthrough(rumour, number, changes, nodes))
+
+    def _show_walkthrough(self, walkthrough: Walkthrough) -> None:
+        self.walkthrough = walkthrough
+        with self._drawing:
+            self._film.add_walkthrough(walkthrough)
 
     def _store_method(self, name: str) -> Any:
         if not hasattr(self._source, name):

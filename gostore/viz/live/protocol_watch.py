@@ -23,6 +23,7 @@ from typing import Any, Final
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
+from gostore.core.plural import plural
 from gostore.faults.link_rules import LinkRule
 from gostore.protocol.request_discovery import find_request_kinds
 from gostore.protocol.rounds import ROUND_TIMER
@@ -30,6 +31,8 @@ from gostore.protocol.state_outline import Field, Outline, compact_text, without
 from gostore.protocol.topology import Topology
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import InFlight, ProtocolControl
+from gostore.sim.quiescence import is_quiet
+from gostore.sim.rerun import Rerun
 from gostore.testbed.node_outlines import copied_objects, reported_outlines
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.viz.cluster.partitions import running_nodes
@@ -38,7 +41,9 @@ from gostore.viz.protocol_state.attribute_choice import matches
 from gostore.viz.protocol_state.encodings import LAYOUTS, SELECTORS_MAX, Encodings, Show, property_names
 from gostore.viz.protocol_state.network_sides import partition_of
 from gostore.viz.protocol_state.state_picture import Change, StatePicture
+from gostore.viz.protocol_state.step_narrator import Expiry, StepNarrator, describe_step
 from gostore.viz.protocol_state.time_series import Numbers, numbers_in
+from gostore.viz.spacetime.event_selection import PAUSE_S
 from gostore.viz.spacetime.labels import state_after
 
 OBSERVED_NODES_MAX: Final = 40
@@ -59,6 +64,8 @@ WEIGHTS_MAX: Final = 40
 """Up to this many links are labelled with their ``weight``."""
 TYPES_MAX: Final = 24
 SHOWN_FLIGHTS_MAX: Final = 20_000
+REAL_STEP_GAP_S: Final = 0.005
+"""The events of one callback of a real process are at most this far apart."""
 _ROUND_TIMER_TEXT: Final = compact_text(ROUND_TIMER)
 
 
@@ -93,6 +100,12 @@ class ProtocolWatch:
         self._running: list[str] = []
         self._progress: object = None
         self._time_s = 0.0
+        self._narrator = StepNarrator(REAL_STEP_GAP_S if self.control is None else PAUSE_S)
+        self._callbacks: dict[str, int] = {}
+        """The number of each simulated node's callbacks at the last read."""
+        self._due: dict[str, list[Expiry]] = {}
+        """The timers that were pending at the last read."""
+        self._is_finished = False
         self._observing = contextlib.ExitStack()
         is_protocol = isinstance(cluster, ProtocolCluster)  # see ServiceWatch
         programs = cluster.original_programs() if is_protocol else {}
@@ -124,6 +137,21 @@ class ProtocolWatch:
         self._state.adopt_style(other._state)
         if other.cluster is self.cluster:  # an earlier step has become the present
             self._state.series.forget_after(other._time_s)
+
+    def adopt_choices(self, other: ProtocolWatch) -> None:
+        """Draw like ``other``, which keeps its own colours and chart."""
+        with other._lock:
+            self._types = dict(other._types)
+            self._state.copy_style(other._state)
+
+    def adopt_states(self, earlier: ProtocolWatch) -> None:
+        """Continue from the nodes' states in ``earlier``, so that their changes are listed."""
+        self._state = earlier._state
+
+    def adopt_past(self, other: ProtocolWatch) -> None:
+        """Take the chart from ``other``, which has followed a repetition of the run."""
+        with self._lock:
+            self._state.series = other._state.series
 
     def catch_up(self) -> None:
         """Take note of the events so far."""
@@ -171,6 +199,11 @@ class ProtocolWatch:
         with self._lock:
             return [*found.values(), *self._state.missing_arrows()]
 
+    def error_notices(self, snapshot: Mapping[str, Any]) -> list[dict[str, Any]]:
+        """Return the lines above the stage that report a node's exception and the :meth:`errors`."""
+        exceptions = [f"{node['name']}: {node['exception']}" for node in snapshot["nodes"] if "exception" in node]
+        return [{"kind": "error", "text": text, "actions": []} for text in (*exceptions[:1], *self.errors())]
+
     def _attribute_names(self) -> list[str]:
         topology = self._topology
         of_graph = [key for data in topology.data.values() for key in data if isinstance(key, str)] if topology else []
@@ -179,9 +212,10 @@ class ProtocolWatch:
     # in the thread that delivers events or advances the simulation
 
     def add(self, event: Event) -> None:
-        """Note the type of a message, or an event that takes or releases a lock."""
+        """Note an event for the headline, the types of the messages, and the holders of a lock."""
         if self.encodings.hidden.has_event(event):
             return
+        self._narrator.add(event)
         if event.kind in ("send", "recv"):
             if len(self._types) < TYPES_MAX:
                 self._types.setdefault(event.data["function"], len(self._types))
@@ -261,7 +295,7 @@ class ProtocolWatch:
         control = self.control
         assert control is not None
         with control.lock, self._lock:
-            before = self._state.appearance(), self._invariants, len(self._types)
+            before = self._appearance()
             self._progress, self._names = control.progress, set(self.cluster.nodes)
             while self._observed:
                 node, fields, time_s = self._observed.popleft()
@@ -270,11 +304,38 @@ class ProtocolWatch:
             while self._samples:
                 self._state.series.add(*self._samples.popleft())
             self._callbacks_at_read, self._callbacks_at_sample = control.progress[1], 0
-            self._take_in(control.outlines(self._fields_of), control.now_s)
+            outlines = control.outlines(self._fields_of)
+            self._take_in(outlines, control.now_s)
+            # A step without events may be one of a hidden layer.
+            self._narrator.end_step(self._expiries(control, outlines), tells_silent=not self.encodings.hidden.classes)
             self._flights = [one for one in control.in_flight() if not self.encodings.hidden.has_label(one.label)]
             self._contents = {message: control.content_of(message) for message in self._flights[:FLIGHTS_MAX]}
             self._invariants = control.invariants()
-            return before != (self._state.appearance(), self._invariants, len(self._types))
+            is_continued = isinstance(control, Rerun) and control.has_interventions
+            self._is_finished = not (self._flights or is_continued) and self._has_finished(control)
+            return before != self._appearance()
+
+    def _appearance(self) -> list[Any]:
+        # The headline of a large cluster follows with the next snapshot, because drawing it takes long.
+        latest = self._narrator.latest if len(self._names) <= OBSERVED_NODES_MAX else None
+        return [self._state.appearance(), self._invariants, len(self._types), latest, self._is_finished]
+
+    def _has_finished(self, control: ProtocolControl) -> bool:
+        return self._narrator.has_acted and bool(self._running) and is_quiet(control.cluster)
+
+    def _expiries(self, control: ProtocolControl, outlines: Mapping[str, Outline]) -> dict[str, Expiry | None]:
+        """Return the nodes that have run a callback since the last read, each with its latest timer that was due."""
+        expiries = {}
+        for node, counters in control.cluster.interventions.counters.items():
+            if counters.callbacks == self._callbacks.get(node):
+                continue
+            self._callbacks[node] = counters.callbacks
+            timers = [timer for timer in outlines.get(node, Outline(())).timers if timer[0] != _ROUND_TIMER_TEXT]
+            overdue = {name for name, left_s in timers if not left_s}
+            due = [one for one in self._due.get(node, ()) if one.time_s <= control.now_s + PAUSE_S]
+            expiries[node] = max((one for one in due if one.timer not in overdue), default=None)
+            self._due[node] = [Expiry(control.now_s + left_s, name) for name, left_s in timers]
+        return expiries
 
     def _take_in(self, outlines: Mapping[str, Outline], time_s: float) -> None:
         while self._client_events:
@@ -366,6 +427,28 @@ class ProtocolWatch:
                 for name, violation, is_evaluated in self._invariants
             ]
         self._describe_cluster(picture)
+        if snapshot["running"]:
+            self._tell_step(picture)
+
+    def _tell_step(self, picture: Picture) -> None:
+        """Make the latest step the headline. The cluster's condition, such as a node that is down, moves below it."""
+        step, story = self._narrator.latest, picture["story"]
+        picture["is_finished"] = self._is_finished
+        if step is None or not self._narrator.has_acted:
+            return
+        head = f"{describe_step(step)}."
+        violated = [name for name, outcome, _ in picture["invariants"] if outcome == "violated"]
+        waiting = sum(len(node["requests"]) for node in picture["nodes"])
+        if violated:
+            head = f"{violated[0]} is violated. Last step: {head}"
+        elif self._is_finished and waiting:
+            head = f"Finished with {plural(waiting, 'unanswered request')}. Last step: {head}"
+        elif self._is_finished:
+            head = f"Finished. Last step: {head}"
+        is_healthy = all(node["state"] == "online" for node in picture["nodes"])
+        more = story["more"] if is_healthy else f"{story['head']} {story['more']}"
+        picture["story"] = {"head": head, "more": more}
+        picture["actor"] = step.node
 
     def _describe_cluster(self, picture: Picture) -> None:
         picture["title"] = picture["title"].replace("GoStore", self.cluster.protocol, 1)

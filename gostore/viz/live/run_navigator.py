@@ -41,7 +41,8 @@ class RunNavigator:
         if isinstance(original, SimProtocolCluster) and can_rerun(original):
             self._setup = len(original.interventions.entries), original.sim.now
 
-    def _index(self) -> StepIndex:
+    def index(self) -> StepIndex:
+        """Return the steps of the present run. Raises :class:`NotSupported` if it cannot be repeated."""
         present = self.present
         if not isinstance(present, SimProtocolCluster):
             raise NotSupported("real processes cannot go back; use gs.simulate(...), or the debugger")
@@ -55,26 +56,26 @@ class RunNavigator:
         """Go back or forward by a number of steps, at most to the present."""
         if self.rerun is None and distance >= 0:
             return
-        index = self._index()
+        index = self.index()
         if self.rerun is None:
             self.go_to(index.step_from(index.last, distance + index.ends_with_intervention))
         else:
             self.go_to(index.step_from(self.rerun.steps, distance))
 
     def go_to_time(self, time_s: float) -> None:
-        index = self._index()
+        index = self.index()
         step = index.step_at(time_s)
         self.go_to(None if step == index.last else step)
 
     def go_to(self, step: int | None) -> None:
         """Show the state after a step, or the present for None."""
-        if step is None or step >= self._index().last + self._index().ends_with_intervention:
+        if step is None or step >= self.index().last + self.index().ends_with_intervention:
             if self.rerun is not None:
                 self._show(self.present, None, is_same_run=True)
             return
         rerun = self.rerun
         if rerun is None or rerun.steps > step:
-            rerun = self._index().rerun()
+            rerun = self.index().rerun()
             rerun.cluster.invariants += getattr(self.present, "invariants", ())  # shown, but they stop nothing
             rerun.run_to_step(step - LISTED_STEPS)
             self._show(self.present, rerun, is_same_run=True)

@@ -164,8 +164,7 @@ class Steering:
 
     def _add_navigation(self, picture: Picture, snapshot: Mapping[str, Any]) -> None:
         """Add the cursor and the notices to a picture."""
-        exceptions = [f"{node['name']}: {node['exception']}" for node in snapshot["nodes"] if "exception" in node]
-        picture["notices"] = [notice("error", text) for text in (*exceptions[:1], *self._watch().errors())]
+        picture["notices"] = self._watch().error_notices(snapshot)
         picture["cursor"] = None
         if self._navigator is None or not snapshot["running"]:
             return
@@ -205,6 +204,8 @@ class Steering:
                 self._perform("seek", "", self.go_to)
             case {"type": "debugged", "step": int(step)} if self._debugged_step not in (None, step):
                 self._perform("seek", "", lambda: self.go_to(step))
+            case {"type": "replay"}:
+                self._perform("seek", "", self._replay)
             case {"type": "branch"}:
                 self._perform("run", "", self._branched)
             case {"type": "restart"}:
@@ -213,6 +214,11 @@ class Steering:
                 self._perform("run", "", lambda: self._navigate(RunNavigator.return_to_original))
             case {"type": "check"} if (failed := self._failed_check) is not None:
                 self._perform("run", "", lambda: self._play_check(failed))
+
+    def _replay(self) -> None:
+        self.go_to(0)
+        if self._clock is not None:
+            self._clock.play()
 
     def _choose(self, channel: str, names: list[str] | None) -> None:
         """Apply a choice in the menu, which lists the user's functions by their names."""

@@ -17,16 +17,19 @@ from typing import TYPE_CHECKING, Any, Final
 
 import traitlets
 
+from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
-from gostore.viz.assets import script, style
-from gostore.viz.cluster.animation import AnimationFrames
 from gostore.viz.cluster.networkx_graph import graph_of
-from gostore.viz.cluster.svg import picture_alt_text, svg_of
+from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.cluster.view_model import graph_picture, node_ids, ring_of
+from gostore.viz.film.captions import Position
+from gostore.viz.film.export import is_film_path, save_film
+from gostore.viz.film.frames import Frame
+from gostore.viz.film.picture_view import PictureView
+from gostore.viz.film.playback import Shot, stored_animation
 from gostore.viz.live.controller import UPDATE_S, LiveViewController
-from gostore.viz.saving import save
-from gostore.viz.static_image import can_be_replaced, image, live, live_image
-from gostore.viz.widget_base import FallbackWidget
+from gostore.viz.live.film_player import FilmPlayer
+from gostore.viz.static_image import can_be_replaced, image, live
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -39,47 +42,6 @@ if TYPE_CHECKING:
 __all__ = ["ClusterView", "GraphView", "PictureView"]
 
 NOT_LIVE: Final = "<p data-saved-view><i>Not live: this is a saved picture. Run the cell for the live view.</i></p>"
-
-
-class PictureView(FallbackWidget):
-    """Base class of the cluster and graph widgets: the front end, its data, and a static fallback image."""
-
-    _esm = script()
-    _css = style()
-    picture = traitlets.Dict().tag(sync=True)
-    ring = traitlets.Dict().tag(sync=True)
-
-    def svg(self) -> str:
-        """Return the cluster or graph that the widget currently shows as an SVG document."""
-        return svg_of(self.picture, self.ring)
-
-    def save(self, path: str | Path) -> Path:
-        """Write the widget's current image to a ``.pdf``, ``.svg`` or ``.png`` file.
-
-        Raises ``ValueError`` for another file type, and ``OSError``.
-        """
-        return save(self.svg(), path)
-
-    def still(self) -> str:
-        return live_image(self.place, self._moving(), picture_alt_text(self.picture))
-
-    def _moving(self) -> str:
-        """Return the SVG that a notebook shows without a kernel. Subclasses may animate it."""
-        return self.svg()
-
-    def _bundle(self) -> dict[str, Any]:
-        # A notebook shows the HTML. An export to PDF cannot, and takes the SVG.
-        return {**super()._bundle(), "image/svg+xml": self._exported_svg()}
-
-    def _exported_svg(self) -> str:
-        return svg_of(self.picture, self.ring, stable=True)
-
-    def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
-        bundle = super()._repr_mimebundle_(**kwargs)
-        if bundle is None:
-            return None
-        data, metadata = bundle
-        return {**data, "image/svg+xml": self._exported_svg()}, metadata
 
 
 class ClusterView(PictureView, LiveViewController):
@@ -135,8 +97,6 @@ class ClusterView(PictureView, LiveViewController):
         except BaseException:
             self._cells.close()
             raise
-        self._moments = AnimationFrames()
-        self._moments.add(picture, ring)
         super().__init__(picture=picture, ring=ring, docking={"wanted": bool(dock), "since_s": time.time()})
         self.on_msg(lambda _, content, __: self.receive(_with_python_nulls(content)))
         self._start()
@@ -192,17 +152,45 @@ class ClusterView(PictureView, LiveViewController):
         if key is None or self.seen:
             super().send_state(key)
 
-    def _keep(self) -> None:
-        self._moments.add(self.picture, self.ring)
-        super()._keep()
+    def film(self, *, since_s: float | None = None, until_s: float | None = None) -> FilmPlayer:
+        """Return a player of the run so far, which no longer changes. :meth:`save` describes the arguments."""
+        return FilmPlayer(self._final_film(since_s, until_s))
+
+    def save(self, path: str | Path, *, since_s: float | None = None, until_s: float | None = None) -> Path:
+        """Write the run so far as a film, or the current picture as a still.
+
+        The film of a simulated protocol has every step, also those before the view was opened. Any other film has
+        what the view has drawn. A run that is too long is thinned out, with a ``RuntimeWarning``.
+
+        Args:
+            path: An ``.html`` page plays the film without a kernel or a network, and a ``.gif`` suits slides. A
+                ``.pdf``, ``.svg`` or ``.png`` file gets a still.
+            since_s: The cluster's time at which the film begins.
+            until_s: The time at which it ends.
+
+        Returns:
+            The path.
+
+        Raises:
+            ValueError: The file type is another.
+            BadRequest: The times are invalid, or are given for a still.
+            OSError: The file cannot be written, or exists and is of another kind.
+        """
+        if is_film_path(path):
+            return save_film(self._final_film(since_s, until_s), path)
+        if since_s is not None or until_s is not None:
+            raise BadRequest("a still shows one moment; since_s= and until_s= need an .html or .gif file")
+        return super().save(path)
+
+    def _shot(self) -> Shot:
+        frame = Frame(Position(self.picture["time_s"]), self.picture, self.ring, walkthrough=self.walkthrough)
+        return Shot(frame, 0.0, hop=len(self.walkthrough.get("steps", ())))
 
     def _moving(self) -> str:
-        # The load of the machine that saved a notebook says nothing to its readers.
-        *before, (picture, ring) = (
-            (picture | {"chips": [chip for chip in picture["chips"] if chip[0] != "busy"]}, ring)
-            for picture, ring in (*self._moments.before(), (self.picture, self.ring))
-        )
-        return svg_of(picture, ring, before=before)
+        with self._drawing:
+            now = self._shot().frame
+            earlier = [frame for frame in self._film.frames if frame.position.time_s <= now.position.time_s]
+        return stored_animation([*earlier, now])
 
     def close(self) -> None:
         """Stop updating the live view, and release its cluster, which keeps running. The last image stays."""

@@ -6,12 +6,14 @@ The module is pure. :class:`StatePicture` is told each state of a node that was 
 
 from __future__ import annotations
 
+import copy
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.state_outline import Field, Outline
 from gostore.protocol.topology import Topology
+from gostore.protocol.values import short
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import GONE
@@ -68,6 +70,12 @@ class StatePicture:
         """Take the choices, colours, positions and chart of another moment of the same run, so that nothing jumps."""
         self._chooser, self._scale, self._layout = other._chooser, other._scale, other._layout
         self.series = other.series
+
+    def copy_style(self, other: StatePicture) -> None:
+        """Begin with the choices, colours and positions of ``other``, which later states of this run do not affect."""
+        self._chooser = copy.deepcopy(other._chooser)
+        self._scale = copy.deepcopy(other._scale)
+        self._layout = copy.copy(other._layout)
 
     def observe(self, node: str, outline: Outline, time_s: float) -> list[Change]:
         """Record a state of a node, and return the changes of the attributes that are drawn."""
@@ -214,6 +222,9 @@ class StatePicture:
         if picture["status"] != "stopped":
             ordered = sorted(holders.items(), key=lambda item: item[0].lower() not in PROMINENT)
             summary = "".join(f"{role[0].upper()}{role[1:]}: {names_of(names)}. " for role, names in ordered[:4])
+            if paths and not picture["key"]["ramp"] and picture["key"]["swatches"]:
+                counts = ", ".join(f"{short(text, 18)} ({count:,})" for text, _, count in picture["key"]["swatches"])
+                summary = f"Nodes by {name}: {counts}. "
             picture["story"] = {**picture["story"], "more": summary + picture["story"]["more"]}
 
     def _default_color(self, choices: Mapping[str, NodeChoice], arrows: Sequence[str]) -> list[str]:

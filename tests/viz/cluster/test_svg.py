@@ -29,7 +29,7 @@ def drawn(snapshot: dict[str, object], *, stable: bool = False) -> str:
 @pytest.mark.parametrize("count", [1, 2, 5, 12, 20, 31, 40])
 def test_it_is_well_formed_and_shows_every_node(feed: ModuleType, count: int) -> None:
     root = ElementTree.fromstring(drawn(feed.snapshot(count)))
-    names = [group.get("data-node") for group in root.iter(f"{SPACE}g")]
+    names = [group.get("data-node") for group in root.iterfind(f".//{SPACE}g[@data-node]")]
     assert names == [f"n{i}" for i in range(1, count + 1)]
     sizes = [int(text.get("font-size", "0")) for text in root.iter(f"{SPACE}text")]
     assert min(sizes) >= 11
@@ -81,7 +81,7 @@ def test_nodes_of_one_colour_have_different_textures(feed: ModuleType) -> None:
     root = ElementTree.fromstring(drawn(feed.snapshot(12)))
     patterns = {f"url(#{pattern.get('id')})" for pattern in root.iter(f"{SPACE}pattern")}
     looks = []
-    for group in root.iter(f"{SPACE}g"):
+    for group in root.iterfind(f".//{SPACE}g[@data-node]"):
         strokes = [circle.get("stroke") for circle in group.iter(f"{SPACE}circle")]
         looks.append((strokes[0], *(stroke for stroke in strokes if stroke in patterns)))
     assert len(set(looks)) == 12

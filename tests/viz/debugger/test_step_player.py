@@ -11,7 +11,7 @@ from gostore.core.errors import BadRequest
 from gostore.testbed.attribute_history import CALLBACKS_MAX, preview_value
 from gostore.trace.event_buffer import EventBuffer
 from gostore.viz.debugger.step_player import Steps
-from gostore.viz.live.journal_player import Recording
+from gostore.viz.live.film_player import Recording
 
 
 class Count:

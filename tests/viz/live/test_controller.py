@@ -13,7 +13,7 @@ import gostore as gs
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.viz.live import simulation_clock
 from gostore.viz.live.event_downsampling import Sampler
-from gostore.viz.live.journal_player import build_playback
+from gostore.viz.live.journal_film import film_of_journal
 from gostore.viz.live.key_markers import file_mark, shown_mark
 from gostore.viz.live.simulation_clock import SimulationClock
 
@@ -161,7 +161,7 @@ def test_a_played_journal_keeps_the_cuts_that_a_heal_does_not_end(cluster: Any) 
     first, _ = cluster.faults.isolate_sync("n4"), cluster.faults.isolate_sync("n5", direction="in")
     cluster.faults.heal_sync(cluster.faults.delay_sync(0.01))
     cluster.faults.heal_sync(first)
-    last = [frame["picture"] for frame in build_playback(cluster.events)["frames"] if "picture" in frame][-1]
+    last = film_of_journal(cluster.events).frames[-1].picture
     assert {(link["a"], link["b"]) for link in last["links"]} == set(cluster.faults.links())
 
 

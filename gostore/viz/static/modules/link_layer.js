@@ -19,8 +19,10 @@ export class LinkLayer {
     this.points = new Map();
     this.links = svg("g");
     this.arrows = svg("g");
+    this.labels = svg("g"); // above the arrows, which would strike through them
     this.highlight = svg("path", { class: "gs-link-highlight" });
-    this.element = svg("svg", { class: "gs-svg", "aria-hidden": true }, this.highlight, this.links, this.arrows);
+    const layers = [this.highlight, this.links, this.arrows, this.labels];
+    this.element = svg("svg", { class: "gs-svg", "aria-hidden": true }, ...layers);
   }
 
   /** @param {[string, string, ...unknown[]][]} pairs @returns {[Point, Point][]} */
@@ -39,8 +41,24 @@ export class LinkLayer {
       ...this.faults(picture, radius),
       ...picture.walls.map(([start, width]) => svg("path", { class: "gs-wall", d: wall(start, width, project) })),
     ]);
+    rebuild(this.labels, [points, radius, this.topology], () => this.weights(radius));
     rebuild(this.arrows, [points, radius, picture.arrows], () =>
       picture.arrows.map(({ name, pairs }, index) => this.arrowGroup(name, pairs, index, radius)).reverse(),
+    );
+  }
+
+  /** @param {number} radius */
+  weights(radius) {
+    const weighted = this.topology?.links.filter(([, , hasFailed, label]) => label && !hasFailed) ?? [];
+    return weighted.flatMap((link) =>
+      this.endsOf([link]).flatMap((pair) => {
+        const { x, y } = between(...pair, radius, this.topology?.directed ? 0.65 : 0.5);
+        const width = 7 * link[3].length + 4;
+        return [
+          svg("rect", { x: px(x - width / 2), y: px(y - 7), width, height: 14, rx: 4, fill: "var(--gs-paper)" }),
+          svg("text", { class: "gs-edge-label", x: px(x), y: px(y + 4), "text-anchor": "middle" }, link[3]),
+        ];
+      }),
     );
   }
 
@@ -56,18 +74,9 @@ export class LinkLayer {
     const inkPx = ends.reduce((sum, pair) => sum + distance(...pair), 0);
     const opacity = this.topology ? Math.max(0.12, Math.min(0.85, 120 / Math.sqrt(inkPx))) : 0.3;
     const heads = this.topology?.directed ? ends.map((pair) => arrow(...pair, radius, 3 + radius / 3).head) : [];
-    const labels = links
-      .filter(([, , , label]) => label)
-      .flatMap((link) =>
-        this.endsOf([link]).map((pair) => {
-          const { x, y } = between(...pair, radius, this.topology?.directed ? 0.65 : 0.5);
-          return svg("text", { class: "gs-edge-label", x: px(x), y: px(y + 4), "text-anchor": "middle" }, link[3]);
-        }),
-      );
     return [
       svg("path", { class: "gs-graph-links", d: lines(ends), "stroke-opacity": opacity, "data-count": ends.length }),
       svg("path", { class: "gs-tip-of-edge", d: heads.join("") }),
-      ...labels,
     ];
   }
 

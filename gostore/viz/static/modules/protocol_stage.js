@@ -186,6 +186,7 @@ export class ProtocolStage {
     if (!this.nodes.has(marked.focused ?? "")) [marked.focused] = this.nodes.keys();
     for (const [id, { element }] of this.nodes) {
       put(element, { tabindex: id === marked.focused ? 0 : -1, "aria-pressed": id === marked.selected });
+      put(element, { "data-acts": id === this.picture?.actor });
     }
     const node = this.nodes.get(marked.hovered ?? "");
     this.tip.hidden = !node;

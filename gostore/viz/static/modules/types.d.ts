@@ -65,6 +65,8 @@ export interface Picture {
   time_s: number;
   status: string;
   nodes: NodeData[];
+  /** The node that has taken the step of the headline. */
+  actor?: string;
   shape: Shape;
   walls: [start: number, width: number][];
   /** The links with an injected fault. */

@@ -20,6 +20,8 @@
 // highlighted for a while. All text is set with textContent.
 
 import { html, put, say, svg } from "../modules/dom.js";
+import { FilmControls } from "../modules/film_controls.js";
+import { decodeFrames, motionTowards, unpack } from "../modules/film_data.js";
 import { clip, formatSeconds, px, tone } from "../modules/format.js";
 import { ProtocolStage } from "../modules/protocol_stage.js";
 import { StatePanels, toggleLink } from "../modules/state_panels.js";

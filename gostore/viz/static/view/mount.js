@@ -34,4 +34,17 @@ function render({ model, el }) {
   return stop;
 }
 
+// Play a saved film, whose page has no kernel.
+async function showFilmPage(data, element) {
+  const traits = await unpack(data);
+  const [first] = decodeFrames(traits.playback.slice(0, 1));
+  Object.assign(traits, { picture: first.picture, ring: first.ring });
+  const ignore = () => {};
+  element.replaceChildren();
+  const view = new View({ get: (name) => traits[name], on: ignore, off: ignore, send: ignore }, element);
+  view.start();
+  view.root.tabIndex = -1;
+  if (window === window.top) view.root.focus(); // in a frame, this would scroll the surrounding page
+}
+
 export default { initialize, render };

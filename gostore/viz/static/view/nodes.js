@@ -58,7 +58,8 @@ extend(
       put(parts.group, {
         transform: `translate(${px(x)} ${px(y)})`,
         "data-look": data.look,
-        "aria-label": [data.label, data.state, data.master ? "master" : ""].filter(Boolean).join(", "),
+        // Visible text must be the accessible name, so that speech input can refer to it.
+        "aria-description": [data.label, data.state, data.master ? "master" : ""].filter(Boolean).join(", "),
         "aria-pressed": this.selected === id,
       });
       parts.group.style.setProperty("--c", data.color);
@@ -73,6 +74,7 @@ extend(
       say(parts.name, data.label);
       say(parts.state, data.state);
       this.placeLabel(node);
+      put(parts.group, { "aria-label": parts.name.getAttribute("visibility") === "hidden" ? data.label : "" });
       const asked = this.asked?.includes(id) ?? false;
       // A holder keeps its place in the preference list when a node before it is down or lacks its copy.
       const rank = asked ? (this.asked === this.tokens?.owners ? this.tokens.ranks : this.asked).indexOf(id) : -1;

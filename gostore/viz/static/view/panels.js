@@ -108,7 +108,7 @@ class Detail {
     const text = JSON.stringify(facts);
     if (text !== this.text) {
       this.text = text;
-      this.facts.replaceChildren(...facts.flatMap(([key, value]) => [FACT_WORDS[key] ? learn(html("dt", {}, key), FACT_WORDS[key]) : html("dt", {}, key), html("dd", { title: value }, value)]));
+      this.facts.replaceChildren(...facts.flatMap(([key, value]) => [FACT_WORDS[key] ? html("dt", {}, learn(html("span", {}, key), FACT_WORDS[key])) : html("dt", {}, key), html("dd", { title: value }, value)]));
     }
     const lines = node ? ticker.of(id).slice(0, 4) : [];
     const own = lines.map((line) => `${line.time} ${line.text}`);

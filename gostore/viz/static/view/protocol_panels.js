@@ -106,7 +106,7 @@ class ProtocolPanels {
     if (flight) {
       say(this.heading, `${flight.type}: ${flight.from || "client"} → ${flight.to}`);
       say(this.content, flight.content);
-      say(this.arrival, `arrives in ${formatSeconds(flight.left_s)}`);
+      say(this.arrival, flight.left_s === null ? "in flight" : `arrives in ${formatSeconds(flight.left_s)}`);
       this.drop.disabled = !flight.losable || !this.isLive();
     }
     this.drawTimers(this.motion.timers[view.selected] ?? []);

@@ -1,14 +1,16 @@
-// -- the time bar: rewinds to any time since the page was opened, and replays from there in slow motion
+// -- the time bar: rewinds a live view and replays from there in slow motion, or plays a recorded film
 //
-// A film is a list of frames in order of time: {t, picture?, ring?, pulses?, lines?}, with times in seconds since the
-// cluster's start. Live frames are added as they arrive, even during a rewind. A recorded run supplies all its frames
-// at once. Each picture is stored whole, so rewinding only has to select one.
+// A film is a list of frames in order of time: {t, picture?, ring?, pulses?, lines?}. The kernel records it
+// (gostore.viz.film), and a live view adds the frames that it is sent, even during a rewind. Their times are seconds
+// since the cluster's start; those of a recorded film are seconds of its playback. Each picture is stored whole, so
+// rewinding only has to select one.
 
 const FILM_S = 300; // seconds of live frames that are kept
 const FILM_MAX = 6000;
 const FILM_NODES_MAX = 100000; // bounds the frames times the nodes, and so the memory
 const STEP_MS = 60; // interval between two playback steps
 const SPEEDS = [1, 0.1];
+const FILM_SPEEDS = [1, 2, 4, 16, 0.5];
 const PACES = [0.1, 0.2, 0.5, 1];
 const MARKS_MAX = 40; // maximum number of event markers on the bar
 const AFTER_MS = 2000; // playback ends this long after the last marked event
@@ -34,8 +36,26 @@ class Film {
     for (const line of frame.lines ?? []) this.note(line);
   }
 
-  note(line) {
-    if (line.mark) this.marks.set(line.id, { t: line.t, mark: line.mark, text: line.text, tag: line.tag });
+  // `t` is the place of the line's marker on the bar.
+  note(line, t = line.t) {
+    if (line.mark) this.marks.set(line.id, { t, timeS: line.t, mark: line.mark, text: line.text, tag: line.tag });
+  }
+
+  // Take the frames of a recorded film.
+  load(frames) {
+    this.frames = frames;
+    this.marks.clear();
+    for (const { t, picture } of frames) for (const line of picture.ticker) if (!this.marks.has(line.id)) this.note(line, t);
+  }
+
+  // Take frames that this page has missed, in the place of those that it has of their time.
+  merge(frames) {
+    const [first, last] = [frames[0].t, frames.at(-1).t];
+    for (const frame of frames) {
+      frame.motion = frame.picture.motion;
+      for (const line of frame.picture.ticker) this.note(line);
+    }
+    this.frames = [...this.frames.filter(({ t }) => t < first), ...frames, ...this.frames.filter(({ t }) => t > last)];
   }
 
   // Forget what follows the time t, from which another run continues.
@@ -109,7 +129,8 @@ class TimeBar {
     this.playButton.addEventListener("click", () => (this.timer ? this.halt() : this.play()));
     this.liveButton.addEventListener("click", () => this.live());
     this.speedButton.addEventListener("click", () => {
-      this.speed = SPEEDS[(SPEEDS.indexOf(this.speed) + 1) % SPEEDS.length];
+      const speeds = recorded ? FILM_SPEEDS : SPEEDS;
+      this.speed = speeds[(speeds.indexOf(this.speed) + 1) % speeds.length];
       this.pace = this.speed;
       if (this.timer) this.until = Math.max(this.until, this.t + (AFTER_MS / 1000) * this.speed);
       this.draw();
@@ -178,6 +199,12 @@ class TimeBar {
     const from = this.t;
     const before = this.film.at(from); // look it up again: old frames may have been trimmed since the last step
     this.t += (STEP_MS / 1000) * this.pace;
+    const waiting = this.film.frames.slice(before + 1, this.film.at(this.t) + 1).find((frame) => frame.waits);
+    if (waiting) {
+      this.halt();
+      return this.seek(waiting.t);
+    }
+    this.t = Math.min(this.t, this.film.end);
     this.index = this.film.at(this.t);
     const frames = this.film.frames.slice(before + 1, this.index + 1);
     // Each message plays at its own time, which is slightly earlier than that of the frame that reports it.
@@ -197,7 +224,7 @@ class TimeBar {
     const last = marks[marks.length - 1];
     if (!last) return "";
     const fault = marks.filter((mark) => mark.tag === "fault").pop();
-    return fault && fault !== last ? `${(last.t - fault.t).toFixed(1)} s after "${fault.mark}": ${last.text}` : last.text;
+    return fault && fault !== last ? `${(last.timeS - fault.timeS).toFixed(1)} s after "${fault.mark}": ${last.text}` : last.text;
   }
 
   // Return the position of the slider's thumb, from 0 to 1000.
@@ -207,18 +234,27 @@ class TimeBar {
     return t === null ? 1000 : ((t - start) / (end - start || 1)) * 1000;
   }
 
+  // Return the play button's text and its accessible name.
+  playLabel() {
+    if (!this.recorded) return this.timer ? ["❚❚", "Pause playback"] : ["▶", "Replay the latest fault in slow motion"];
+    if (this.timer) return ["Pause", "Pause"];
+    return this.t >= this.film.end ? ["Replay", "Replay"] : ["Play", "Play"];
+  }
+
   draw() {
     const { start, end } = this.film;
     const length = end - start || 1;
     const t = this.t ?? this.pastS ?? end;
     const isLive = this.t === null && this.pastS === null;
     if (document.activeElement !== this.range || this.timer || this.t === null) this.range.value = this.place();
-    put(this.range, { "aria-valuetext": isLive ? "live" : clockOf(t) });
-    say(this.clock, isLive ? "now" : clockOf(t));
+    const position = this.recorded ? `${this.film.at(t) + 1} / ${this.film.frames.length}` : clockOf(t);
+    put(this.range, { "aria-valuetext": isLive ? "live" : position });
+    say(this.clock, isLive ? "now" : position);
     say(this.caption, this.t === null ? "" : this.told());
-    say(this.playButton, this.timer ? "❚❚" : "▶");
-    put(this.playButton, { "aria-label": this.timer ? "Pause playback" : "Replay the latest fault in slow motion" });
-    say(this.speedButton, this.pace === 1 ? "1×" : `1/${Math.round(1 / this.pace)} speed`);
+    const [label, about] = this.playLabel();
+    say(this.playButton, label);
+    put(this.playButton, { "aria-label": about });
+    say(this.speedButton, this.pace >= 1 ? `${this.pace}×` : `1/${Math.round(1 / this.pace)} speed`);
     this.liveButton.disabled = !this.recorded && isLive;
     put(this.element, { "data-live": this.t === null });
     this.onDraw?.();
@@ -260,10 +296,10 @@ class TimeBar {
   spots(start, length) {
     const spots = [];
     const marks = [...this.film.marks].filter(([, mark]) => mark.t >= start).sort(([, a], [, b]) => a.t - b.t);
-    for (const [id, { t, mark, text, tag }] of marks.slice(-MARKS_MAX)) {
+    for (const [id, { t, timeS, mark, text, tag }] of marks.slice(-MARKS_MAX)) {
       const place = Number(((t - start) / length).toFixed(3));
       const last = spots[spots.length - 1];
-      const words = `${clockOf(t)} ${text}`;
+      const words = `${clockOf(timeS)} ${text}`;
       if (!last || place - last.place > 0.015) spots.push({ id, place, t, tag, mark, all: [words] });
       else {
         last.all.push(words);

@@ -11,13 +11,12 @@ class View {
     this.model = model;
     this.selected = null;
     this.toldUntil = 0;
-    this.told = 0; // number of a recorded run's lines that the event ticker has shown
     this.paused = false;
     this.layout = "page";
     this.heard = performance.now();
     this.picture = model.get("picture");
     this.film = new Film();
-    this.recorded = model.get("film");
+    this.recorded = Boolean(model.get("playback"));
     this.root = html("div", { class: "gs-view", "data-lm-suppress-shortcuts": "true", "data-mode": this.picture.mode || "graph", "data-layout": "page" });
     const onSelect = (id) => this.select(id);
     const send = (message) => this.request("working…", message);
@@ -35,7 +34,7 @@ class View {
     this.bar = new TimeBar(this.film, {
       show: (picture, ring, pulses, slow) => this.showFilm(picture, ring, pulses, slow),
       onLive: () => this.catchUp(),
-      recorded: Boolean(this.recorded),
+      recorded: this.recorded,
     });
     this.election = new Election((id) => this.stage.nodes.get(id)?.data.color ?? "var(--gs-gone)", (id) => this.select(id));
     this.scenes = new Scenes((message) => this.model.send(message), this.bar);
@@ -73,6 +72,7 @@ class View {
     const tools = html("div", { class: "gs-tools" }, this.ask, this.protocol.tools, this.actions);
     this.frame = html("div", { class: "gs-frame" }, this.head, this.story, main, side, this.legend.element, tools, this.bar.element, this.consensus.element, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
     this.root.append(this.frame);
+    if (this.recorded) new FilmControls(this.bar, this.root);
     this.root.addEventListener("keydown", (event) => this.key(event));
     this.root.addEventListener("click", (event) => this.explain(event.target.closest("[data-term]")));
     // Remember the focus: updating the cell's output detaches the view from the page, which loses it.
@@ -122,7 +122,9 @@ class View {
     this.bar.words.append(html("div", { class: "gs-modes" }, this.toElection, this.toScenes));
     this.storyHead = html("b", {});
     this.storyMore = html("span", {});
-    this.story = html("p", { class: "gs-story" }, this.storyHead, " ", this.storyMore);
+    this.replay = html("button", { class: "gs-button gs-replay", title: "Play the run again from its first step", hidden: "" }, "Replay");
+    this.replay.addEventListener("click", () => this.request("replaying…", { type: "replay" }));
+    this.story = html("p", { class: "gs-story" }, this.replay, this.storyHead, " ", this.storyMore);
   }
 
   askWhy() {
@@ -248,10 +250,13 @@ class View {
     this.onRing();
     this.onPicture();
     onWalk();
+    const onPlayback = () => {
+      this.film.load(decodeFrames(this.model.get("playback")));
+      this.bar.live();
+    };
     if (this.recorded) {
-      for (const frame of this.recorded.frames) this.film.add(frame);
-      for (const line of this.recorded.lines) this.film.note(line);
-      this.bar.seek(this.film.start);
+      this.model.on("change:playback", onPlayback);
+      onPlayback();
     }
     this.look();
     return () => {
@@ -263,6 +268,7 @@ class View {
       this.model.off("change:ring", onRing);
       this.model.off("change:walkthrough", onWalk);
       this.model.off("change:docking", onDocking);
+      if (this.recorded) this.model.off("change:playback", onPlayback);
       this.walk.halt();
       this.model.off("msg:custom", onMessage);
       this.observer.disconnect();
@@ -295,7 +301,7 @@ class View {
     this.leaveIfOrphaned();
     this.stage.fade?.();
     if (!this.picture.clock && this.bar.t === null) this.stage.runTimers?.();
-    this.film.trim();
+    if (!this.recorded) this.film.trim();
     this.showStatus();
     if (!this.bar.timer && !this.recorded) this.bar.draw();
   }
@@ -305,7 +311,7 @@ class View {
     if (message.type === "closed") this.onClosed();
     else if (message.type === "done") this.onDone(message);
     else if (message.type === "debugger") this.protocol.openDebugger(message);
-    else if (message.type === "missed") for (const frame of message.frames) this.record(frame);
+    else if (message.type === "film") this.film.merge(decodeFrames(message.frames));
     else if (message.type === "tick") this.onTick(message);
   }
 
@@ -316,8 +322,8 @@ class View {
   }
 
   record(message) {
-    const { picture, ring, pulses, lines, motion } = message;
-    if (!this.steps.isPast) this.film.add({ t: message.time_s ?? this.film.end, ...(picture ? { picture, ring, motion: picture.motion } : { pulses: pulses ?? [], lines: lines ?? [], motion }) });
+    const { pulses, lines, motion } = message;
+    if (!this.steps.isPast) this.film.add({ t: message.time_s ?? this.film.end, pulses: pulses ?? [], lines: lines ?? [], motion });
     if (lines?.length && this.bar.t === null) this.ticker.add(lines);
   }
 
@@ -352,7 +358,7 @@ class View {
       this.scenes.apply(picture);
       this.clock.apply(picture.clock);
       this.pause.hidden = Boolean(picture.clock); // a simulation pauses its time instead of its picture
-      this.bar.meanwhile(this.storyOf(picture).head);
+      this.bar.meanwhile(picture.motion ? picture.news : this.storyOf(picture).head);
       this.toScenes.hidden = !picture.scenes?.length;
       this.join.hidden = !picture.join;
       say(this.join.lastChild, picture.join ? `gs.join("${picture.join}")` : "");
@@ -370,15 +376,19 @@ class View {
   showFilm(picture, ring, pulses, slow) {
     const jump = slow === undefined; // after a seek, do not highlight ring differences as moved ranges
     if (ring && ring !== this.stage.ring) this.stage.setRing(ring, jump);
-    if (this.recorded) {
-      const lines = this.recorded.lines.filter((line) => line.t <= this.bar.t + 0.05);
-      if (lines.length < this.told) this.ticker.replace(lines.slice(-LINES_MAX));
-      else this.ticker.add(lines.slice(Math.max(this.told, lines.length - LINES_MAX)));
-      this.told = lines.length;
-    }
     if (picture) this.apply(picture);
     if (pulses.length) this.stage.tick(pulses, slow ? 3 : 1);
-    if (this.picture.motion) this.showMotion(this.film.last(this.bar.index, "motion") ?? this.picture.motion);
+    if (this.recorded) this.showShot(Boolean(picture), jump);
+    else if (this.picture.motion) this.showMotion(this.film.last(this.bar.index, "motion") ?? this.picture.motion);
+  }
+
+  // Draw what only a recorded film has: a step of a followed write or rumour, and messages that move between frames.
+  showShot(isNew, isStill) {
+    const [frame, next] = this.film.frames.slice(this.bar.index, this.bar.index + 2);
+    if (isNew && frame.walkthrough.id !== this.walk.data?.id) this.walk.apply(frame.walkthrough);
+    if (isNew && this.walk.data) this.walk.pick(frame.hop);
+    const { motion } = frame.picture;
+    if (motion && next && !isStill) this.showMotion(motionTowards(motion, next.picture, (this.bar.t - frame.t) / (next.t - frame.t)));
   }
 
   // Draw a protocol's timers and its messages in flight.
@@ -397,7 +407,7 @@ class View {
     this.root.dataset.kind = picture.kind ?? "store";
     say(this.title, picture.title);
     put(this.title, { title: picture.name });
-    this.showFacts([...picture.facts, picture.uptime ? `${picture.clock ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
+    this.showFacts([...picture.facts, picture.uptime ? `${picture.clock || this.recorded ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
     this.showChips(picture.chips);
     this.legend.showTypes(picture.types);
     this.protocol.apply(picture);
@@ -407,7 +417,7 @@ class View {
     this.consensus.apply(picture.consensus);
     if (this.root.dataset.election) this.drawElection();
     if (this.bar.t === null) this.ticker.add([...picture.ticker].reverse());
-    else if (!this.recorded) this.ticker.replace([...picture.ticker].reverse());
+    else this.ticker.replace([...picture.ticker].reverse());
     if (picture.mark) say(this.answer, picture.mark.words);
     else if (before.mark) say(this.answer, "");
     put(this.answer, { title: picture.mark?.words || "" });
@@ -422,6 +432,7 @@ class View {
   // consequences, which would give away the answer.
   storyOf(picture) {
     const isAsked = this.scenes.open || (this.layout === "beside" && this.panel?.querySelector(".gs-predict button:enabled"));
+    if (picture.caption) return { head: picture.caption, more: isAsked ? "" : picture.story.head };
     return isAsked ? { head: picture.news, more: "" } : (picture.story ?? { head: "", more: "" });
   }
 
@@ -458,9 +469,11 @@ class View {
     say(this.status, words);
     const { head, more } = this.storyOf(this.picture);
     say(this.storyHead, head && status === "lost" && !this.picture.note ? `Disconnected. Last update: ${head}` : head);
-    const waits = this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed;
+    const waits = this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed && !this.picture.is_finished;
     say(this.storyMore, waits ? `${more} Press Play to let time pass.` : more);
-    this.pause.disabled = status === "stopped" || Boolean(this.recorded);
+    put(this.storyHead, { title: head }); // a long sentence is cut
+    this.replay.hidden = !(this.picture.is_finished && this.picture.cursor && this.bar.t === null);
+    this.pause.disabled = status === "stopped" || this.recorded;
   }
 
   speak(before, now) {
@@ -469,7 +482,10 @@ class View {
     const news = now.nodes.filter((node) => old.has(node.id) && old.get(node.id) !== node.state);
     const head = this.storyOf(now).head;
     if (news.length) say(this.spoken, `${news.map((node) => `${node.label} is ${node.state}`).join(", ")}. ${head}`);
-    else if (head !== this.storyOf(before).head) say(this.spoken, head);
+    else if (now.motion && !now.caption && !this.recorded && now.clock?.playing !== false) {
+      // The steps of a running protocol come too fast to be read aloud.
+      if (now.news !== before.news) say(this.spoken, now.news);
+    } else if (head !== this.storyOf(before).head) say(this.spoken, head);
     if (before.status !== now.status && !now.clock) say(this.spoken, `The cluster is ${now.status}`);
   }
 

@@ -1,109 +1,122 @@
-"""Plays back the journal (event log) of a simulated or saved run in the live view, with a slider to move through time.
+"""Makes a film of a journal (event log), for ``journal.play()`` and for the past of a view that is opened late.
 
-``journal.play()`` creates the player. The playback is a list of timed frames: a picture whenever the state of a node or
-of the network changes, and the messages in between. States are derived from the events alone, so if a journal begins in
-the middle of a run, its nodes appear online until an event shows otherwise. No ring is drawn, because events do not
-record which node owns which token.
+The film has a picture whenever the state of a node or of the network changes, and the messages in between. States are
+derived from the events alone, so if a journal begins in the middle of a run, its nodes appear online until an event
+shows otherwise. No ring is drawn, because events do not record which node owns which token.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Any, Final
-
-import traitlets
 
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.core.plural import plural
-from gostore.viz.cluster.animation import AnimationFrames
+from gostore.trace import Journal
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, is_healed
-from gostore.viz.cluster.svg import svg_of
-from gostore.viz.cluster.view_model import cluster_picture
+from gostore.viz.cluster.view_model import Picture, cluster_picture
+from gostore.viz.film.captions import Position
+from gostore.viz.film.frames import Film
+from gostore.viz.film.playback import excerpt
 from gostore.viz.live.event_downsampling import Sampler, apply_states
-from gostore.viz.live.event_ticker import LINES_MAX, Ticker
-from gostore.viz.live.widget import PictureView
+from gostore.viz.live.event_ticker import Ticker
+from gostore.viz.palette import GONE, INK
 from gostore.viz.spacetime.model import natural_sort_key
 
 PICTURES_MAX: Final = 400
 PULSES_MAX: Final = 20_000
+PAST_NODES_MAX: Final = 40
+"""A view of more nodes would take too long to draw its past."""
 TICK_S: Final = 0.1
 """Messages within this many seconds are grouped into one frame. Each keeps its own time."""
 OUTSIDERS: Final = ("testbed", "client")
 """Names of event publishers that are not nodes."""
 
 
-def build_playback(events: Iterable[Event]) -> dict[str, Any]:
-    """Convert a run's events to the live view's playback data ``{"frames", "lines"}``.
+def film_of_journal(events: Iterable[Event], *, title: str = "", started_ms: int | None = None) -> Film:
+    """Return the film of a run's events. Raises :class:`BadRequest` if there are no events of nodes.
 
-    ``lines`` holds the descriptions for the view's event list. The frames are in order of time; each is
-    ``{"t", "picture"}`` or ``{"t", "pulses"}``. Raises :class:`BadRequest` if there are no events of nodes.
+    Times count from ``started_ms``, by default from the first event.
     """
     ordered = sorted(events, key=lambda event: (event.stamp, event.node, event.seq))
     names = _names(ordered)
     if not names:
         raise BadRequest("this journal has no events of nodes, so there is nothing to play")
-    started_ms = stamp_wall_ms(ordered[0].stamp)
+    started_ms = started_ms or stamp_wall_ms(ordered[0].stamp)
+    title = title or f"Recorded run · {plural(len(names), 'node')}"
     snapshot = _initial_snapshot(names, ordered, started_ms)
-    sampler = Sampler(Ticker(lines_max=10 * LINES_MAX))
+    sampler = Sampler(Ticker())
     sampler.ticker.started_ms = started_ms
     relevant: list[Event] = []
-    frames: list[dict[str, Any]] = [{"t": 0.0, "picture": _picture(snapshot, relevant)}]
-    pictures = 1
-    pulses, next_s = 0, TICK_S
+    film = Film()
+
+    def add_picture(time_s: float) -> None:
+        picture = _picture({**snapshot, "time_s": time_s}, relevant)
+        picture |= {"title": title, "ticker": sampler.ticker.lines()[::-1]}
+        film.add_picture(Position(time_s), picture, {"owners": [], "arcs": []})
+
+    add_picture(0.0)
+    pictures, pulses, next_s, at_s = 1, 0, TICK_S, 0.0
     for event in ordered:
-        at_s = (stamp_wall_ms(event.stamp) - started_ms) / 1000
+        at_s = max((stamp_wall_ms(event.stamp) - started_ms) / 1000, 0.0)
         if at_s >= next_s:
-            sent, _, _ = sampler.take()
+            sent, lines, _ = sampler.take()
+            if lines and pictures < PICTURES_MAX // 2:  # the other half is reserved for changes of state
+                pictures += 1
+                add_picture(round(next_s, 3))
             if sent and pulses < PULSES_MAX:
                 pulses += len(sent)
-                frames.append({"t": round(next_s, 3), "pulses": sent})
+                film.add_pulses(Position(round(next_s, 3)), sent)
             next_s = at_s - at_s % TICK_S + TICK_S
         sampler.add(event)
         if event.kind in KINDS:
             relevant.append(event)
-        now = {**_apply_event(snapshot, event), "time_s": at_s}
-        if (
-            now["nodes"] != snapshot["nodes"]
-            or now["links"] != snapshot["links"]
-            or now["master"] != snapshot["master"]
-        ):
-            snapshot = now
-            if pictures < PICTURES_MAX:
-                pictures += 1
-                frames.append({"t": round(at_s, 3), "picture": _picture(snapshot, relevant)})
+        before, snapshot = snapshot, _apply_event(snapshot, event)
+        if pictures < PICTURES_MAX and any(snapshot[part] != before[part] for part in ("nodes", "links", "master")):
+            pictures += 1
+            add_picture(round(at_s, 3))
     if sent := sampler.take()[0]:
-        frames.append({"t": round(next_s, 3), "pulses": sent})
-    frames.append({"t": round((stamp_wall_ms(ordered[-1].stamp) - started_ms) / 1000, 3)})
-    frames.sort(key=lambda frame: frame["t"])
-    return {"frames": frames, "lines": sampler.ticker.lines()}
+        film.add_pulses(Position(round(at_s, 3)), sent)
+    add_picture(round(at_s, 3))
+    return film
 
 
-class Recording(PictureView):
-    """A widget that plays back a run's event journal from its start.
+def film_before_view(journal: Journal, snapshot: Mapping[str, Any], present: Picture, ring: dict[str, Any]) -> Film:
+    """Return the film of the faults before a view was opened, in the style of its ``present`` picture.
 
-    Raises :class:`BadRequest` for an empty journal.
+    The film is empty if no fault was injected, because the journal then has nothing else to show.
     """
+    events = journal.recent(EVENTS_MAX, kinds={*KINDS, "node_ready"}, wait=False)
+    if len(present["nodes"]) > PAST_NODES_MAX or all(event.kind != "fault" for event in events):
+        return Film()
+    if {node["id"] for node in present["nodes"]} != set(_names(events)):
+        return Film()  # this program has not seen the events of all nodes
+    film = film_of_journal(events, title=present["title"], started_ms=snapshot.get("started_ms"))
+    first_fault = next(event for event in events if event.kind == "fault")
+    fault_s = (stamp_wall_ms(first_fault.stamp) - (snapshot.get("started_ms") or 0)) / 1000
+    film = excerpt(film, fault_s, present["time_s"])
+    if "motion" in present:
+        film.frames = [replace(one, picture=_without_states(one.picture, present), ring=ring) for one in film.frames]
+    return film
 
-    film = traitlets.Dict().tag(sync=True)
 
-    def __init__(self, events: Iterable[Event], *, title: str = "") -> None:
-        film = build_playback(events)
-        pictures = [frame["picture"] for frame in film["frames"] if "picture" in frame]
-        for picture in pictures:
-            picture["title"] = title or f"Recorded run · {plural(len(picture['nodes']), 'node')}"
-        self._moments = AnimationFrames()
-        for picture in pictures:
-            self._moments.add(picture, {"owners": [], "arcs": []})
-        super().__init__(picture=pictures[0], ring={"owners": [], "arcs": []}, film=film)
-
-    def _moving(self) -> str:
-        return svg_of(*self._moments.latest(), before=self._moments.before())
-
-    def __repr__(self) -> str:
-        return f"<Recording of {plural(len(self.picture['nodes']), 'node')}>"
+def _without_states(past: Picture, present: Picture) -> Picture:
+    """Return a protocol's picture with the faults of the past. The journal does not have the nodes' attributes."""
+    unknown = {"role": "", "labels": [], "values": [], "requests": [], "color": GONE, "ink": INK, "plain": True}
+    places = {node["id"]: {"x": node["x"], "y": node["y"]} for node in present["nodes"]}
+    stateless = {
+        "nodes": [node | unknown | places[node["id"]] for node in past["nodes"]],
+        "key": {"name": "", "ramp": None, "swatches": [], "unlisted": 0},
+        "motion": {"time_s": past["time_s"], "timers": {}, "flights": [], "dots": [], "undrawn": 0},
+        "kind": present["kind"],
+        "chart": None,
+        "actor": "",
+    }
+    return present | past | stateless | {part: [] for part in ("arrows", "logs", "columns", "walls", "notices")}
 
 
 def _names(events: Iterable[Event]) -> list[str]:

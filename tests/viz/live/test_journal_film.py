@@ -9,11 +9,11 @@ import pytest
 
 from gostore.core.errors import BadRequest
 from gostore.trace import Journal
-from gostore.viz.live.journal_player import build_playback
+from gostore.viz.live.journal_film import film_of_journal
 
 
-def looks(film: dict[str, object], node: str) -> list[str]:
-    pictures = [frame["picture"] for frame in film["frames"] if "picture" in frame]  # type: ignore[attr-defined]
+def looks(film, node: str) -> list[str]:
+    pictures = [frame.picture for frame in film.frames]
     found = [next(one["state"] for one in picture["nodes"] if one["id"] == node) for picture in pictures]
     return [state for i, state in enumerate(found) if i == 0 or found[i - 1] != state]
 
@@ -30,15 +30,15 @@ def test_a_kill_a_partition_and_their_end_are_in_the_film(feed: ModuleType) -> N
         source.at_s += 1
         events.append(source.event("testbed", "fault", fault=word, arguments=arguments))
         events.append(source.recv("n1", "n2", "cls", "ping"))
-    film = build_playback(events)
+    film = film_of_journal(events)
     assert looks(film, "n3") == ["online", "down", "online"]
     assert looks(film, "n1") == ["online", "cut off", "online"]
-    times = [frame["t"] for frame in film["frames"]]
+    times = [frame.position.time_s for frame in film.frames]
     assert times == sorted(times)
-    assert [line["mark"] for line in film["lines"] if line["tag"] == "fault"] == [
+    assert [line["mark"] for line in film.frames[-1].picture["ticker"][::-1] if line["tag"] == "fault"] == [
         "kill n3", "restart n3", "partition", "heal",
     ]  # fmt: skip
-    pulses = [pulse for frame in film["frames"] for pulse in frame.get("pulses", ())]
+    pulses = [pulse for frame in film.frames for pulse in frame.pulses]
     assert [pulse[:3] for pulse in pulses] == [["n1", "n2", "gossip"]] * 4
 
 
@@ -46,7 +46,7 @@ def test_a_run_of_a_users_protocol_is_a_film_too(feed: ModuleType) -> None:
     source = feed.Feed()
     events = [source.event(node, "node_started", incarnation=1) for node in ("n1", "n2")]
     events.append(source.event("n1", "request", operation=1, name="enter", args=[]))
-    first, *_ = (frame["picture"] for frame in build_playback(events)["frames"] if "picture" in frame)
+    first = film_of_journal(events).frames[0].picture
     assert first["kind"] == "protocol"
     assert first["story"] == {"head": "Two nodes run your protocol.", "more": ""}
 
@@ -66,4 +66,4 @@ def test_a_saved_journal_plays_as_well_and_an_empty_one_says_why_not(feed: Modul
 def test_a_node_that_gave_up_has_crashed(feed: ModuleType) -> None:
     source = feed.Feed()
     events = [source.event("n1", "node_ready", epoch=1), source.event("n1", "node_stopping", reason="disk")]
-    assert looks(build_playback(events), "n1") == ["online", "down"]
+    assert looks(film_of_journal(events), "n1") == ["online", "down"]

@@ -1,0 +1,88 @@
+"""Draws the store's messages in a still: those between two pictures of a film, and a followed write or rumour."""
+
+from __future__ import annotations
+
+import cmath
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from gostore.viz.cluster.protocol_svg import arrow_paths, cross_paths
+from gostore.viz.cluster.svg_text import text_at
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.palette import DROP, INK, MUTED
+
+Places = Mapping[str, tuple[float, float, float]]
+"""The centre and the radius of each node, in pixels."""
+
+CLIENTS: Final = (50.0, 72.0, 12.0)
+HEADINGS_PX: Final = 60
+"""The width of the headings of a rumour's rows."""
+
+_SHAPES: Final = {
+    "copy": "m-4-4h8v8h-8z",
+    "gossip": "m0-5l5 5l-5 5l-5-5z",
+    "call": "m-4 0a4 4 0 0 0 8 0a4 4 0 0 0-8 0z",
+}
+
+
+def draw_pulses(pulses: Sequence[Sequence[Any]], places: Places) -> list[str]:
+    """Return a symbol on the link of each pulse, as in the live view's legend."""
+    parts = []
+    for sender, receiver, kind, *_ in pulses:
+        start, end = _centre(sender, places), _centre(receiver, places)
+        at = start + (end - start) * (0.42 if kind == "gossip" else 0.6)
+        if kind == "drop":
+            parts.append(cross_paths([at]))
+        else:
+            shape = _SHAPES.get(kind, _SHAPES["call"])
+            parts.append(f'<path d="M{at.real:.1f} {at.imag:.1f}{shape}" fill="{MUTED if kind == "gossip" else INK}"/>')
+    return parts + _clients_label([pulse[:2] for pulse in pulses], places)
+
+
+def walkthrough_places(
+    walkthrough: Mapping[str, Any], picture: Picture, middle: tuple[float, float], reach: float
+) -> Places:
+    """Return the places of the nodes in a rumour's tree, which has a row for each hop."""
+    tree = walkthrough["places"]
+    widest = max(Counter(y for _, y in tree.values()).values())
+    half_width = reach - HEADINGS_PX / 2
+    radius = round(max(4.0, min(24.0, 0.85 * half_width / widest, 0.6 * reach / len(walkthrough["rows"]))), 1)
+    places = {}
+    for node in picture["nodes"]:
+        x, y = tree.get(node["id"], (1, -1))  # a node that has joined since
+        left = middle[0] + HEADINGS_PX / 2 + x * (half_width - radius)
+        places[node["id"]] = left, middle[1] + y * (reach - radius - 12), radius
+    return places
+
+
+def draw_walkthrough(walkthrough: Mapping[str, Any], places: Places) -> list[str]:
+    """Return the arrows of the step ``hop``, or of all steps. A rumour also has those of the earlier steps."""
+    steps = walkthrough["steps"]
+    hop = walkthrough.get("hop", len(steps))
+    is_rumour = walkthrough["kind"] == "rumour"
+    shown = steps[hop : hop + 1] if hop < len(steps) and not is_rumour else steps[: hop + 1]
+    arrows = [arrow for step in shown for arrow in step["arrows"] if arrow[0] != arrow[1]]
+    radius = next(iter(places.values()))[2]
+    parts = []
+    for sender, receiver, kind in arrows:
+        start, end = _centre(sender, places), _centre(receiver, places)
+        aside = 0 if is_rumour else cmath.rect(4, cmath.phase(end - start)) * -1j  # a reply runs beside its request
+        parts += arrow_paths([(start + aside, end + aside)], radius + 2, DROP if kind == "lost" else INK, 1.8)
+    if is_rumour:
+        rows = sorted({places[node][1] for node in walkthrough["places"] if node in places})
+        parts += [
+            text_at(12, y + 4, row, size=11, color=MUTED) for y, row in zip(rows, walkthrough["rows"], strict=False)
+        ]
+    return parts + _clients_label([arrow[:2] for arrow in arrows], places)
+
+
+def _centre(name: str, places: Places) -> complex:
+    x, y, _ = places.get(name, CLIENTS)
+    return complex(x, y)
+
+
+def _clients_label(links: Sequence[Sequence[str]], places: Places) -> list[str]:
+    if all(end in places for link in links for end in link):
+        return []
+    return [text_at(CLIENTS[0], CLIENTS[1] - 4, "clients", size=11, color=MUTED, anchor="middle", halo=True)]

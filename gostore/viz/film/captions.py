@@ -1,0 +1,70 @@
+"""The captions that an author adds to a run, and the moments to which they belong."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from gostore.core.errors import BadRequest
+from gostore.viz.svg_colors import printable
+
+CHARACTERS_MAX: Final = 200
+CAPTIONS_MAX: Final = 1_000
+PAUSE_S: Final = 3.0
+PAUSE_S_MAX: Final = 60.0
+
+
+class Position(NamedTuple):
+    """A moment of a run. ``order`` sorts the moments of one instant, such as those before and after a crash."""
+
+    time_s: float
+    order: float = 0
+
+
+class Caption(NamedTuple):
+    """A text that is the headline from its position until the next caption."""
+
+    text: str
+    position: Position
+    pause_s: float
+    waits: bool
+    """Whether a page stops here until the reader presses Play."""
+
+
+class Captions:
+    """The captions of one run, in the order of their positions."""
+
+    def __init__(self) -> None:
+        self.entries: list[Caption] = []
+
+    def add(self, caption: Caption) -> None:
+        """Add a caption after those of the same position. Raises :class:`BadRequest` if it is invalid."""
+        if not isinstance(caption.text, str):
+            raise BadRequest(f'a caption must be a string, got {caption.text!r:.40}; pass "" to end the last caption')
+        if len(caption.text) > CHARACTERS_MAX:
+            raise BadRequest(
+                f"a caption has at most {CHARACTERS_MAX} characters, and this one has {len(caption.text):,}; "
+                "split it into several captions"
+            )
+        check_seconds("pause_s", caption.pause_s, PAUSE_S_MAX)
+        if not isinstance(caption.waits, bool):
+            raise BadRequest(f"wait must be True or False, got {caption.waits!r:.40}")
+        if len(self.entries) >= CAPTIONS_MAX:
+            raise BadRequest(f"a film has at most {CAPTIONS_MAX:,} captions; open another view for the rest of the run")
+        self.entries.append(caption._replace(text=" ".join(printable(caption.text).split())))
+        self.entries.sort(key=lambda entry: entry.position)
+
+    def text_at(self, position: Position) -> str:
+        """Return the caption that is shown at a position, or ""."""
+        return next((entry.text for entry in reversed(self.entries) if entry.position <= position), "")
+
+    def until(self, position: Position) -> Captions:
+        """Return a copy without the captions after a position."""
+        earlier = Captions()
+        earlier.entries = [entry for entry in self.entries if entry.position <= position]
+        return earlier
+
+
+def check_seconds(name: str, value: object, most: float) -> None:
+    """Raise :class:`BadRequest` unless the argument ``name`` is a number from 0 to ``most``."""
+    if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= most:
+        raise BadRequest(f"{name} must be a number of seconds from 0 to {most:g}, got {value!r:.40}")

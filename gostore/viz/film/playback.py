@@ -1,0 +1,178 @@
+"""Turns a film into *shots*: its frames and captions in order, each with the time for which the player shows it.
+
+A run's own time does not suit a reader, because a protocol may take a hundred steps in a millisecond and then rest for
+a minute. Each step therefore lasts equally long. In other films, pauses are shortened and changes are held.
+"""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from gostore.viz.cluster.svg import svg_of
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.film.captions import Caption
+from gostore.viz.film.deltas import Delta, deltas_of
+from gostore.viz.film.frames import Film, Frame, frame_signature, thin_out
+
+STEP_S: Final = 1.2
+"""The time to read one headline."""
+FRAME_S_MIN: Final = 0.06
+FRAME_S_MAX: Final = 1.5
+HOP_S: Final = {"write": 3.2, "rumour": 0.8}
+"""The time for one step of each kind of walkthrough."""
+STORED_FRAMES_MAX: Final = 10
+
+_WITHOUT_CONTROLS: Final = {
+    "status": "live",
+    "can": [],
+    "follows": False,
+    "scenes": [],
+    "scene": None,
+    "join": "",
+    "clock": None,
+    "cursor": None,
+    "menu": [],
+    "request_kinds": None,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Shot:
+    """A frame as the player shows it. ``hop`` is the index of the step of the frame's walkthrough, if it has one."""
+
+    frame: Frame
+    duration_s: float
+    caption: Caption | None = None
+    """The caption that begins with this shot."""
+    hop: int = 0
+
+    def svg(self) -> str:
+        """Return the shot as a still."""
+        frame = self.frame
+        walkthrough = frame.walkthrough
+        if walkthrough:
+            walkthrough = walkthrough | {"hop": self.hop}
+        return svg_of(frame.picture, frame.ring, pulses=frame.pulses, walkthrough=walkthrough)
+
+
+def shots_of(film: Film) -> list[Shot]:
+    """Return the shots of a film."""
+    positions = [frame.position for frame in film.frames]
+    captions_after: dict[int, list[Caption]] = {}
+    for caption in film.captions.entries:
+        index = max(bisect_right(positions, caption.position) - 1, 0)
+        captions_after.setdefault(index, []).append(caption)
+    shots: list[Shot] = []
+    text = ""
+    for index, frame in enumerate(film.frames):
+        captions = captions_after.get(index, [])
+        # The first frame needs no shot of its own before a caption that introduces it.
+        if index or not captions:
+            shots += _own_shots(_for_playback(frame, text), _duration_s(film, index))
+        for caption in captions:
+            text = caption.text
+            if text or caption.waits or not shots:
+                still = replace(_for_playback(frame, text), pulses=(), walkthrough={})
+                shots.append(Shot(still, max(caption.pause_s, FRAME_S_MIN), caption))
+    return shots
+
+
+def _own_shots(frame: Frame, duration_s: float) -> Iterator[Shot]:
+    if not frame.walkthrough:
+        yield Shot(frame, duration_s)
+        return
+    for hop in range(len(frame.walkthrough["steps"])):
+        yield Shot(frame, HOP_S[frame.walkthrough["kind"]], hop=hop)
+
+
+def _duration_s(film: Film, index: int) -> float:
+    frame = film.frames[index]
+    if film.is_stepwise or index + 1 == len(film.frames):
+        return STEP_S
+    gap_s = film.frames[index + 1].position.time_s - frame.position.time_s
+    least_s = STEP_S if frame.is_key else FRAME_S_MIN
+    return max(least_s, min(gap_s, FRAME_S_MAX))
+
+
+def _for_playback(frame: Frame, caption: str) -> Frame:
+    picture = frame.picture | _WITHOUT_CONTROLS | {"caption": caption}
+    picture["notices"] = [notice for notice in picture.get("notices", ()) if notice["kind"] == "error"]
+    return replace(frame, picture=_without_load(picture))
+
+
+def _without_load(picture: Picture) -> Picture:
+    """Remove the warning that the machine is overloaded, which says nothing to a later reader."""
+    return picture | {"chips": [chip for chip in picture["chips"] if chip[0] != "busy"]}
+
+
+def player_data(shots: Sequence[Shot]) -> list[Delta]:
+    """Return the shots as the front end's frames, whose times are those of the playback."""
+
+    def timed() -> Iterator[dict[str, Any]]:
+        time_s = 0.0
+        for shot in shots:
+            data = _frame_data(shot.frame, round(time_s, 3))
+            data["pulses"] = [[*pulse[:4], data["t"]] for pulse in shot.frame.pulses]
+            data["waits"] = shot.caption is not None and shot.caption.waits
+            yield data | {"walkthrough": shot.frame.walkthrough, "hop": shot.hop}
+            time_s += shot.duration_s
+
+    return list(deltas_of(timed()))
+
+
+def rewind_data(frames: Sequence[Frame]) -> list[Delta]:
+    """Return frames for the time bar of a live view, with the times of the run."""
+    return list(deltas_of(_frame_data(frame, frame.position.time_s) for frame in frames))
+
+
+def _frame_data(frame: Frame, time_s: float) -> dict[str, Any]:
+    # As a dictionary, the list of events has a small delta when a line is added.
+    lines = {str(line["id"]): line for line in frame.picture["ticker"]}
+    return {"t": time_s, "picture": frame.picture | {"ticker": lines}, "ring": frame.ring, "pulses": list(frame.pulses)}
+
+
+def stored_animation(frames: Sequence[Frame]) -> str:
+    """Return the SVG animation that a notebook stores: a few of the frames that tell their story, and the last."""
+    distinct: list[Frame] = []
+    for frame in frames:
+        if distinct and _appearance(distinct[-1].picture) == _appearance(frame.picture):
+            distinct.pop()  # the later frame tells how this situation ended
+        distinct.append(frame)
+    chosen = thin_out(distinct, STORED_FRAMES_MAX, _novelty(distinct))
+    before = [(_without_load(frame.picture), frame.ring) for frame in chosen[:-1]]
+    final = frames[-1]
+    return svg_of(_without_load(final.picture), final.ring, before=before, walkthrough=final.walkthrough)
+
+
+def _appearance(picture: Picture) -> list[Any]:
+    return [frame_signature(picture), [node["color"] for node in picture["nodes"]]]
+
+
+def _novelty(frames: Sequence[Frame]) -> list[int]:
+    """Rank the first frame with each caption and each state of a node, such as "down", above the others."""
+    seen: set[str] = set()
+    ranks = []
+    for frame in frames:
+        picture = frame.picture
+        words = {picture.get("caption", ""), *(node["state"] for node in picture["nodes"])}
+        if picture["mark"]:
+            words.add(picture["mark"]["name"])
+        ranks.append(int(not words <= seen))
+        seen |= words
+    return ranks
+
+
+def excerpt(film: Film, since_s: float = 0.0, until_s: float = math.inf) -> Film:
+    """Return the part of a film between two times. It begins with the frame and caption that hold at ``since_s``."""
+    part = Film(is_stepwise=film.is_stepwise)
+    earlier = [frame for frame in film.frames if frame.position.time_s < since_s]
+    part.frames = [*earlier[-1:], *(frame for frame in film.frames if since_s <= frame.position.time_s <= until_s)]
+    part.frames = part.frames or film.frames[:1]
+    captions = [caption for caption in film.captions.entries if caption.position.time_s <= until_s]
+    begun = sum(caption.position.time_s < since_s for caption in captions)
+    part.captions.entries = captions[max(begun - 1, 0) :]
+    return part

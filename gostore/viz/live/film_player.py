@@ -1,0 +1,104 @@
+"""The notebook widgets that play a finished film: of a view, of a counterexample, or of a journal."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+import traitlets
+
+from gostore.core.errors import BadRequest
+from gostore.core.events import Event
+from gostore.core.plural import plural
+from gostore.protocol.layer_views import Hide
+from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds
+from gostore.viz.film.export import is_film_path, save_film
+from gostore.viz.film.frames import Film
+from gostore.viz.film.picture_view import PictureView
+from gostore.viz.film.playback import Shot, player_data, shots_of, stored_animation
+from gostore.viz.live.journal_film import film_of_journal
+from gostore.viz.live.step_films import film_counterexample
+from gostore.viz.protocol_state.encodings import Encodings
+
+
+class FilmPlayer(PictureView):
+    """A widget that plays a film from its start. ``view.film()`` and ``gs.explore(...).film()`` return one."""
+
+    playback = traitlets.List().tag(sync=True)
+
+    def __init__(self, film: Film) -> None:
+        self._film = film
+        self._shots = shots_of(film)
+        first = self._shots[0].frame
+        super().__init__(picture=first.picture, ring=first.ring, playback=player_data(self._shots))
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} of {plural(len(self.picture['nodes']), 'node')}>"
+
+    @property
+    def headlines(self) -> list[str]:
+        """The caption, or else the headline, of each frame."""
+        return [shot.frame.picture["caption"] or shot.frame.picture["story"]["head"] for shot in self._shots]
+
+    def caption(
+        self,
+        text: str,
+        *,
+        pause_s: float = PAUSE_S,
+        wait: bool = False,
+        step: int | None = None,
+        time_s: float | None = None,
+    ) -> None:
+        """Add a caption at a step or a time, by default at the start. See :meth:`gostore.ClusterView.caption`."""
+        frames = self._film.frames
+        position = frames[0].position
+        if step is not None and time_s is not None:
+            raise BadRequest("a caption belongs either to a step or to a time; pass one of step= and time_s=")
+        if time_s is not None:
+            check_seconds("time_s", time_s, frames[-1].position.time_s)
+            position = Position(time_s, math.inf)
+        if step is not None:
+            position = self._position_of(step)
+        self._film.captions.add(Caption(text, position, pause_s, wait))
+        self._shots = shots_of(self._film)
+        self.playback = player_data(self._shots)
+        self._keep()
+
+    def _position_of(self, step: int) -> Position:
+        if not self._film.is_stepwise:
+            raise BadRequest("this film has no steps; pass time_s= instead")
+        frames = self._film.frames
+        first, last = frames[0].picture["step"], frames[-1].picture["step"]
+        if type(step) is not int or not first <= step <= last:
+            raise BadRequest(f"step must be an integer from {first:,} to {last:,}, got {step!r:.40}")
+        return next(frame.position for frame in frames if frame.picture["step"] >= step)
+
+    def save(self, path: str | Path) -> Path:
+        """Write the film to an ``.html`` or ``.gif`` file, or its last frame to a ``.pdf``, ``.svg`` or ``.png`` file.
+
+        Raises ``ValueError`` for another file type, and ``OSError``.
+        """
+        if is_film_path(path):
+            return save_film(self._film, path)
+        return super().save(path)
+
+    def _shot(self) -> Shot:
+        return self._shots[-1]
+
+    def _moving(self) -> str:
+        return stored_animation([shot.frame for shot in self._shots])
+
+
+class Recording(FilmPlayer):
+    """A widget that plays back a run's event journal. Raises :class:`BadRequest` for an empty journal."""
+
+    def __init__(self, events: Iterable[Event], *, title: str = "") -> None:
+        super().__init__(film_of_journal(events, title=title))
+
+
+def play_counterexample(replay: Any, hide: Hide = None, **encodings: Any) -> FilmPlayer:
+    """Return the player of a replayed counterexample, drawn with the encodings of a live view."""
+    hidden = replay.cluster.hidden_layers(hide)
+    return FilmPlayer(film_counterexample(replay, Encodings.of(hidden=hidden, **encodings)))

@@ -1,0 +1,180 @@
+"""The part of the live view's controller that records its film, and takes the author's captions."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import warnings
+from typing import Any, Final
+
+from gostore.core.errors import BadRequest, GoStoreError, NotSupported
+from gostore.protocol.class_loading import Program
+from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds
+from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
+from gostore.viz.film.playback import excerpt, rewind_data
+from gostore.viz.live.journal_film import film_before_view
+from gostore.viz.live.steering import Steering
+from gostore.viz.live.step_films import film_steps, position_of, steps_to_film
+
+REWIND_S: Final = 300.0
+REWIND_FRAMES_MAX: Final = 600
+"""A page that was not visible gets at most this many of the frames that it has missed."""
+REWIND_NODES_MAX: Final = 100
+"""The pictures of more nodes are too large to be sent for the time bar."""
+PAST_STEPS_MAX: Final = 20_000
+"""A view that is opened after more steps does not repeat them for its past, because that would delay it."""
+PAST_FRAMES_MAX: Final = 40
+PAST_DRAWN_NODES_MAX: Final = 1_000
+
+
+class Filming(Steering):
+    """A mixin that keeps the :class:`~gostore.viz.film.frames.Film` of the run that the view shows."""
+
+    ring: Any
+    send: Any
+    _drawing: contextlib.AbstractContextManager[Any]
+    _film: Film
+    _drawings = 0
+    _had_steps = False
+    """Whether the view has shown a simulated protocol, whose film is made by repeating its steps."""
+
+    def caption(
+        self,
+        text: str,
+        *,
+        pause_s: float = PAUSE_S,
+        wait: bool = False,
+        step: int | None = None,
+        time_s: float | None = None,
+    ) -> None:
+        """Make a text the headline, from the moment that is shown until the next caption. A saved film pauses there.
+
+        Args:
+            text: Up to 200 characters. "" ends the previous caption.
+            pause_s: The time for which a film holds this moment.
+            wait: Whether a saved page stops here until its reader presses Play.
+            step: Attach the caption to this earlier step of a simulated protocol instead.
+            time_s: Attach the caption to this earlier time instead.
+
+        Raises:
+            BadRequest: An argument is invalid, or the run has not reached that step or time.
+            NotSupported: ``step`` is given, and the run has no steps to return to.
+        """
+        self._check_open()
+        self._show_now()
+        if step is not None and time_s is not None:
+            raise BadRequest("a caption belongs either to a step or to a time; pass one of step= and time_s=")
+        position = self._position(self.picture)
+        if time_s is not None:
+            check_seconds("time_s", time_s, self._present_s())
+            position = Position(time_s, math.inf)
+        if step is not None:
+            with self._exclusive():
+                position = Position(*self._runs().index().position_of(step))
+        with self._drawing:
+            self._film.captions.add(Caption(text, position, pause_s, wait))
+        self._show_now()
+
+    def _present_s(self) -> float:
+        present = self._simulation()
+        return float(self.picture["time_s"]) if present is None else present.sim.now
+
+    def _simulation(self) -> SimProtocolCluster | None:
+        present = self._navigator and self._navigator.present
+        return present if isinstance(present, SimProtocolCluster) else None
+
+    def _position(self, picture: Picture) -> Position:
+        if self._simulation() is not None:
+            return position_of(self._watch().cluster)  # type: ignore[arg-type]
+        return Position(picture["time_s"], self._drawings)
+
+    # recording
+
+    def _begin_film(self, snapshot: dict[str, Any]) -> None:
+        """Start the film with what has happened before the view was opened."""
+        simulation = self._simulation()
+        self._had_steps = simulation is not None
+        if simulation is None:
+            self._film = film_before_view(self._source.journal, snapshot, self.picture, self.ring)
+            return
+        self._film = Film()
+        nodes = len(simulation.nodes)
+        is_cheap = nodes < simulation.interventions.count_steps() <= PAST_STEPS_MAX and all(
+            isinstance(program, Program) for program in simulation.programs().values()
+        )
+        if not is_cheap:
+            return
+        frames_max = max(FRAMES_MIN, min(PAST_FRAMES_MAX, PAST_DRAWN_NODES_MAX // nodes))
+        # A run that does not repeat has no past here. The user is told on going back, or on saving its film.
+        with contextlib.suppress(GoStoreError):
+            index = self._runs().index()
+            past, watch = film_steps(index, steps_to_film(index, frames_max), self._watch())
+            self._film.frames = past.frames
+            self._watch().adopt_past(watch)
+
+    def _record_picture(self, picture: Picture, ring: dict[str, Any]) -> None:
+        if self._navigator is None or self._navigator.rerun is None:
+            self._drawings += 1
+            self._film.add_picture(self._position(picture), picture, ring)
+
+    def _record_pulses(self, time_s: float, pulses: list[list[Any]]) -> None:
+        if pulses and self._simulation() is None:
+            with self._drawing:
+                self._drawings += 1
+                self._film.add_pulses(Position(time_s, self._drawings), pulses)
+
+    def _send_film(self, since_s: float) -> None:
+        """Send the pages the frames from a time on, for their time bars."""
+        with self._drawing:
+            frames = self._film.frames[-REWIND_FRAMES_MAX:]
+        since_s = max(since_s, self.picture["time_s"] - REWIND_S)
+        frames = [frame for frame in frames if frame.position.time_s >= since_s]
+        if len(frames) > 1 and len(self.picture["nodes"]) <= REWIND_NODES_MAX:
+            self.send({"type": "film", "frames": rewind_data(frames)})
+
+    # the finished film
+
+    def _final_film(self, since_s: float | None, until_s: float | None) -> Film:
+        """Return the film between two times. Warn if it shows less than the steps of a simulated protocol."""
+        if not self._is_closed:
+            self._show_now()
+        if since_s is not None:
+            check_seconds("since_s", since_s, self._present_s())
+        if until_s is not None:
+            check_seconds("until_s", until_s, math.inf)
+        since_s = since_s or 0.0
+        until_s = math.inf if until_s is None else until_s
+        if since_s > until_s:
+            raise BadRequest(f"since_s = {since_s:g} is after until_s = {until_s:g}; swap them")
+        film = self._film
+        if self._had_steps:
+            try:
+                film = self._film_of_steps(since_s, until_s)
+            except GoStoreError as error:
+                _warn(f"this film has only the moments that the view has drawn, and not every step: {error.message}")
+        with self._drawing:
+            film = excerpt(film, since_s, until_s)
+        if len(film.frames) == 1:
+            _warn("this film has one frame, because nothing has happened yet; let time pass, as with view.step(1)")
+        return film
+
+    def _film_of_steps(self, since_s: float, until_s: float) -> Film:
+        if self._is_closed:
+            raise NotSupported("the view is closed, so save the film before you close it")
+        with self._exclusive():
+            index = self._runs().index()
+            steps = steps_to_film(index, frames_max_for(len(self.picture["nodes"])), since_s, until_s)
+            film, _ = film_steps(index, steps, self._watch())
+        film.captions = self._film.captions
+        if steps.stride > 1:
+            _warn(
+                f"this run is too long for a film of every step, so the film shows one in {steps.stride:,} of its "
+                f"{steps.last - steps.first:,} steps. To show all of them, choose a part with since_s= and until_s="
+            )
+        return film
+
+
+def _warn(text: str) -> None:
+    warnings.warn(text, RuntimeWarning, stacklevel=4)

@@ -1,0 +1,234 @@
+"""Films a simulated protocol or a counterexample step by step.
+
+A simulation is repeated for that (:mod:`gostore.sim.rerun`). Its film therefore has every step, however fast the run
+was, and whether or not a view was open.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from collections.abc import Iterator, Sequence
+from typing import Any, Final, NamedTuple
+
+from gostore.core.errors import BadRequest
+from gostore.core.events import Event
+from gostore.protocol.rounds import ROUND_TIMER
+from gostore.protocol.state_outline import compact_text
+from gostore.recordings.recorder import timer_of
+from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.rerun import Rerun, StepIndex, discard
+from gostore.viz.cluster.networkx_graph import ClusterGraph
+from gostore.viz.cluster.recent_events import KINDS, RecentEvents, format_clock
+from gostore.viz.cluster.view_model import Picture, cluster_picture
+from gostore.viz.film.captions import Position
+from gostore.viz.film.frames import Film
+from gostore.viz.live.cluster_interface import with_process_states
+from gostore.viz.live.event_ticker import Ticker
+from gostore.viz.live.protocol_watch import FLIGHTS_MAX, ProtocolWatch
+from gostore.viz.protocol_state.encodings import Encodings
+from gostore.viz.protocol_state.step_narrator import Step, describe_step
+from gostore.viz.spacetime.labels import describe_diagram_event, label_of
+from gostore.viz.spacetime.model import LATE
+from gostore.viz.spacetime.run import Run
+from gostore.viz.spacetime.timeline import Row
+
+LINES_MAX: Final = 24
+"""The length of the list of events in each frame."""
+COUNTEREXAMPLE_STEPS_MAX: Final = 300
+"""A counterexample is replayed once for each step, so the time grows with the square of its length."""
+
+
+def position_of(cluster: SimProtocolCluster) -> Position:
+    """Return the present moment of a simulated protocol. A rerun has the same positions."""
+    log = cluster.interventions
+    return Position(cluster.sim.now, log.count_steps() + len(log.entries))
+
+
+class Camera:
+    """Draws the pictures of a simulated protocol without a view, and remembers its events for their lists."""
+
+    def __init__(self) -> None:
+        self._ticker = Ticker(LINES_MAX)
+        self._ticker.digits = 3
+        self._faults: list[Event] = []
+
+    def add(self, event: Event) -> None:
+        self._ticker.add(event)
+        if event.kind in KINDS:
+            self._faults.append(event)
+
+    def begin(self, watch: ProtocolWatch) -> None:
+        """Take note of the events that the watch's cluster has had so far."""
+        watch.catch_up()
+        self._ticker.started_ms = watch.snapshot()["started_ms"]
+        for event in watch.cluster.events:
+            self.add(event)
+
+    def draw(self, watch: ProtocolWatch, step: int, step_s: float | None = None) -> Picture:
+        """Return the picture after a step. ``step_s`` is the step's time, if the cluster has advanced since."""
+        snapshot = with_process_states(watch.snapshot(), watch.cluster)
+        past = RecentEvents(self._faults, started_ms=snapshot["started_ms"])
+        picture = cluster_picture(ClusterGraph(snapshot), past)
+        watch.decorate(picture, snapshot)
+        for change in watch.take_changes():
+            self._ticker.add_change(change.node, step_s or change.time_s, change.text, change.mark)
+        picture["facts"].append(f"step {step}")
+        return picture | {
+            "step": step,
+            "uptime": format_clock(picture["time_s"] + 1e-9, digits=3),
+            "motion": watch.motion(),
+            "notices": watch.error_notices(snapshot),
+            "ticker": self._ticker.lines()[::-1],
+        }
+
+
+class StepRange(NamedTuple):
+    """The steps that get a frame: every ``stride``-th from ``first`` to ``last``."""
+
+    first: int
+    last: int
+    stride: int
+
+
+def steps_to_film(index: StepIndex, frames_max: int, since_s: float = 0.0, until_s: float = math.inf) -> StepRange:
+    """Return the steps between two times, with a stride at which they and the faults fit into ``frames_max`` frames."""
+    first = index.step_at(math.nextafter(since_s, -math.inf))
+    last = index.step_at(until_s)
+    count = sum(first <= step <= last for step in index.steps)
+    room = max(frames_max - index.count_faults() - 2, frames_max // 2)
+    return StepRange(first, last, 1 if count <= room else math.ceil((last - first) / room))
+
+
+def film_steps(index: StepIndex, steps: StepRange, style: ProtocolWatch) -> tuple[Film, ProtocolWatch]:
+    """Return the film of a run that is drawn like ``style``, and the watch that has followed the run."""
+    film = Film(is_stepwise=True)
+    with _rerun(index) as rerun:
+        cluster = rerun.cluster
+        cluster.invariants += getattr(style.cluster, "invariants", ())  # shown, but they stop nothing
+        rerun.run_to_step(steps.first)
+        watch, camera = ProtocolWatch(cluster, style.encodings, rerun), Camera()
+        watch.adopt_choices(style)
+        camera.begin(watch)
+        cluster.events.subscribe(watch.add)
+        cluster.events.subscribe(camera.add)
+
+        def add_frame() -> None:
+            picture = camera.draw(watch, rerun.steps)
+            may_be_hidden = film.frames and style.encodings.hidden.classes
+            if not (may_be_hidden and _looks_alike(film.frames[-1].picture, picture)):
+                film.add_picture(position_of(cluster), picture, watch.links())
+
+        add_frame()
+        is_whole = steps.last == index.last  # only then do the faults after the last step belong to the film
+        while rerun.steps < steps.last or (is_whole and rerun.has_interventions):
+            if not rerun.run_to_fault_or_step(min(rerun.steps + steps.stride, steps.last)):
+                break
+            add_frame()
+    return film, watch
+
+
+def _looks_alike(before: Picture, after: Picture) -> bool:
+    """Return whether a step has left the headline and the nodes as they were, as one of a hidden layer does."""
+    old_values, new_values = ([node["values"] for node in one["nodes"]] for one in (before, after))
+    return before["story"]["head"] == after["story"]["head"] and old_values == new_values
+
+
+@contextlib.contextmanager
+def _rerun(index: StepIndex) -> Iterator[Rerun]:
+    rerun = index.rerun()
+    try:
+        yield rerun
+    finally:
+        discard(rerun.cluster)
+
+
+# counterexamples
+
+
+def film_counterexample(replay: Any, encodings: Encodings) -> Film:
+    """Return the film of a :class:`~gostore.explore.replay.counterexample.CounterexampleReplay`."""
+    if replay.step > COUNTEREXAMPLE_STEPS_MAX:
+        raise BadRequest(
+            f"a film of a counterexample has at most {COUNTEREXAMPLE_STEPS_MAX} steps, and this one has "
+            f'{replay.step:,}; use space_time().save("run.html") for the debugger'
+        )
+    diagram = replay.space_time()
+    run = diagram.whole_run()
+    style = ProtocolWatch(replay.cluster, encodings)
+    style.catch_up()
+    style.snapshot()
+    style.check_encodings()
+    film, camera, previous = Film(is_stepwise=True), Camera(), None
+    for step in range(replay.step + 1):
+        cluster = replay.at(step).cluster
+        watch = ProtocolWatch(cluster, encodings)
+        watch.adopt_choices(style)
+        rows = [row for row in run.rows if row.step == step]
+        if previous is None:
+            camera.begin(watch)
+        else:
+            watch.catch_up()
+            watch.adopt_states(previous)
+            for event in (event for row in rows for event in row.events):
+                camera.add(event)
+        picture = camera.draw(watch, step, rows[-1].time_s if rows else None)
+        # The model checker has no clock and no latencies. It holds each message back until a step delivers it.
+        flights = [flight for flight in _flights(run, step) if not encodings.hidden.has_label(flight["type"])]
+        picture["motion"] = picture["motion"] | {"flights": flights, "dots": [], "timers": {}}
+        picture |= {"uptime": "", "is_finished": False, "actor": next((row.node for row in rows), "")}
+        picture["story"] = {"head": _sentence(run, rows) if step else "The nodes start.", "more": ""}
+        if step and step == run.turning_step():
+            picture["story"]["more"] = LATE
+        film.add_picture(Position(step), picture, watch.links())
+        previous = watch
+        discard(cluster)
+    if run.is_violation or replay.token.what:
+        last = film.frames[-1]
+        story = {"head": f"Violation: {diagram.title}", "more": last.picture["story"]["head"]}
+        film.add_picture(Position(replay.step, 1), last.picture | {"story": story, "actor": ""}, last.ring)
+    return film
+
+
+def _sentence(run: Run, rows: Sequence[Row]) -> str:
+    sentences = []
+    for row in rows:
+        if row.kind == "drop":
+            drop = row.events[0]
+            sentences.append(f"{row.node} {describe_diagram_event(drop, run.causality.cause(drop))}")
+            continue
+        timer = ""
+        if row.kind == "timer" and row.input >= 0:
+            timer = compact_text(timer_of(run.history.inputs[row.input].what[0]))
+        if timer == compact_text(ROUND_TIMER) and not row.events:
+            continue
+        if row.events or timer:
+            sentences.append(describe_step(Step(row.node, row.events, timer)))
+    return "; ".join(sentences) + "." if sentences else "This step changes no node."
+
+
+def _flights(run: Run, step: int) -> list[dict[str, Any]]:
+    """Return the messages that are in flight after a step of a counterexample."""
+    events = run.causality.events
+    ends = {id(run.causality.cause(end)): run.step_of(end) for end in events if end.kind in ("recv", "drop")}
+    flights = []
+    for number, send in enumerate(events):
+        if send.kind != "send" or (sent := run.step_of(send) or 0) > step:
+            continue
+        end = ends.get(id(send))
+        if end is not None and end <= step:
+            continue
+        waited = step - sent + 0.5
+        flights.append(
+            {
+                "id": str(number),
+                "from": send.node,
+                "to": send.data["to"],
+                "type": send.data["function"],
+                "content": label_of(send),
+                "left_s": None,
+                "progress": waited / (2 * waited + 2) if end is None else waited / (end - sent + 0.5),
+                "losable": False,
+            }
+        )
+    return flights[:FLIGHTS_MAX]

@@ -1,0 +1,241 @@
+"""Films of runs: their frames, captions, pages and animations."""
+
+import base64
+import json
+import re
+import zlib
+from contextlib import closing
+
+import networkx as nx
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from PIL import Image
+
+import gostore as gs
+from gostore.core.errors import BadRequest
+from gostore.viz.film import frames, gif
+from gostore.viz.film.deltas import deltas_of, share_parts
+from tests.support.film_gallery import Relay, Wave, lost_update
+
+
+def applied(value, delta):
+    if isinstance(delta, list):
+        return delta[0]
+    parts = dict(value) if isinstance(value, dict) else {str(index): item for index, item in enumerate(value)}
+    for key, change in delta.items():
+        if change == []:
+            del parts[key]
+        else:
+            parts[key] = applied(parts.get(key), change)
+    if isinstance(value, dict):
+        return parts
+    return [parts[str(index)] for index in range(parts.get("length", len(value)))]
+
+
+def frames_in(deltas):
+    found = [{}]
+    for delta in deltas:
+        found.append(applied(found[-1], delta))
+    return found[1:]
+
+
+def frames_of_page(path):
+    data = re.search(r'^showFilmPage\("([^"]*)"', path.read_text("utf-8"), re.MULTILINE)[1]
+    return frames_in(json.loads(zlib.decompress(base64.b64decode(data)))["playback"])
+
+
+VALUES = st.recursive(
+    st.none() | st.integers(2, 4) | st.sampled_from("ab"),
+    lambda parts: st.lists(parts, max_size=3) | st.dictionaries(st.sampled_from(["x", "0", "length"]), parts),
+)
+
+
+@given(st.lists(st.dictionaries(st.sampled_from("pq"), VALUES), min_size=2, max_size=4))
+def test_deltas_and_shared_parts_lose_nothing(values):
+    assert frames_in(json.loads(json.dumps(list(deltas_of(values))))) == values
+    assert share_parts(values[0], values[1]) == values[1]
+
+
+@pytest.fixture
+def view():
+    with gs.simulate(Wave, nx.path_graph(3), latency=1) as cluster, closing(cluster.view(color="state")) as shown:
+        yield shown
+
+
+def test_a_film_tells_every_step_and_the_end(view):
+    view.cluster.sleep_sync(5)
+    assert view.film().headlines[1:] == [
+        "n1 receives wave from n0, sends wave to n2.",
+        "Finished. Last step: n2 receives wave from n1, delivers reached.",
+    ]
+
+
+def test_the_live_headline_follows_the_steps_and_offers_a_replay(view):
+    view.next_event()
+    assert view.picture["story"]["head"] == "n1 receives wave from n0, sends wave to n2."
+    assert "idle (1), reached (2)" in view.picture["story"]["more"]
+    assert not view.picture["is_finished"]
+    view.step(5)
+    assert view.picture["is_finished"]
+    view.back()
+    assert view.picture["story"]["head"] == "n1 receives wave from n0, sends wave to n2."
+
+
+def test_a_timer_is_named_and_a_pending_one_keeps_the_run_going():
+    with gs.simulate(Relay, 3, latency=0.1) as cluster, closing(cluster.view()) as view:
+        view.next_event()
+        assert view.picture["story"]["head"] == "n1: timer begin expires, sends ball to n2."
+        assert not view.picture["is_finished"]
+
+
+def test_captions_stand_on_their_side_of_a_fault_of_the_same_instant(view, tmp_path):
+    view.step(1.5)
+    view.caption("before", wait=True)
+    assert view.picture["caption"] == "before"
+    view.cluster.faults.kill_sync("n2")
+    view.caption("after </script> $1 $2", pause_s=7)
+    view.step(1)
+    shown = frames_of_page(view.save(tmp_path / "run.html"))
+    told = [(frame["picture"]["caption"], frame["picture"]["nodes"][2]["state"], frame["waits"]) for frame in shown]
+    assert told[-3:] == [
+        ("before", "online", True),
+        ("before", "down", False),
+        ("after </script> $1 $2", "down", False),
+    ]
+    assert (tmp_path / "run.html").read_text("utf-8").count("</script>") == 1
+
+
+def test_a_caption_is_added_to_an_earlier_step(view):
+    view.step(5)
+    view.caption("the middle", step=4)
+    view.caption("", step=4)
+    assert view.film().headlines[1:3] == ["n1 receives wave from n0, sends wave to n2.", "the middle"]
+    assert view.film().headlines[3].startswith("Finished")
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [{"text": 3}, {"text": "x" * 201}, {"pause_s": -1}, {"wait": 2}, {"step": 99}, {"time_s": 9}, {"step": True}],
+)
+def test_an_invalid_caption_is_refused(view, arguments):
+    with pytest.raises(BadRequest):
+        view.caption(**{"text": "a"} | arguments)
+
+
+def test_a_branch_forgets_the_captions_of_the_old_future(view):
+    view.step(5)
+    view.caption("all reached")
+    view.back()
+    view.receive({"type": "act", "what": "kill", "node": "n2"})
+    assert view.film().headlines[-1] == "n2 is killed."
+    assert "all reached" not in view.film().headlines
+
+
+def test_a_long_run_is_thinned_out_with_a_warning_and_a_part_has_every_step(monkeypatch):
+    monkeypatch.setattr(frames, "FRAMES_MAX", 20)
+    with gs.simulate(Relay, 3, latency=0.1) as cluster, closing(cluster.view()) as view:
+        cluster.sleep_sync(10)
+        with pytest.warns(RuntimeWarning, match="since_s"):
+            whole = frames_in(view.film().playback)
+        assert len(whole) <= 20
+        assert whole[-1]["picture"]["step"] == cluster.interventions.count_steps()
+        steps = [frame["picture"]["step"] for frame in frames_in(view.film(since_s=5, until_s=6).playback)]
+        assert steps == list(range(steps[0], steps[0] + 11))
+
+
+def test_a_run_that_does_not_repeat_is_saved_with_a_warning(view):
+    view.step(1.5)
+    view.cluster.instances()["n0"].state = "changed by a cell"
+    view.step(1)
+    with pytest.warns(RuntimeWarning, match="does not repeat"):
+        assert len(view.film().headlines) > 1
+
+
+def test_a_view_that_is_opened_late_has_the_past():
+    with gs.simulate(Relay, 3, latency=0.1) as cluster:
+        cluster.sleep_sync(3)
+        with closing(cluster.view(chart="passes")) as view:
+            assert view.picture["chart"]["times"][0] < 1
+            sent = []
+            view.send = sent.append
+            view.receive({"type": "sight", "view": "a new page", "seen": True})
+            (film,) = [message for message in sent if message["type"] == "film"]
+            assert frames_in(film["frames"])[0]["t"] < 1
+
+
+def test_a_gif_has_a_frame_for_each_step_and_keeps_captions_when_thinned(view, tmp_path, monkeypatch):
+    view.step(1.5)
+    view.caption("look", pause_s=9)
+    view.step(5)
+    with Image.open(view.save(tmp_path / "run.gif")) as image:
+        assert image.n_frames == 4
+    monkeypatch.setattr(gif, "FRAMES_MAX", 3)
+    with pytest.warns(RuntimeWarning, match="3 of the film's 4"):
+        view.save(tmp_path / "run.gif")
+    with Image.open(tmp_path / "run.gif") as image:
+        image.seek(1)
+        assert image.info["duration"] == 9_000
+
+
+def test_a_still_has_the_messages_in_flight(view):
+    view.step(0.5)
+    assert view.svg().count("data-message=") == 1
+    view.step(5)
+    assert "data-message=" not in view.svg()
+
+
+def test_saving_refuses_other_files_and_formats(view, tmp_path):
+    view.step(5)
+    (tmp_path / "index.html").write_text("<!doctype html>my course")
+    with pytest.raises(FileExistsError):
+        view.save(tmp_path / "index.html")
+    with pytest.raises(ValueError, match=r"\.gif"):
+        view.save(tmp_path / "run.mp4")
+    with pytest.raises(BadRequest):
+        view.save(tmp_path / "run.svg", since_s=1)
+
+
+def test_a_counterexample_is_a_film_that_ends_with_its_violation():
+    found = lost_update()
+    film = found.film()
+    film.caption("Both have read 0.", step=2)
+    assert len(film.headlines) == len(found.steps) + 3
+    assert film.headlines[-1] == "Both have read 0."
+    last = frames_in(film.playback)[-1]["picture"]
+    assert last["story"]["head"] == f"Violation: {found.violation}"
+    assert any(frame["picture"]["motion"]["flights"] for frame in frames_in(film.playback))
+
+
+def test_the_stored_picture_keeps_a_crash_among_many_later_changes():
+    with gs.simulate(Relay, 3, latency=0.1) as cluster, closing(cluster.view(color="passes")) as view:
+        cluster.faults.kill_sync("n3")
+        view.step(0.01)
+        cluster.faults.restart_sync("n3")
+        for _ in range(40):
+            view.step(0.1)
+        assert "n3: down" in view._moving() or "n3 is down" in view._moving()
+
+
+def test_the_store_is_filmed_also_if_its_view_opens_after_the_crash():
+    with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
+        cluster.faults.kill_sync("n2")
+        cluster.sleep_sync(0.3)
+        with closing(cluster.view()) as view:
+            headlines = view.film().headlines
+    assert "down" not in headlines[0]
+    assert headlines[-1] == "n2 is down."
+
+
+@pytest.mark.slow
+def test_a_film_of_a_thousand_raft_steps_has_at_most_a_megabyte(tmp_path):
+    from docs.pictures.screenshots import leaders_in, reference_of
+
+    with gs.simulate(5, protocol=reference_of("13", "Log"), seed=1) as cluster, closing(cluster.view()) as view:
+        view.step(2)
+        while cluster.interventions.count_steps() < 1_000:
+            cluster.ask_sync(leaders_in(view)[0], "append", f"command {cluster.asked}")
+        page = view.save(tmp_path / "raft.html")
+    print(page.stat().st_size)
+    assert len(frames_of_page(page)) >= 995
+    assert page.stat().st_size <= 1_000_000
