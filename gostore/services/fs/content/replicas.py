@@ -14,6 +14,7 @@ from gostore.core.errors import Corrupt, GoStoreError, NotFound, Unavailable, Un
 from gostore.env import Env
 from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, owners_of
 from gostore.services.fs.content.chunks import KEYS_MAX, LocalChunks
+from gostore.services.fs.content.hedging import HedgedReads, ReadRequest
 from gostore.services.fs.header import Chunk
 
 PUT_TIMEOUT_S: Final = 4.0
@@ -21,7 +22,7 @@ PUT_TIMEOUT_S: Final = 4.0
 VERIFY_TIMEOUT_S: Final = 10.0
 """Timeout in seconds for an owner to read and verify a batch of its chunks."""
 FETCH_TIMEOUT_S: Final = 2.0
-"""Timeout in seconds for fetching a chunk from one holder, after which the next holder is tried."""
+"""Timeout in seconds for fetching a chunk from one holder. The next holder is usually asked much sooner."""
 SEARCH_AGAIN_S: Final = 0.2
 """Seconds to wait before searching a second time for a chunk that no node returned."""
 ASK_TIMEOUT_S: Final = 0.5
@@ -63,6 +64,7 @@ class Replicas:
         self._peers = peers
         self._cls = cls
         self._holder = holder
+        self._reads = HedgedReads(env, cls.suspected)
         self.on_abandoned: Callable[[], None] = lambda: None
         """A callback that is invoked when a chunk put is abandoned although it may still reach its target."""
 
@@ -309,8 +311,9 @@ class Replicas:
     async def fetch(self, chunk: Chunk, low: int = 0, high: int | None = None) -> bytes:
         """Return the bytes from ``low`` up to ``high`` of a chunk, from the first node that has an intact copy.
 
-        The local copy is tried first, then the owners in preference order, then any other holder. Raises
-        ``Unavailable``, or ``Corrupt`` if no member of the cluster has an intact copy.
+        The local copy is tried first, then the owners in preference order, then any other holder. A slow holder is not
+        waited for (:mod:`gostore.services.fs.content.hedging`). Raises ``Unavailable``, or ``Corrupt`` if no member of
+        the cluster has an intact copy.
         """
         high = chunk.size if high is None else high
         if self._holder.has(chunk.key):
@@ -325,7 +328,6 @@ class Replicas:
 
         A chunk that no owner returns is omitted.
         """
-        view = self._cls.view
         wanted = {chunk.key: chunk for chunk in chunks}
         fetched: dict[str, bytes] = {}
         for key in wanted:
@@ -334,26 +336,35 @@ class Replicas:
                     fetched[key] = self._holder.get(key)
                 except (Corrupt, NotFound):
                     continue  # the copy is being healed; other nodes have the chunk
-        tried: dict[str, None] = {self._peers.name: None}
-        while len(fetched) < len(wanted):
-            plan: dict[str, list[str]] = {}
-            for key in [key for key in wanted if key not in fetched]:
-                owners = [name for name in owners_of(view, key) if name not in tried]
-                if owners:
-                    plan.setdefault(next((name for name in owners if name in plan), owners[0]), []).append(key)
-            if not plan:
-                break
-            tried |= dict.fromkeys(plan)
-            jobs = [functools.partial(self._fetch_all_from, name, keys, fetched) for name, keys in plan.items()]
-            await gather_bounded(jobs)
+        await self._fetch_missing(list(wanted), (self._peers.name,), fetched)
         return fetched
 
-    async def _fetch_all_from(self, name: str, keys: Sequence[str], fetched: dict[str, bytes]) -> None:
-        """Fetch several chunks from the node ``name``, and add those with a correct checksum to ``fetched``."""
+    async def _fetch_missing(
+        self, keys: Sequence[str], tried: tuple[str, ...], fetched: dict[str, bytes]
+    ) -> dict[str, bytes] | None:
+        """Add these chunks to ``fetched`` from owners that were not ``tried``. Return it, unless one is missing."""
+        view = self._cls.view
+        plan: dict[str, list[str]] = {}
+        for key in [key for key in keys if key not in fetched]:
+            owners = self._reads.fastest_first(name for name in owners_of(view, key) if name not in tried)
+            if owners:
+                plan.setdefault(next((name for name in owners if name in plan), owners[0]), []).append(key)
+        jobs = []
+        for name, batch in plan.items():
+            first = ReadRequest(name, functools.partial(self._fetch_all_from, name, batch, fetched))
+            others = ReadRequest("", functools.partial(self._fetch_missing, batch, (*tried, name), fetched))
+            jobs.append(functools.partial(self._reads.first_result, [first, others]))
+        await gather_bounded(jobs)
+        return _if_complete(fetched, keys)
+
+    async def _fetch_all_from(
+        self, name: str, keys: Sequence[str], fetched: dict[str, bytes]
+    ) -> dict[str, bytes] | None:
+        """Add the chunks that the node ``name`` returns intact to ``fetched``. Return it, unless one is missing."""
         try:
             reply = await self._peers.call(name, "chunks", "get_all", list(keys), timeout_s=FETCH_TIMEOUT_S)
         except GoStoreError:
-            return
+            return None
         offset = 0
         for key, size in zip(keys, reply.value, strict=True):
             if size < 0:
@@ -364,6 +375,7 @@ class Replicas:
                 fetched[key] = data
             else:
                 self._peers.cast(name, "chunks", "suspect", key)
+        return _if_complete(fetched, keys)
 
     async def fetch_whole(self, key: str) -> bytes:
         """Fetch and verify a whole chunk of unknown size from another node. Raises the errors of :meth:`fetch`."""
@@ -382,15 +394,27 @@ class Replicas:
         owners = [name for name in owners_of(view, key) if name != self._peers.name]
         silent: list[str] = []
         damaged = [self._peers.name] if self._holder.has(key) else []
-        for name in owners:
-            data = await self._fetch_from(name, key, offset, size, chunk_size, silent, damaged)
-            if data is not None:
-                return data
+
+        async def fetch_from_any(names: Sequence[str]) -> bytes | None:
+            fetch = functools.partial(
+                self._fetch_from,
+                key=key,
+                offset=offset,
+                size=size,
+                chunk_size=chunk_size,
+                silent=silent,
+                damaged=damaged,
+            )
+            fastest_first = self._reads.fastest_first(names)
+            return await self._reads.first_result(
+                [ReadRequest(name, functools.partial(fetch, name)) for name in fastest_first]
+            )
+
+        if (data := await fetch_from_any(owners)) is not None:
+            return data
         others = [name for name in view.online if name not in owners and name != self._peers.name]
-        for name in await self._who_has(key, others, silent):
-            data = await self._fetch_from(name, key, offset, size, chunk_size, silent, damaged)
-            if data is not None:
-                return data
+        if (data := await fetch_from_any(await self._who_has(key, others, silent))) is not None:
+            return data
         offline = [
             name for name, member in view.members.items() if not member.online and member.state is not NodeState.LEFT
         ]
@@ -488,6 +512,10 @@ def group_by_holders(holders: Mapping[str, Sequence[str]]) -> Iterator[tuple[tup
     for names, keys in groups.items():
         for first in range(0, len(keys), KEYS_MAX):
             yield names, keys[first : first + KEYS_MAX]
+
+
+def _if_complete(fetched: dict[str, bytes], keys: Sequence[str]) -> dict[str, bytes] | None:
+    return fetched if all(key in fetched for key in keys) else None
 
 
 def _in_messages(chunks: Mapping[str, bytes]) -> Iterator[dict[str, bytes]]:
