@@ -22,6 +22,9 @@ from gostore.core.errors import BadRequest, LeaseExpired
 LEASES: Final = ".leases"
 ATTACHED: Final = ".attached"
 
+LOCKS: Final = "gostore.locks"
+"""The container of the queues of locks and elections. A lease's keys in it are deleted last."""
+
 TTL_S_MIN: Final = 0.1
 TTL_S_MAX: Final = 366 * 86_400.0
 

@@ -57,7 +57,10 @@ class Lease(SyncTwins):
         self._safe_until_s = 0.0
         self._leader: str | None = None
         self._ended = asyncio.Event()
+        self._is_lost = False
+        """Whether :meth:`wait_lost` has returned."""
         self._renewing: asyncio.Task[None] | None = None
+        self._renewals: dict[asyncio.Task[None], None] = {}
 
     @classmethod
     async def _find(cls, runner: Runner, connection: Callable[[], Connection], lease_id: str) -> Self:
@@ -74,6 +77,7 @@ class Lease(SyncTwins):
 
         Raises :class:`NotSupported` during an upgrade from a release without leases, and without Raft replication.
         """
+        self._check_not_lost()
         connection = self._connection()
         if not self.id:
             lease_id = f"{connection.env.rng.getrandbits(64):016x}"
@@ -89,6 +93,7 @@ class Lease(SyncTwins):
 
     async def keep_alive(self) -> None:
         """Renew the lease once, for a full ``ttl_s``."""
+        self._check_not_lost()
         await self._renew(None)
 
     keep_alive_sync = sync_twin(keep_alive)
@@ -122,15 +127,28 @@ class Lease(SyncTwins):
     revoke_sync = sync_twin(revoke)
 
     async def wait_lost(self) -> None:
-        """Wait until the lease may have ended: it was reported so, or no renewal by this object succeeded in time."""
+        """Wait until the lease may have ended: it was reported so, or no renewal by this object succeeded in time.
+
+        The loss is final. This object never renews the lease again, so it expires even if an outage has preserved it.
+        """
         id_of(self)
         loop = asyncio.get_running_loop()
         while not self._ended.is_set() and loop.time() < self._safe_until_s:
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(self._safe_until_s):
                     await self._ended.wait()
+        self._is_lost = True
+        self._end()
 
     wait_lost_sync = sync_twin(wait_lost)
+
+    def _check_not_lost(self) -> None:
+        if self._is_lost:
+            raise LeaseExpired(f"the lease {self.id} was reported lost: get a new one with db.lease", lease=self.id)
+
+    @property
+    def _is_renewing(self) -> bool:
+        return self._renewing is not None and not self._renewing.done()
 
     async def _call(self, function: str, **options: Any) -> Any:
         try:
@@ -143,6 +161,8 @@ class Lease(SyncTwins):
         self._ended.set()
         if self._renewing is not None:
             self._renewing.cancel()
+        for renewal in self._renewals:  # Its retries would extend the lease after an outage.
+            renewal.cancel()
 
     async def _renew(self, timeout_s: float | None) -> None:
         sent_s = asyncio.get_running_loop().time()
@@ -160,7 +180,9 @@ class Lease(SyncTwins):
         await asyncio.sleep(max(interval_s - age_s, 0.0))
         while not self._ended.is_set():
             # Renewals overlap, so that one that went to a dead node does not use up the time to live.
-            self._connection().env.tasks.start(renew(), name="lease renewal")
+            renewal = self._connection().env.tasks.start(renew(), name="lease renewal")
+            self._renewals[renewal] = None
+            renewal.add_done_callback(self._renewals.pop)
             await asyncio.sleep(interval_s)
 
     async def _close(self, *, is_urgent: bool) -> None:

@@ -14,23 +14,33 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 from urllib.parse import quote
 
+from gostore.client.coordination import dropped_holders
 from gostore.client.coordination.leases import Lease
 from gostore.core.errors import BadRequest, Compacted, Fenced, GoStoreError, LeaseExpired, NotFound, Timeout
 from gostore.core.keyvalue import Value
-from gostore.core.lease_records import check_ttl
+from gostore.core.lease_records import LOCKS, check_ttl
 from gostore.core.optimistic_transaction import Transaction
 from gostore.core.sync_wrappers import SyncTwins, sync_iterator_twin, sync_twin
 
 if TYPE_CHECKING:
     from gostore.client.objects import DbHandle, TransactionHandle
 
-CONTAINER: Final = "gostore.locks"
+CONTAINER: Final = LOCKS
 
 TTL_S: Final = 10.0
 """The default time for which a failed holder keeps a lock. A shorter one also takes it from a slow holder sooner."""
 
 JOIN_ATTEMPTS_MAX: Final = 256
 """The most attempts to join a queue. Contenders that arrive together conflict on its counter."""
+
+REQUESTS_S: Final = 1.0
+"""The time that the requests of an acquisition get if its timeout is shorter, so that it can take a free lock."""
+
+TRY_S: Final = 2.0
+TRY_GRANTS: Final = 20
+"""With a timeout of 0, the lease must be granted within ``TRY_S``. The rest may take as long again, plus the time of
+this many grants, so that a free lock is also taken over a slow network.
+"""
 
 _FLOOR: Final = "floor"
 """The key of a number that all new tokens exceed. Only a restore writes it."""
@@ -71,7 +81,11 @@ class _Contender(SyncTwins):
         self.token = 0
         """The fencing token of the latest acquisition. Every later holder has a greater one."""
         self.lease: Lease | None = None
-        """The lease of the current acquisition. Keys written with it are deleted when the holder changes."""
+        """The lease of the current acquisition. Keys written with it are deleted before the holder changes."""
+        self._token_lease: Lease | None = None
+        """The lease with which ``token`` was acquired."""
+        self._is_queued = False
+        """Whether the current acquisition has found others before it."""
 
     def _key(self, token: int) -> str:
         return f"{self._prefix}{token:020d}"
@@ -79,21 +93,46 @@ class _Contender(SyncTwins):
     async def _acquire(self, value: Value, timeout_s: float | None) -> int:
         if timeout_s is not None and not (isinstance(timeout_s, int | float) and timeout_s >= 0):
             raise BadRequest(f"timeout_s = {timeout_s!r:.60}: expected None, or a number of seconds from 0")
-        if self.lease is not None:
+        former = self.lease
+        if former is not None and not (former is self._token_lease and former._ended.is_set()):
             raise BadRequest(f"this object already holds or awaits the {self._title}: give each task its own")
-        deadline_s = asyncio.get_running_loop().time() + (math.inf if timeout_s is None else timeout_s)
         self.lease = lease = self._db.lease(self._ttl_s)
+        self._is_queued = False
         try:
-            await lease.grant(keep_alive=True)
-            await self._create_container()
-            token: int = await self._db.transact(lambda t: self._join(t, value), attempts_max=JOIN_ATTEMPTS_MAX)
-            await self._wait_turn(token, deadline_s)
-            await lease.keep_alive()  # The holder starts with a full time to live.
+            token = await self._contend(lease, former, value, math.inf if timeout_s is None else timeout_s)
         except (Exception, asyncio.CancelledError):
             await self._give_up()
             raise
         self.token = token
+        self._token_lease = lease
+        dropped_holders.register(self._key(token), self, lease)
         return token
+
+    async def _contend(self, lease: Lease, lost: Lease | None, value: Value, timeout_s: float) -> int:
+        """Join the queue and wait for its head, all within one deadline. ``lost`` is this object's previous lease."""
+        loop = asyncio.get_running_loop()
+        began_s = loop.time()
+        limit_s = max(timeout_s, REQUESTS_S) if timeout_s else TRY_S
+        try:
+            async with asyncio.timeout(None if limit_s == math.inf else limit_s) as limit:
+                await lease.grant(keep_alive=True)
+                if not timeout_s:
+                    limit.reschedule(loop.time() + TRY_S + TRY_GRANTS * (loop.time() - began_s))
+                if lost is not None:
+                    await lost._close(is_urgent=True)  # It may still be at the head of the queue.
+                await self._create_container()
+                token: int = await self._db.transact(lambda t: self._join(t, value), attempts_max=JOIN_ATTEMPTS_MAX)
+                await self._wait_turn(token, began_s + timeout_s)
+                await lease.keep_alive()  # The holder starts with a full time to live.
+                return token
+        except TimeoutError:
+            if self._is_queued:
+                raise Timeout(f"the {self._title} is held by another client", definite=True) from None
+            raise Timeout(
+                f"the {self._title} was not acquired within timeout_s = {timeout_s:g}, because the cluster did not "
+                "answer in time: check its status, or allow more time",
+                definite=True,
+            ) from None
 
     async def _create_container(self) -> None:
         await self._db.create_container(CONTAINER, separator="/")
@@ -107,15 +146,18 @@ class _Contender(SyncTwins):
 
     async def _wait_turn(self, token: int, deadline_s: float) -> None:
         own = self._key(token)
+        has_warned = False
         while True:
             queue = [key async for key in self._db.keys(CONTAINER, self._prefix, end=self._key(token + 1))]
             if own not in queue:
                 raise LeaseExpired(f"the lease expired during the wait for the {self._title}: try again")
-            if queue[0] == own:
+            self._is_queued = queue[0] != own
+            if not self._is_queued:
                 return
             left_s = deadline_s - asyncio.get_running_loop().time()
             if left_s <= 0:
-                raise Timeout(f"the {self._title} is held by another client", definite=True)
+                raise TimeoutError
+            has_warned = has_warned or dropped_holders.warn_if_dropped(self._db._connection(), queue[0], self._title)
             with suppress(Compacted):  # The queue is read again anyway.
                 async with self._db.watch(CONTAINER, key=queue[-2]) as watch:
                     if await self._db.exists(CONTAINER, queue[-2]):
@@ -147,13 +189,17 @@ class _Contender(SyncTwins):
 
         With ``transaction``, that transaction commits only if this is still true then, which fences its writes.
         """
-        if not await (transaction or self._db).exists(CONTAINER, self._key(self.token)):
+        is_lost = self._token_lease is not None and self._token_lease._is_lost
+        if is_lost or not await (transaction or self._db).exists(CONTAINER, self._key(self.token)):
             raise Fenced(f"token {self.token} does not hold the {self._title}: another client may hold it now")
 
     check_sync = sync_twin(check)
 
     async def wait_lost(self) -> None:
-        """Wait until another client may have become the holder, because the lease was not renewed in time."""
+        """Wait until another client may have become the holder, because the lease was not renewed in time.
+
+        The loss is final: the lease is no longer renewed, :meth:`check` fails, and this object may contend again.
+        """
         await self._held_lease().wait_lost()
 
     wait_lost_sync = sync_twin(wait_lost)
@@ -175,7 +221,8 @@ class DistributedLock(_Contender):
     async def acquire(self, timeout_s: float | None = None) -> int:
         """Wait for the lock, and return its fencing token.
 
-        Raises :class:`Timeout` if others hold it for more than ``timeout_s``; with 0, it does not wait for them.
+        Raises :class:`Timeout` if the call takes longer than ``timeout_s``, also during an outage. Its requests get at
+        least a second, and leaving the queue may take one more. With 0, it takes a free lock and waits for no holder.
         """
         return await self._acquire(None, timeout_s)
 
@@ -222,7 +269,7 @@ class LeaderElection(_Contender):
     async def campaign(self, value: Value, timeout_s: float | None = None) -> int:
         """Wait until this candidate leads, and return its fencing token. Observers see ``value``, such as its name.
 
-        Raises :class:`Timeout`, and withdraws, if others lead for more than ``timeout_s``.
+        Raises :class:`Timeout`, and withdraws, after ``timeout_s``, as :meth:`DistributedLock.acquire` does.
         """
         return await self._acquire(value, timeout_s)
 
@@ -240,10 +287,7 @@ class LeaderElection(_Contender):
     proclaim_sync = sync_twin(proclaim)
 
     async def resign(self) -> None:
-        """Let the next candidate lead: now or, if the cluster cannot be reached, when the lease expires.
-
-        Call this also after the leadership was lost, before the next campaign.
-        """
+        """Let the next candidate lead: now or, if the cluster cannot be reached, when the lease expires."""
         await self._give_up(is_urgent=False)
 
     resign_sync = sync_twin(resign)

@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.comm import current_call
 from gostore.core.errors import BadRequest, GoStoreError, NotOwner, Unavailable
 from gostore.core.keyvalue import PointRead, prefix_end
-from gostore.core.lease_records import ATTACHED, LEASES, Attachment, is_lease_id, lease_expired
+from gostore.core.lease_records import ATTACHED, LEASES, LOCKS, Attachment, is_lease_id, lease_expired
 from gostore.core.packing import pack
 from gostore.core.values import unpack
 from gostore.env import Env
@@ -80,6 +80,14 @@ async def read_attachments(shards: Shards, lease: str, numbers: Iterable[int], d
 
 def _deletion(container: str, key: str) -> list[Any]:
     return ["delete", container, key, [], pack(None)]
+
+
+def _deletion_rank(attachment: list[Any]) -> int:
+    """Attached keys come first, so that they share a commit. A lock's key ends them, as its deletion passes it on."""
+    _, name, version = attachment
+    if not version:
+        return 2
+    return 1 if Attachment.parse(name).container.startswith(f"{LOCKS}@") else 0
 
 
 def _require_committed(outcome: Outcome) -> None:
@@ -263,7 +271,7 @@ class LeaseKeeper:
         ended = PointRead(LEASES, lease, self._store.version(LEASES, lease)).to_wire()
         numbers = self._shards_with_keys(lease)
         rest = await read_attachments(self._shards, lease, numbers, deadline_s)
-        rest.sort(key=lambda row: not row[2])  # Attached keys come first, so that they share a commit.
+        rest.sort(key=_deletion_rank)
         while len(rest) > KEYS_TOGETHER_MAX:
             await self._delete(ended, [], rest[:KEYS_TOGETHER_MAX], deadline_s)
             del rest[:KEYS_TOGETHER_MAX]

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 import gostore as gs
-from gostore.core.errors import BadRequest, Fenced, Timeout
+from gostore.core.errors import BadRequest, Fenced, LeaseExpired, Timeout
+from gostore.services.db import lease_keeper
 from gostore.sim import SimCluster
 
 
@@ -99,6 +101,61 @@ def test_a_leader_without_a_majority_learns_it_and_can_campaign_again(cluster: S
         election.leader_sync()
     cluster.faults.restart_sync("n2")
     assert election.campaign_sync("ada") == 2
+
+
+@pytest.mark.parametrize("campaigns_again", [False, True])
+def test_a_reported_loss_is_final(cluster: SimCluster, campaigns_again: bool) -> None:
+    first = cluster.db.election("e", ttl_s=2)
+    first.campaign_sync("ada")
+    cluster.faults.partition_sync(["n1"], ["n2"], ["n3"])
+    first.wait_lost_sync()
+    cluster.faults.heal_sync()
+    with pytest.raises(LeaseExpired, match="reported lost"):
+        first.lease.keep_alive_sync()
+    with pytest.raises(Fenced):
+        first.proclaim_sync("still ada")
+    successor = first if campaigns_again else cluster.db.election("e")
+    assert successor.campaign_sync("bob", 20) == 2
+
+
+def test_a_contender_behind_a_dropped_holder_gets_a_remedy_that_works(cluster: SimCluster) -> None:
+    db = cluster.db
+    db.lock("a", ttl_s=1).acquire_sync()
+    with pytest.warns(RuntimeWarning, match="lock 'a'") as caught, pytest.raises(Timeout, match="is held"):
+        db.lock("a", ttl_s=1).acquire_sync(5)
+    [warning] = caught
+    db.find_lease_sync(re.findall(r"find_lease_sync\('(\w+)'\)", str(warning.message))[0]).revoke_sync()
+    assert db.lock("a").acquire_sync(0) == 3
+
+
+@pytest.mark.parametrize("timeout_s", [0, 1, 5])
+def test_the_timeout_of_an_acquisition_holds_in_an_outage(cluster: SimCluster, timeout_s: float) -> None:
+    cluster.faults.partition_sync(["n1"], ["n2"], ["n3"])
+    began_s = cluster.sim.now
+    with pytest.raises(Timeout, match="did not answer"):
+        cluster.db.lock("a").acquire_sync(timeout_s)
+    assert timeout_s <= round(cluster.sim.now - began_s, 6) <= timeout_s + 2
+
+
+def test_a_timeout_of_zero_takes_a_free_lock_over_a_slow_network() -> None:
+    with gs.simulate(3, seed=1, db={"shards": 2}, latency=0.1) as cluster:
+        assert cluster.db.lock("a").acquire_sync(0) == 1
+
+
+def test_a_lock_passes_on_only_after_its_holders_keys_are_gone(
+    cluster: SimCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(lease_keeper, "KEYS_TOGETHER_MAX", 2)
+    db = cluster.db
+    db.create_container_sync("z")  # sorts after the container of the locks
+    first = db.lock("a", ttl_s=1)
+    first.acquire_sync()
+    with db.transaction() as t:
+        for number in range(60):
+            t.set("z", str(number), 1, lease=first.lease)
+    first.lease.stop_renewing_sync()
+    with db.lock("a"):
+        assert db.scan_sync("z") == []
 
 
 @pytest.mark.processes
