@@ -14,7 +14,7 @@ import secrets
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.client.commit_batching import CommitBatcher
 from gostore.client.leader_cache import LeaderCache
@@ -37,6 +37,9 @@ from gostore.core.keyvalue import RequestIds
 from gostore.core.limits import WIDEST, Limits
 from gostore.env import Env, RealClock, real_rng
 from gostore.system.procfs import has_aes
+
+if TYPE_CHECKING:
+    from gostore.client.watching.hub import WatchHub
 
 TIMEOUT_S: Final = 30.0
 """The default timeout of a call, in seconds. It is long enough for the cluster to recover from a node failure."""
@@ -173,6 +176,8 @@ class Connection:
         self.commits = CommitBatcher(self)
         self._routes = LeaderCache(self) if direct else None
         self.window = WriteWindow()
+        self.watch_hub: WatchHub | None = None
+        """The requests behind this client's watches. The first watch creates it."""
         self.is_usable: Callable[[str], bool] = lambda name: True
         """A predicate that is false for a node that the testbed has killed or paused. Such a node is tried last."""
 
@@ -186,6 +191,8 @@ class Connection:
     async def close(self) -> None:
         """Close the connection. Calls in flight fail and are not retried."""
         self._closed = True
+        if self.watch_hub is not None:
+            self.watch_hub.close()
         await self.endpoint.stop()
         await self.env.tasks.stop()
 

@@ -354,7 +354,7 @@ class DbHandle(ObjectReader):
         *,
         key: str | None = None,
         prefix: str | None = None,
-        since: int | Mapping[int, int] | None = None,
+        since: int | str | Mapping[int, int] | None = None,
         timeout_s: float = TIMEOUT_S,
     ) -> Watch:
         """Receive all changes of a key, or of all keys with a prefix ("": the whole container, or table)::
@@ -363,9 +363,9 @@ class DbHandle(ObjectReader):
                 async for change in watch:
                     print(change.key, change.version, change.value)
 
-        The watch starts now, or after the version ``since``. ``timeout_s``: how long a shard may be without a leader
-        before the watch raises :class:`Unavailable`. Raises :class:`BadRequest`. For its guarantees, see
-        :mod:`gostore.client.watch`.
+        The watch starts now, or after ``since``: the ``position`` of a change, or a version. ``timeout_s``: how long a
+        shard may be without a leader before the watch raises :class:`Unavailable`. Raises :class:`BadRequest`. For its
+        guarantees, see :mod:`gostore.client.watch`.
         """
         return Watch(
             self._runner, self._connection, container, key=key, prefix=prefix, since=since, timeout_s=timeout_s

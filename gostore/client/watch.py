@@ -14,9 +14,10 @@ Guarantees
 * *Changes.* A :class:`~gostore.core.keyvalue.Change` is one object that one commit has written or deleted. Its version
   is the index of the commit in the log of its shard. Only committed changes are delivered.
 * *Start.* A watch starts when its block is entered and delivers everything that is committed afterwards. With
-  ``since=``, it delivers everything after that version, if the changes are still kept: a shard keeps its last 4,096
-  changes, at most 8 MiB of them, and a replica that started from a snapshot keeps those since the snapshot. A prefix
-  covers all shards, each of which has its own log and versions; ``since`` is then the ``position`` of another watch.
+  ``since=change.position``, it delivers exactly what followed that change in its watch, if the changes are still kept:
+  a shard keeps its last 4,096 changes, at most 8 MiB of them, and a replica that started from a snapshot keeps those
+  since the snapshot. A position is a string. ``since=version`` starts after *all* changes of that version, and warns if
+  there are several.
 * *Order.* The changes of a shard, and therefore those of a key, arrive in the order of their versions, without gaps or
   duplicates. There is no order between shards.
 * *Transactions.* Each object that a transaction has written is a separate change. Those of one shard have the same
@@ -25,69 +26,57 @@ Guarantees
 * *Leaders.* A watch survives leader changes: the next leader continues after the last version that was delivered. While
   a shard has no leader, the watch waits for up to ``timeout_s`` and then raises ``Unavailable``. Nothing is lost:
   iterate it again to continue.
-* *End.* If the next changes are no longer kept, the watch raises ``Compacted``. This happens if it was not read for too
-  long, or if the shard moved by snapshot. There is a gap then: read the data again and start a new watch. If the
+* *End.* If the next changes are no longer kept, the watch raises ``Compacted``. This happens if its buffer was full for
+  too long, or if the shard moved by snapshot. There is a gap then: read the data again and start a new watch. If the
   container is dropped, the watch raises ``NotFound``. In both cases, it first delivers what it has received.
-* *Slow consumers* do not slow down the cluster. A watch asks for changes only while the program waits for one, and
-  stores at most one answer per shard.
+* *Slow consumers* do not slow down the cluster. A watch receives changes in the background until 4,096 of them, or
+  8 MiB, are unread. It then waits, and continues from the shards' histories when it is read again.
+* *Limits.* A client may have 10,000 open watches, and a node serves those of 512 clients. Opening a further watch
+  raises ``TooLarge``.
 * *Other replication policies.* With ``primary_backup``, a watch is as reliable as the reads of that policy: a deposed
   primary that does not know about its successor answers "nothing new". This is what the lesson demonstrates.
   ``quorum`` has no stable order, so a watch raises ``NotSupported``.
 
 A watch has one consumer at a time. Cancelling a wait (``asyncio.timeout``, an interrupt) loses no change.
 
-Implementation: the watch asks the leader of every shard for the changes after a position. The leader may delay its
-answer for up to :data:`WAIT_S`; see ``gostore.services.db.watches``. Shards with the same leader share a request.
+Implementation: all watches of a client share one long poll per node; see :mod:`gostore.client.watching.hub`.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+import warnings
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
-from typing import Any, Final, Self
+from contextlib import suppress
+from itertools import islice
+from typing import Final, NamedTuple, Self
 
-from gostore.client.connection import HOPS, TIMEOUT_S, Connection
-from gostore.core.errors import BadRequest, Compacted, GoStoreError, NotFound, NotOwner, Unavailable, error_from_wire
+from gostore.client.connection import TIMEOUT_S, Connection
+from gostore.client.watching.feeds import Subscription, WatchTarget
+from gostore.client.watching.hub import WatchHub, gap_error
+from gostore.client.watching.positions import ShardPosition, Start, checksum_of, position_text, shard_text
+from gostore.core.errors import BadRequest, Compacted, GoStoreError, NotOwner, Timeout, Unavailable, Unreachable
 from gostore.core.keyvalue import Change
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 from gostore.core.values import unpack
+from gostore.core.watched_keys import KeyPattern
 
-WAIT_S: Final = 2.0
-"""The long-poll timeout: how long a leader may wait for a change before it replies that there is none, in seconds.
-
-A longer wait means fewer messages for an idle watch; a shorter one detects a dead or deposed leader sooner.
-"""
-
-ANSWER_S: Final = 1.5
-"""The time allowed for a reply in addition to :data:`WAIT_S`, for the read barrier and the round trip, in seconds.
-
-It doubles with each failed attempt for a shard, up to eight times this.
-"""
-
-PAUSE_S: Final = (0.02, 0.5)
-"""The initial and the maximum backoff, in seconds, before retrying a shard whose leader was not found. It doubles."""
+OPEN_ATTEMPTS_MAX: Final = 5
+"""How often opening a watch begins again because a leader has failed while ``since`` was checked."""
 
 
-@dataclass(slots=True)
-class _ShardRetry:
-    """The retry state of a shard whose requests are failing.
+class _ShardState(NamedTuple):
+    """A shard when a watch opens: its newest version, the version after which its leader has all changes, and that."""
 
-    ``asked_s`` is the time spent on retries up to ``last_s``, the loop time of the last failure.
-    """
-
-    error: GoStoreError
-    last_s: float
-    attempts: int = 0
-    asked_s: float = 0.0
+    newest: int
+    oldest: int
+    leader: str
 
 
 class Watch(SyncTwins):
     """A stream of committed changes, for ``async with`` or ``with``. :meth:`DbHandle.watch` creates it.
 
-    ``position`` maps each shard to the log index up to which all changes were delivered. Pass it as ``since`` to
-    continue with another watch. (In the middle of a transaction, it is the index before the transaction.)
+    To continue with another watch, pass the ``position`` of the last handled change as ``since``.
     """
 
     def __init__(
@@ -98,7 +87,7 @@ class Watch(SyncTwins):
         *,
         key: str | None = None,
         prefix: str | None = None,
-        since: int | Mapping[int, int] | None = None,
+        since: int | str | Mapping[int, int] | None = None,
         timeout_s: float = TIMEOUT_S,
     ) -> None:
         if (key is None) == (prefix is None):
@@ -111,96 +100,86 @@ class Watch(SyncTwins):
         self._runner = runner
         self._connection = connection
         self._what = (container, key, prefix)
-        self._from = _checked(since)
+        self._start = Start.parse(since)
         self._timeout_s = timeout_s
-        self._range: tuple[str, str, str | None] | None = None
-        """The watched range: the container's physical name, the start key and the end key. None until opened."""
+        self._hub: WatchHub | None = None
+        self._subscription: Subscription | None = None
         self._closed = False
-        self._since: dict[int, tuple[int, int]] = {}
-        """For each shard, the position ``(index, skip)`` up to which changes were received, as the nodes count it."""
-        self._leaders: dict[int, str] = {}
-        self._free: dict[int, None] = {}
-        """The shards that have no request in flight."""
-        self._retries: dict[int, _ShardRetry] = {}
-        """The retry state of each shard whose last request failed."""
-        self._tasks: dict[asyncio.Task[None], None] = {}
-        self._answers: deque[tuple[str, list[int], list[Any] | GoStoreError]] = deque()
-        self._arrived = asyncio.Event()
-        self._buffer: deque[Change] = deque()
-        self._dropped = 0
-        """The number of changes that have been removed from the buffer so far."""
+        self._failing_s = 0.0
+        """How long the consumer has waited since a shard began to fail."""
         self._taken = 0
         """The number of changes that have been handed to the consumer so far.
 
         They are removed from the buffer only by the next wait, so that a change is delivered again if the wait was
         cancelled before the change reached the consumer's loop.
         """
-        self._error: GoStoreError | None = None
 
     # opening and closing
 
     async def open(self) -> Self:
         """Start watching for committed changes.
 
-        Raises ``BadRequest`` and ``Compacted`` if the starting version ``since`` is invalid or too old, and the errors
-        of a read.
+        Raises ``BadRequest`` and ``Compacted`` if ``since`` is invalid or too old, ``TooLarge`` if there are too many
+        watches, and the errors of a read.
         """
         if self._closed:
             raise Unavailable("this watch was closed; open a new one")
-        if self._range is not None:
+        if self._subscription is not None:
             return self
-        connection = self._connection()
-        reply = await connection.call("db", "watch", *self._what, repeatable=True, timeout_s=self._timeout_s)
-        physical, start, end, shard_states = reply.value
-        begin = self._begin({shard: (index, oldest) for shard, index, oldest, _ in shard_states})
-        self._since = {shard: (index, 0) for shard, index in begin.items()}
-        self._leaders = {shard: leader for shard, _, _, leader in shard_states}
-        self._free = dict.fromkeys(self._since)
-        self._range = (physical, start, end)
+        hub = WatchHub.of(self._connection())
+        for attempt in range(1, OPEN_ATTEMPTS_MAX + 1):
+            target, shards = await self._locate()
+            starts = self._start.resolve(target.pattern, {shard: state.newest for shard, state in shards.items()})
+            try:
+                for shard, state in shards.items():
+                    await self._check_start(hub, target, shard, state, starts[shard])
+                break
+            except (NotOwner, Timeout, Unavailable, Unreachable) as error:
+                if attempt == OPEN_ATTEMPTS_MAX:
+                    raise Unavailable(f"the watch cannot start: {error.message}") from None
+        subscription = Subscription(target, self._timeout_s)
+        await hub.subscribe(self, subscription, starts, {shard: state.leader for shard, state in shards.items()})
+        if self._closed or self._subscription is not None:  # Another task has closed or opened it meanwhile.
+            hub.unsubscribe(subscription)
+        self._hub = hub
+        self._subscription = self._subscription or subscription
         return self
 
     open_sync = sync_twin(open)
 
-    def _begin(self, known: Mapping[int, tuple[int, int]]) -> dict[int, int]:
-        """Return the log index after which the watch starts in each shard, validating ``since``.
+    async def _locate(self) -> tuple[WatchTarget, dict[int, _ShardState]]:
+        reply = await self._connection().call("db", "watch", *self._what, repeatable=True, timeout_s=self._timeout_s)
+        physical, start, end, states = reply.value
+        pattern = KeyPattern(physical, start, is_prefix=self._what[1] is None)
+        return WatchTarget(self._what, pattern, end), {shard: _ShardState(*state) for shard, *state in states}
 
-        ``known`` maps each shard to its current index and the oldest index from which changes are retained.
-        """
-        since = self._from
-        if since is None:
-            return {shard: index for shard, (index, _) in known.items()}
-        if isinstance(since, int):
-            if len(known) > 1:
-                raise BadRequest(
-                    f"since = {since}: this prefix spans {len(known)} shards, each with versions of its own; give the "
-                    "position of another watch (its attribute `position`) instead of one version"
-                )
-            since = dict.fromkeys(known, since)
-        if missing := [shard for shard in known if shard not in since]:
-            raise BadRequest(
-                f"since = {dict(since)!r:.200}: names no version of shard {missing[0]} to start the watch from"
-            )
-        for shard, (index, oldest) in known.items():
-            if since[shard] > index:
-                raise BadRequest(f"since = {since[shard]}: shard {shard} is only at version {index}")
-            if since[shard] < oldest:
-                raise self._gap(
-                    Compacted(
-                        f"shard {shard} retains only the changes after version {oldest}, not those after {since[shard]}"
+    async def _check_start(
+        self, hub: WatchHub, target: WatchTarget, shard: int, state: _ShardState, start: ShardPosition
+    ) -> None:
+        """Raise ``Compacted`` if no replica has the changes after ``start``, and warn of an ambiguous version."""
+        if start.version < state.oldest:
+            try:
+                await hub.fetch(state.leader, target, shard, start)  # The leader asks the other replicas.
+            except Compacted:
+                message = f"shard {shard} retains only the changes after version {state.oldest}"
+                raise gap_error(Compacted(f"{message}, not those after {start.version}")) from None
+        if version := self._start.version:
+            with suppress(Compacted):  # The changes of this version are gone, so they cannot be counted.
+                answer = await hub.fetch(state.leader, target, shard, ShardPosition(version - 1))
+                count = sum(row[1] == version for row in answer.rows)
+                if count > 1 or answer.position.version < version:  # The reply may end inside that version.
+                    warnings.warn(
+                        f"watch(since={version}) skips all changes of that version, and several watched keys share it. "
+                        "To continue after one of them, pass since=change.position",
+                        RuntimeWarning,
+                        stacklevel=1,
                     )
-                )
-        return {shard: since[shard] for shard in known}
-
-    @staticmethod
-    def _gap(error: Compacted) -> Compacted:
-        return Compacted(f"{error.message}: open a new watch, and then read the keys again", **error.details)
 
     async def close(self) -> None:
         """Close this stream of changes, which also ends any iteration over it. Calling it again has no effect."""
         self._closed = True
-        for task in self._tasks:
-            task.cancel()
-        self._arrived.set()
+        if self._hub is not None and self._subscription is not None:
+            self._hub.unsubscribe(self._subscription)
 
     close_sync = sync_twin(close)
 
@@ -218,24 +197,31 @@ class Watch(SyncTwins):
 
     def __repr__(self) -> str:
         container, key, prefix = self._what
-        state = "closed" if self._closed else "not started" if self._range is None else f"at {self.position}"
+        if self._closed:
+            state = "closed"
+        elif self._subscription is None:
+            state = "not started"
+        else:
+            state = f"at {self.position}"
         return f"<watch of {container!r}, {f'key {key!r}' if prefix is None else f'prefix {prefix!r}'}: {state}>"
 
     # consuming
 
     @property
     def position(self) -> dict[int, int]:
-        """The log index of each shard up to which this watch has delivered all changes."""
-        indices = {shard: index for shard, (index, _) in self._since.items()}
-        for change in reversed(list(self._buffer)[self._taken - self._dropped :]):
-            indices[change.shard] = change.version - 1
-        return indices
+        """The version of each shard up to which this watch has delivered all changes; ``since`` accepts it.
+
+        If only some changes of a version were delivered, it is the version before, so a watch from there repeats them.
+        The ``position`` of a change is exact.
+        """
+        feeds = {} if self._subscription is None else self._subscription.feeds
+        return {shard: feed.position_after(self._taken).version for shard, feed in feeds.items()}
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> Change:
-        changes = await self._runner.run(self._wait(self._taken, None))
+        changes = await self._runner.run(self._wait(self._taken, None, 1))
         if not changes:
             raise StopAsyncIteration
         self._taken += 1
@@ -245,7 +231,7 @@ class Watch(SyncTwins):
         return self
 
     def __next__(self) -> Change:
-        changes = self._runner.run_sync(self._wait(self._taken, None))
+        changes = self._runner.run_sync(self._wait(self._taken, None, 1))
         if not changes:
             raise StopIteration
         self._taken += 1
@@ -278,155 +264,66 @@ class Watch(SyncTwins):
         self._taken += len(changes)
         return changes
 
-    async def _wait(self, taken: int, timeout_s: float | None) -> list[Change]:
-        """Wait until the watch has undelivered changes, and return all that are buffered.
+    async def _wait(self, taken: int, timeout_s: float | None, count_max: int | None = None) -> list[Change]:
+        """Wait until the watch has undelivered changes, and return up to ``count_max`` of them.
 
         ``taken`` is the number of changes that the consumer has received so far; these are dropped from the buffer.
         Returns an empty list if ``timeout_s`` expires or the watch is closed.
         """
-        if self._range is None:
+        subscription = self._subscription
+        if self._hub is None or subscription is None:
             raise Unavailable("this watch has not started; use it inside `async with` or `with`")
-        while self._dropped < taken:
-            self._buffer.popleft()
-            self._dropped += 1
-        try:
+        subscription.drop_delivered(taken)
+        self._hub.resume(subscription)
+        with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
-                await self._fill()
+                await self._wait_for_change(subscription)
+        return self._changes(subscription, count_max)
+
+    async def _wait_for_change(self, subscription: Subscription) -> None:
+        while not (subscription.buffer or self._closed):
+            if subscription.error is not None:
+                raise subscription.error
+            subscription.changed.clear()
+            for shard, feed in subscription.feeds.items():
+                if (error := feed.error or feed.stream.error) is not None:
+                    await self._wait_despite(subscription, shard, error)
+                    break
+            else:
+                self._failing_s = 0.0
+                await subscription.changed.wait()
+
+    async def _wait_despite(self, subscription: Subscription, shard: int, error: GoStoreError) -> None:
+        """Wait for news while a shard fails. Raise ``Unavailable`` when such waits add up to the watch's timeout."""
+        loop = asyncio.get_running_loop()
+        began_s = loop.time()
+        try:
+            async with asyncio.timeout(self._timeout_s - self._failing_s):
+                await subscription.changed.wait()
         except TimeoutError:
-            pass
-        return list(self._buffer)
-
-    async def _fill(self) -> None:
-        """Request committed changes from the shard leaders until the watch has one to deliver or is closed."""
-        while True:
-            while self._answers:
-                self._take(*self._answers.popleft())
-            if isinstance(self._error, Unavailable):
-                error, self._error = self._error, None  # The error is transient: the next iteration waits again.
-                raise error
-            if self._buffer or self._closed:
-                return
-            if self._error is not None:
-                raise self._error
-            self._ask()
-            self._arrived.clear()
-            if not self._answers:
-                await self._arrived.wait()
-
-    # requests
-
-    def _ask(self) -> None:
-        """Request the next committed changes from the leader of each watched shard that has no request in flight."""
-        connection = self._connection()
-        groups: dict[tuple[str, int | None], list[int]] = {}
-        for shard in self._free:
-            node = self._leaders.get(shard) or connection.pick()
-            # A failing shard gets a separate request, so that it does not delay the others.
-            groups.setdefault((node, shard if shard in self._retries else None), []).append(shard)
-        for (node, _), shards in groups.items():
-            retry = self._retries.get(shards[0])
-            attempts = 0 if retry is None else retry.attempts
-            task = connection.env.tasks.start(self._ask_one(connection, node, shards, attempts), name="watch")
-            self._tasks[task] = None
-            task.add_done_callback(lambda done: self._tasks.pop(done, None))
-        self._free.clear()
-
-    async def _ask_one(self, connection: Connection, node: str, shards: list[int], attempts: int) -> None:
-        assert self._range is not None
-        result: list[Any] | GoStoreError = Unavailable("the connection was closed")
-        try:
-            if attempts > 1:  # The first retry is immediate: the last reply or the next one may name the leader.
-                pause_s = min(PAUSE_S[0] * 2.0 ** min(attempts, 16), PAUSE_S[1])
-                await asyncio.sleep(pause_s * connection.env.rng.uniform(0.5, 1.0))
-            since = [[shard, *self._since[shard]] for shard in shards]
-            wait_s = 0.0 if attempts else WAIT_S
-            reply = await connection.call_node(
-                node, "db", "changes", *self._range, since, wait_s,
-                timeout_s=wait_s + connection.endpoint.pace.at_least(ANSWER_S * 2.0 ** min(attempts, 3), HOPS),
-            )  # fmt: skip
-            answers: list[Any] = reply.value
-            result = answers
-            if any(len(answer) == 2 and _is_dropped(answer[1]) for answer in answers):
-                await self._check_dropped(connection)
-        except GoStoreError as error:
-            result = error
-            if not isinstance(error, Unavailable):
-                connection.shun(node)
+            began_s = loop.time()
+            self._failing_s = 0.0  # The error is transient: the next iteration waits again.
+            reason = subscription.feeds[shard].stream.error or error
+            raise Unavailable(f"shard {shard} cannot be watched for {self._timeout_s:g} s: {reason.message}") from None
         finally:
-            self._answers.append((node, shards, result))
-            self._arrived.set()
+            self._failing_s += loop.time() - began_s
 
-    async def _check_dropped(self, connection: Connection) -> None:
-        """Verify a shard's claim that the watched container (a key-value collection) was dropped.
+    def _changes(self, subscription: Subscription, count_max: int | None) -> list[Change]:
+        """Return the first buffered changes, each with the position that follows it in every shard."""
+        if not subscription.buffer:
+            return []
+        checksum = checksum_of(subscription.target.pattern)
+        upcoming = {shard: iter(feed.buffer) for shard, feed in subscription.feeds.items()}
 
-        Raises ``Unavailable``, to cause a retry, if the claim is false or cannot be verified.
+        def next_part(shard: int) -> str:
+            following = next(upcoming[shard], None)
+            return shard_text(shard, subscription.feeds[shard].position if following is None else following.before)
 
-        A shard that has forgotten some dropped containers treats every unknown container as dropped, until a node looks
-        the container up; see :mod:`gostore.services.db.dropped_containers`.
-        """
-        assert self._range is not None
-        try:
-            reply = await connection.call("db", "watch", *self._what, repeatable=True, timeout_s=ANSWER_S)
-        except NotFound:
-            return
-        except GoStoreError as error:
-            raise Unavailable(f"cannot tell whether the container was dropped: {error.message}") from None
-        if reply.value[0] == self._range[0]:
-            raise Unavailable("the shard did not know the container")
-
-    def _take(self, node: str, shards: list[int], result: list[Any] | GoStoreError) -> None:
-        if isinstance(result, GoStoreError):
-            result = [[shard, result.to_wire()] for shard in shards]
-        # For fairness, the shards that filled this reply come last in the next request.
-        for answer in sorted(result, key=lambda answer: 0 if len(answer) == 2 else len(answer[4])):
-            self._free[answer[0]] = None
-            match answer:
-                case [shard, None, index, skip, rows]:
-                    self._retries.pop(shard, None)
-                    self._leaders[shard] = node
-                    self._since[shard] = (index, skip)
-                    self._buffer.extend(self._change(shard, *row) for row in rows)
-                case [shard, wire]:
-                    self._fail(shard, node, error_from_wire(wire))
-
-    def _change(self, shard: int, key: str, version: int, packed: bytes | None) -> Change:
-        value = None if packed is None else unpack(packed)
-        return Change(self._what[0], key, version, shard, value, deleted=packed is None)
-
-    def _fail(self, shard: int, node: str, error: GoStoreError) -> None:
-        """Handle a shard's error: prepare a retry, or fail the watch if the error is final or has lasted too long."""
-        gap = isinstance(error, Compacted)
-        if isinstance(error, NotFound) or (gap and not error.details.get("ahead")):
-            self._error = self._gap(error) if isinstance(error, Compacted) else error
-            return
-        now_s = asyncio.get_running_loop().time()
-        retry = self._retries.setdefault(shard, _ShardRetry(error, now_s))
-        retry.attempts += 1
-        # A longer gap is time in which the program was not waiting, and does not count.
-        retry.asked_s += min(now_s - retry.last_s, PAUSE_S[1] + ANSWER_S)
-        retry.last_s = now_s
-        self._leaders.pop(shard, None)
-        if not isinstance(error, NotOwner):
-            retry.error = error
-        elif isinstance(owner := error.details.get("owner"), str) and owner != node:
-            self._leaders[shard] = owner
-        if retry.asked_s >= self._timeout_s:
-            retry.asked_s = 0.0
-            self._error = self._error or self._final_error(shard, retry.error)
-
-    def _final_error(self, shard: int, error: GoStoreError) -> GoStoreError:
-        if isinstance(error, Compacted):
-            return self._gap(error)
-        return Unavailable(f"shard {shard} cannot be watched for {self._timeout_s:g} s: {error.message}")
-
-
-def _is_dropped(error: Any) -> bool:
-    return isinstance(decoded := error_from_wire(error), NotFound) and "dropped" in decoded.details
-
-
-def _checked(since: Any) -> int | Mapping[int, int] | None:
-    versions = list(since.items()) if isinstance(since, Mapping) else [] if since is None else [(0, since)]
-    for shard, version in versions:
-        if type(shard) is not int or type(version) is not int or version < 0:
-            raise BadRequest(f"since = {since!r:.200}: expected a version, or the position of another watch")
-    return dict(versions) if isinstance(since, Mapping) else since
+        parts = {shard: next_part(shard) for shard in upcoming}
+        changes = []
+        for _, shard, before, key, packed in islice(subscription.buffer, count_max):
+            parts[shard] = next_part(shard)
+            value = None if packed is None else unpack(packed)
+            position = position_text(checksum, parts)
+            changes.append(Change(self._what[0], key, before.version + 1, shard, value, packed is None, position))
+        return changes

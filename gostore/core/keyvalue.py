@@ -257,7 +257,8 @@ class Change:
     """One object that a commit has written or deleted, as delivered by a watch (a subscription to changes).
 
     ``version``: index of the commit in the log of ``shard``; it only increases within a shard. ``deleted``: whether the
-    object was deleted; ``value`` is None then.
+    object was deleted; ``value`` is None then. ``position``: a string with which ``db.watch(..., since=position)``
+    continues exactly after this change. Several changes may share a version, but never a position.
     """
 
     container: str
@@ -266,6 +267,7 @@ class Change:
     shard: int
     value: Value = None
     deleted: bool = False
+    position: str = field(default="", compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

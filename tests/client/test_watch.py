@@ -34,6 +34,7 @@ def world() -> Iterator[Testbed]:
         ({"key": "k", "since": -1}, "expected a version"),
         ({"key": "k", "since": True}, "expected a version"),
         ({"key": "k", "since": "5"}, "expected a version"),
+        ({"key": "k", "since": "p1:0a:0=x"}, "expected a version"),
         ({"key": "k", "since": 1.0}, "expected a version"),
         ({"prefix": "", "since": {0: None}}, "expected a version"),
         ({"key": "k", "timeout_s": 0}, "timeout_s must be .*got 0"),
@@ -186,7 +187,10 @@ def test_what_a_new_leader_does_not_know_is_never_skipped() -> None:
     with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
         cluster.db.create_container_sync("t")
         with cluster.db.watch("t", key="k", timeout_s=3.0) as watch:
-            watch._since[0] = (1_000_000, 0)
+            watch._subscription.feeds[0].stream.cursor = 1_000_000
+            cluster.faults.kill_sync("n1")
+            cluster.faults.restart_sync("n1")
+            cluster.wait_settled_sync()
             with pytest.raises(Compacted, match="has no log entry 1000000: open a new watch"):
                 next(watch)
 

@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import heapq
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from sortedcontainers import SortedDict
@@ -63,6 +63,15 @@ class WrittenValue(NamedTuple):
     """A change as reported to watches: at ``index``, the object ``key`` got the value ``packed`` (None if deleted)."""
 
     index: int  # type: ignore[assignment]  # tuple.index is not missed here
+    key: str
+    packed: bytes | None
+
+
+class WrittenObject(NamedTuple):
+    """A :class:`WrittenValue` with its container."""
+
+    index: int  # type: ignore[assignment]  # tuple.index is not missed here
+    container: str
     key: str
     packed: bytes | None
 
@@ -261,7 +270,15 @@ class Store:
         return stored
 
     def written(self, container: str, start: str, end: str | None, after: int) -> list[WrittenValue]:
-        """Return the changes to the objects with ``start <= key < end`` after the index ``after``, in log order.
+        """Return the changes to the objects with ``start <= key < end`` after the index ``after``, in log order."""
+
+        def is_wanted(name: str, key: str) -> bool:
+            return name == container and start <= key and (end is None or key < end)
+
+        return [WrittenValue(index, key, packed) for index, _, key, packed in self.written_where(is_wanted, after)]
+
+    def written_where(self, is_wanted: Callable[[str, str], bool], after: int) -> list[WrittenObject]:
+        """Return the changes after the index ``after`` whose container and key satisfy ``is_wanted``, in log order.
 
         The result is the same on all replicas that still have this history. Their container (key-value collection) must
         not have been dropped. Raises ``Compacted`` if part of the history is gone.
@@ -271,15 +288,16 @@ class Store:
                 f"the changes after index {after} are no longer kept, only those after {self.history_floor}",
                 kept_after=self.history_floor,
             )
-        changes: list[WrittenValue] = []
-        later: dict[str, StoredValue | None] = {}
+        changes: list[WrittenObject] = []
+        later: dict[tuple[str, str], StoredValue | None] = {}
         for change in reversed(self._changes):
             if change.index <= after:
                 break
-            if change.container == container and start <= change.key and (end is None or change.key < end):
-                stored = later[change.key] if change.key in later else self.current(container, change.key)
-                changes.append(WrittenValue(change.index, change.key, None if stored is None else stored.packed))
-                later[change.key] = change.previous
+            if is_wanted(change.container, change.key):
+                place = (change.container, change.key)
+                stored = later[place] if place in later else self.current(*place)
+                changes.append(WrittenObject(change.index, *place, None if stored is None else stored.packed))
+                later[place] = change.previous
         changes.reverse()
         return changes
 

@@ -31,6 +31,7 @@ from gostore.services.db.raft import GROUPS_FROM, RaftReplication, witnessed
 from gostore.services.db.replication import Replication, gather_tasks
 from gostore.services.db.router import RETRIED, Router, reply_deadline
 from gostore.services.db.shard import Shard, ShardContext
+from gostore.services.db.shared_polls import SharedPolls
 from gostore.services.db.watches import WAIT_S_MAX, Polls
 from gostore.storage.wal import Wal
 from gostore.usercode.runtime.loader import load_policy
@@ -136,6 +137,7 @@ class DbService:
         self._check_disk(wal, config)
         self._shards = [Shard(context, number) for number in range(config.db.shards)]
         self._polls = Polls(env, self._shards, self._ask_shard)
+        self._shared_polls = SharedPolls(env.name, self._polls)
 
     async def _ask_shard(self, node: str, number: int, function: str, args: list[Any], timeout_s: float) -> Any:
         """Call a function on the given node's replica of a shard, whether or not that node leads the shard."""
@@ -420,13 +422,29 @@ class DbService:
         ``container``, ``start`` and ``end`` are those that :meth:`watch` returned. ``since`` is [[shard, index, skip],
         ...]: the client has seen all changes up to the log index, and ``skip`` more.
         """
+        return await self._polls.changes(container, start, end, since, *self._poll_times(call, wait_s))
+
+    @remote
+    async def shared_changes(
+        self, call: Call, client: str, number: int, requests: list[Any], wait_s: float
+    ) -> list[Any]:
+        """Long-poll for all watches of a client; see :mod:`gostore.services.db.shared_polls`."""
+        return await self._shared_polls.changes(client, number, requests, *self._poll_times(call, wait_s))
+
+    @remote
+    async def interrupt_poll(self, call: Call, client: str, number: int) -> None:
+        """Make a client's :meth:`shared_changes` with this number return now."""
+        self._shared_polls.interrupt(client, number)
+
+    def _poll_times(self, call: Call, wait_s: float) -> tuple[float, float]:
+        """Return the time until which a poll may wait, and the deadline of its reply."""
         if not 0 <= wait_s <= WAIT_S_MAX:
             raise BadRequest(f"wait_s must be between 0 and {WAIT_S_MAX}, got {wait_s}")
         if not self._started:
             raise Unavailable(f"db at {self._env.name} has not started or is stopping")
         now_s = asyncio.get_running_loop().time()
         deadline_s = reply_deadline(call.deadline_s, now_s)
-        return await self._polls.changes(container, start, end, since, min(now_s + wait_s, deadline_s), deadline_s)
+        return min(now_s + wait_s, deadline_s), deadline_s
 
     @remote
     async def commit(

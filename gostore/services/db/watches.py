@@ -9,7 +9,8 @@ A poll asks one node for the changes to a key range after a given position in ea
 the node replies immediately. Otherwise the poll is *parked* until the next change, or until it times out with "nothing
 new up to index ...". The client keeps the position, and the node keeps no state between polls. So a watch costs a node
 only its polls, it moves to a new leader simply by polling there, and a client that disappears leaves nothing behind.
-Without watchers, applying an entry costs only a check of an empty dictionary.
+Without watchers, applying an entry costs only a check of an empty dictionary. Most watches use a poll that they share
+(:mod:`gostore.services.db.shared_polls`), which is parked in the same way.
 
 *Safety: only committed changes are delivered*, because only applied entries are read. They come from the store's
 bounded history (:meth:`Store.written`), which is the same on all replicas that applied the same entries. A new leader
@@ -29,6 +30,7 @@ cleared. Its client then knows its position, and is never behind a copy that was
 from __future__ import annotations
 
 import asyncio
+from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
@@ -50,7 +52,7 @@ if TYPE_CHECKING:
     from gostore.services.db.shard import Shard
 
 POLLS_MAX: Final = 512
-"""The maximum concurrent polls on one node; further ones fail as unavailable. A watch has at most one per shard."""
+"""The maximum concurrent polls of single watches on one node; further ones fail as unavailable."""
 
 WAIT_S_MAX: Final = 30.0
 """The maximum seconds that a poll may ask to wait for a change."""
@@ -71,24 +73,91 @@ Answer = list[Any]
 """One shard's reply to a poll: [shard, null, index, skip, [[key, version, packed or null], ...]] or [shard, error]."""
 
 
-class Poll:
-    """One long poll for the changes to a key range in several shards.
+def size_in_answer(key: str, packed: bytes | None) -> int:
+    return len(key) + len(packed or b"") + _CHANGE_OVERHEAD_BYTES
+
+
+class ParkedPoll(ABC):
+    """One long poll for changes in several shards.
 
     ``since`` maps each shard to the client's position (log index, number of later changes already seen). ``answers``
     holds the replies of the shards that have woken the poll; the first one resolves the future ``woken``. ``count`` and
     ``size_bytes`` total the changes collected so far.
     """
 
-    __slots__ = ("answers", "container", "count", "end", "since", "size_bytes", "start", "woken")
-
-    def __init__(self, container: str, start: str, end: str | None, since: dict[int, tuple[int, int]]) -> None:
-        self.container = container
-        self.start = start
-        self.end = end
+    def __init__(self, since: dict[int, tuple[int, int]]) -> None:
         self.since = since
         self.answers: dict[int, Answer] = {}
         self.count = self.size_bytes = 0
         self.woken: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    @abstractmethod
+    def is_concerned(self, shard: Shard, index: int) -> bool:
+        """Return whether the log entry ``index``, which was just applied, is news to the client."""
+
+    @abstractmethod
+    def collect(self, shard: Shard) -> Answer:
+        """Return one shard's reply with the changes so far. Raises ``Compacted`` or ``NotFound``."""
+
+    def has_news(self, answer: Answer) -> bool:
+        return answer[1] is not None or bool(answer[4])
+
+    def has_room(self, size_bytes: int) -> bool:
+        return self.count < ANSWER_CHANGES_MAX and self.size_bytes + size_bytes <= ANSWER_SIZE_BYTES_MAX
+
+    def checked_position(self, shard: Shard) -> tuple[int, int]:
+        """Return the client's position in a shard. Raises ``Compacted`` if the shard's log ends before it."""
+        index, skip = self.since[shard.number]
+        applied = shard.machine.applied
+        if index > applied:
+            # If this leader was not deposed, changes that were already delivered have been lost.
+            raise Compacted(
+                f"shard {shard.number} at {shard.name} ends at index {applied} and has no log entry {index}", ahead=True
+            )
+        return index, skip
+
+    def wake(self) -> None:
+        if not self.woken.done():
+            self.woken.set_result(None)
+
+
+class Poll(ParkedPoll):
+    """The poll of a single watch, for the changes to one key range."""
+
+    def __init__(self, container: str, start: str, end: str | None, since: dict[int, tuple[int, int]]) -> None:
+        super().__init__(since)
+        self.container = container
+        self.start = start
+        self.end = end
+
+    def is_concerned(self, shard: Shard, index: int) -> bool:
+        machine = shard.machine
+        if machine.is_dropped(self.container):
+            return True
+        return bool(machine.store.written(self.container, self.start, self.end, index - 1))
+
+    def collect(self, shard: Shard) -> Answer:
+        _check_dropped(shard, self.container)
+        index, skip, changes = self._next_changes(shard)
+        return [shard.number, None, index, skip, [[change.key, change.index, change.packed] for change in changes]]
+
+    def _next_changes(self, shard: Shard) -> tuple[int, int, list[WrittenValue]]:
+        index, skip = self.checked_position(shard)
+        written = shard.machine.store.written(self.container, self.start, self.end, index)
+        for last in range(skip, len(written)):
+            index, key, packed = written[last]
+            size_bytes = size_in_answer(key, packed)
+            if self.count and not self.has_room(size_bytes):
+                return index - 1, sum(change.index == index for change in written[:last]), written[skip:last]
+            self.count += 1
+            self.size_bytes += size_bytes
+        return shard.machine.applied, 0, written[skip:]
+
+
+def _check_dropped(shard: Shard, container: str) -> None:
+    if shard.machine.is_dropped(container):
+        name = container.rpartition("@")[0] or container
+        raise NotFound(f"the container {name!r} was dropped", dropped=container)
 
 
 class Watches:
@@ -96,7 +165,7 @@ class Watches:
 
     def __init__(self, shard: Shard) -> None:
         self._shard = shard
-        self.parked: dict[Poll, None] = {}
+        self.parked: dict[ParkedPoll, None] = {}
 
     async def serve(self, function: str, container: str, more: list[Any], deadline_s: float) -> list[Any]:
         """Serve another node's request for this replica's log ``position``, or for the key changes that it has ``kept``
@@ -113,7 +182,7 @@ class Watches:
     async def position(self, container: str, deadline_s: float) -> list[Any]:
         """Return [last applied index, oldest index from which changes are kept, this node], after a read barrier."""
         await self._shard.replication.read_barrier(deadline_s)
-        self._check_dropped(container)
+        _check_dropped(self._shard, container)
         machine = self._shard.machine
         return [machine.applied, machine.store.history_floor, self._shard.name]
 
@@ -125,45 +194,19 @@ class Watches:
             return error
         return None
 
-    def answer(self, poll: Poll) -> Answer:
+    def answer(self, poll: ParkedPoll) -> Answer:
         """Return this shard's reply to a long poll, with the key changes so far.
 
         This node must lead the shard, or the poll must already be waiting here.
         """
-        number = self._shard.number
         try:
-            self._check_dropped(poll.container)
-            index, skip, changes = self._collect(poll)
+            return poll.collect(self._shard)
         except GoStoreError as error:
-            return [number, error.to_wire()]
-        return [number, None, index, skip, [[change.key, change.index, change.packed] for change in changes]]
-
-    def _check_dropped(self, container: str) -> None:
-        if self._shard.machine.is_dropped(container):
-            name = container.rpartition("@")[0] or container
-            raise NotFound(f"the container {name!r} was dropped", dropped=container)
-
-    def _collect(self, poll: Poll) -> tuple[int, int, list[WrittenValue]]:
-        machine, number = self._shard.machine, self._shard.number
-        index, skip = poll.since[number]
-        if index > machine.applied:
-            # If this leader was not deposed, changes that were already delivered have been lost.
-            raise Compacted(
-                f"shard {number} at {self._shard.name} ends at index {machine.applied} and has no log entry {index}",
-                ahead=True,
-            )
-        written = machine.store.written(poll.container, poll.start, poll.end, index)
-        for last in range(skip, len(written)):
-            index, key, packed = written[last]
-            size = poll.size_bytes + len(key) + len(packed or b"") + _CHANGE_OVERHEAD_BYTES
-            if poll.count and (poll.count >= ANSWER_CHANGES_MAX or size > ANSWER_SIZE_BYTES_MAX):
-                return index - 1, sum(change.index == index for change in written[:last]), written[skip:last]
-            poll.count, poll.size_bytes = poll.count + 1, size
-        return machine.applied, 0, written[skip:]
+            return [self._shard.number, error.to_wire()]
 
     # Parking polls
 
-    def park(self, poll: Poll) -> None:
+    def park(self, poll: ParkedPoll) -> None:
         """Register a client's long poll that has no key changes yet, to be woken by the next relevant log entry."""
         self.parked[poll] = None
         poll.since[self._shard.number] = (self._shard.machine.applied, 0)
@@ -172,28 +215,25 @@ class Watches:
         """Wake the waiting long polls that the newly applied log entry ``index`` concerns, and advance the others past
         it.
         """
-        machine, number = self._shard.machine, self._shard.number
         for poll in tuple(self.parked):
             try:
-                dropped = machine.is_dropped(poll.container)
-                concerned = dropped or machine.store.written(poll.container, poll.start, poll.end, index - 1)
+                concerned = poll.is_concerned(self._shard, index)
             except Compacted:
                 concerned = True  # Report the gap in the poll's reply. A watcher must never make an entry fail.
             if concerned:
                 self._wake(poll)
             else:
-                poll.since[number] = (index, 0)
+                poll.since[self._shard.number] = (index, 0)
 
     def flush(self) -> None:
         """Answer all long polls that wait at this shard replica now, with the key changes so far."""
         for poll in tuple(self.parked):
             self._wake(poll)
 
-    def _wake(self, poll: Poll) -> None:
+    def _wake(self, poll: ParkedPoll) -> None:
         del self.parked[poll]
         poll.answers[self._shard.number] = self.answer(poll)
-        if not poll.woken.done():
-            poll.woken.set_result(None)
+        poll.wake()
 
 
 class Polls:
@@ -218,16 +258,17 @@ class Polls:
         ``BadRequest``, and ``Unavailable`` if there are too many polls. Errors such as ``NotOwner`` are returned as the
         reply of the shard concerned.
         """
-        poll = Poll(container, start, end, self._positions(since))
+        poll = Poll(container, start, end, self.positions(since))
         if self._running >= POLLS_MAX:
             raise Unavailable(f"{self._env.name} has {POLLS_MAX} watchers already: try again later")
         self._running += 1
         try:
-            return await self._run(poll, until_s, deadline_s)
+            return await self._without_gap(poll, await self.run(poll, until_s, deadline_s))
         finally:
             self._running -= 1
 
-    def _positions(self, since: Sequence[Any]) -> dict[int, tuple[int, int]]:
+    def positions(self, since: Sequence[Any]) -> dict[int, tuple[int, int]]:
+        """Return a poll's [shard, index, skip] by shard. Raises ``BadRequest``."""
         positions: dict[int, tuple[int, int]] = {}
         for position in since:
             match position:
@@ -241,13 +282,14 @@ class Polls:
             raise BadRequest("since = []: must not be empty; name a shard, as [shard, index, skip]")
         return positions
 
-    async def _run(self, poll: Poll, until_s: float, deadline_s: float) -> list[Answer]:
+    async def run(self, poll: ParkedPoll, until_s: float, deadline_s: float) -> list[Answer]:
+        """Return the shards' replies as soon as one has news, the poll is woken, or it is ``until_s``."""
         shards = [self._shards[number] for number in poll.since]
         barrier_s = min(deadline_s, asyncio.get_running_loop().time() + BARRIER_S)
         errors = await gather_tasks(self._env, "db-watch", (shard.watches.admit(barrier_s) for shard in shards))
         answers = [self._first(shard, poll, error) for shard, error in zip(shards, errors, strict=True)]
-        if any(answer[1] is not None or answer[4] for answer in answers):
-            return await self._without_gap(poll, answers)
+        if any(map(poll.has_news, answers)):
+            return answers
         for shard in shards:
             shard.watches.park(poll)
         try:
@@ -260,7 +302,7 @@ class Polls:
                 shard.watches.parked.pop(poll, None)
         return [poll.answers.get(shard.number) or shard.watches.answer(poll) for shard in shards]
 
-    def _first(self, shard: Shard, poll: Poll, error: GoStoreError | None) -> Answer:
+    def _first(self, shard: Shard, poll: ParkedPoll, error: GoStoreError | None) -> Answer:
         if error is None and shard.replication.role != "primary":
             # This node lost the leadership during the read barriers of the poll's other shards.
             owner = shard.replication.primary

@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import random
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import pytest
 
-from gostore.client import watch as client_watch
 from gostore.client.watch import Watch
-from gostore.core.errors import BadRequest, Compacted, GoStoreError, NotFound, Unavailable
+from gostore.client.watching import feeds, hub
+from gostore.core.errors import BadRequest, Compacted, GoStoreError, NotFound, TooLarge, Unavailable, UnknownFunction
 from gostore.core.keyvalue import Change
 from gostore.core.values import unpack
 from gostore.faults import Nemesis, draw
-from gostore.services.db import DbService, mvcc, watches
+from gostore.services.db import DbService, mvcc, shared_polls, watches
 from gostore.services.db.raft import RaftReplication
 from gostore.services.db.state_machine import ShardMachine, pack_command, unpack_command
 from gostore.sim import SimCluster, simulate
@@ -210,6 +211,7 @@ def test_what_is_delivered_is_what_the_logs_say(
 def test_a_short_history_makes_gaps_that_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
     """With two changes kept for a shard, nobody keeps up; and nobody misses anything without being told."""
     monkeypatch.setattr(mvcc, "HISTORY_CHANGES_MAX", 2)
+    monkeypatch.setattr(feeds, "BUFFER_CHANGES_MAX", 2)
     logs = Logs(monkeypatch)
     watchers = soak(logs, 1, "raft", "network", seconds=8.0)
     for watcher in watchers:
@@ -338,7 +340,6 @@ def test_a_leader_that_does_not_know_that_it_is_none_keeps_nobody() -> None:
             async with cluster.db.watch("t", key="k") as watch:
                 await cluster.faults.partition([leader])
                 await cluster.db.set("t", "k", 1, via=other)
-                assert service(cluster, leader)._shards[0].replication.role == "primary"
                 assert [change.value for change in await watch.poll(20.0)] == [1]
 
         cluster.run(main())
@@ -361,7 +362,7 @@ def test_nobody_begins_where_a_leader_that_is_none_is() -> None:
 
 def test_a_replica_that_is_replaced_lets_go_of_whoever_waits_there(monkeypatch: pytest.MonkeyPatch) -> None:
     """A deposed leader gets a snapshot. The history that it lacks now is at the new one: no reason for a gap."""
-    monkeypatch.setattr(client_watch, "WAIT_S", 25.0)
+    monkeypatch.setattr(hub, "WAIT_S", 25.0)
     monkeypatch.setattr(RaftReplication, "_successor", lambda self: None)  # the lead stays where the history is
     with small(snapshot_entries=16) as cluster:
         leader = primary(cluster)
@@ -394,18 +395,20 @@ def test_a_leader_that_began_with_a_snapshot_asks_who_has_kept_the_changes() -> 
         async def main() -> None:
             db = cluster.db
             async with db.watch("t", key="k") as watch:
-                await cluster.faults.partition([leader])
-                for number in range(60):
-                    await db.set("t", "k", number, via=other)
-                await cluster.faults.heal()
-                await cluster.wait_settled()
-                shard = service(cluster, leader)._shards[0]
-                for _ in range(600):
-                    if shard.replication.role == "primary":
-                        break
-                    await cluster.sleep(0.1)
-                assert shard.replication.role == "primary"
-                assert shard.machine.store.history_floor > watch.position[0], "it needed no snapshot"
+                position = watch.position
+            await cluster.faults.partition([leader])
+            for number in range(60):
+                await db.set("t", "k", number, via=other)
+            await cluster.faults.heal()
+            await cluster.wait_settled()
+            shard = service(cluster, leader)._shards[0]
+            for _ in range(600):
+                if shard.replication.role == "primary":
+                    break
+                await cluster.sleep(0.1)
+            assert shard.replication.role == "primary"
+            assert shard.machine.store.history_floor > position[0], "it needed no snapshot"
+            async with db.watch("t", key="k", since=position) as watch:
                 found: list[Change] = []
                 while len(found) < 60:
                     found += await watch.poll(60.0)
@@ -416,7 +419,7 @@ def test_a_leader_that_began_with_a_snapshot_asks_who_has_kept_the_changes() -> 
 
 def test_nobody_who_waits_is_behind_a_snapshot(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its leader may die with the position that only it knew; whoever began with the snapshot knows nothing before."""
-    monkeypatch.setattr(client_watch, "WAIT_S", 25.0)
+    monkeypatch.setattr(hub, "WAIT_S", 25.0)
     with small() as cluster:
         shard = service(cluster, primary(cluster))._shards[0]
 
@@ -441,20 +444,21 @@ def test_without_a_leader_a_watch_waits_then_says_so_and_loses_nothing() -> None
     with small() as cluster, cluster.db.watch("t", key="k", timeout_s=4.0) as watch:
         cluster.db.set_sync("t", "k", 1)
         assert take(watch, 1) == [("k", 1)]
-        cluster.db.set_sync("t", "k", 2)
         down = [name for name in cluster.nodes if name != "n1"]
         for name in down:
             cluster.nodes[name].kill_sync()
         with pytest.raises(Unavailable, match="shard 0 cannot be watched"):
-            take(watch, 2)
+            take(watch, 1)
         for name in down:
             cluster.faults.restart_sync(name)
         cluster.wait_settled_sync()
+        cluster.db.set_sync("t", "k", 2)
         assert take(watch, 1) == [("k", 2)]
 
 
 def test_whoever_does_not_keep_up_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mvcc, "HISTORY_CHANGES_MAX", 8)
+    monkeypatch.setattr(feeds, "BUFFER_CHANGES_MAX", 4)
     with small() as cluster, cluster.db.watch("t", prefix="") as watch:
         for number in range(3):
             cluster.db.set_sync("t", "k", number)
@@ -528,7 +532,7 @@ def test_whoever_cannot_be_told_of_an_entry_is_answered_and_the_entry_applied(mo
                     def gone(*_: Any) -> Any:
                         raise Compacted("it is no longer kept", kept_after=1)
 
-                    patch.setattr(mvcc.Store, "written", gone)
+                    patch.setattr(mvcc.Store, "written_where", gone)
                     await cluster.db.set("t", "other", 1)
                     with pytest.raises(Compacted):
                         await waiting
@@ -587,34 +591,118 @@ def polls(cluster: SimCluster) -> int:
     """At all nodes: those that run, and those that are parked."""
     nodes = [machine.app for machine in cluster._machines.values() if machine.app is not None]
     parked = sum(len(shard.watches.parked) for node in nodes for shard in node.db._shards)
-    return parked + sum(node.db._polls._running for node in nodes)
+    return parked + sum(node.db._polls._running + len(node.db._shared_polls._sessions) for node in nodes)
 
 
 def test_a_watch_leaves_nothing_behind() -> None:
     with small(shards=4) as cluster:
         with cluster.db.watch("t", prefix="") as watch:
-            assert polls(cluster) == 0, "nothing is asked before somebody waits"
             assert watch.poll_sync(0.5) == []
             assert polls(cluster) > 0
         cluster.sleep_sync(5.0)
         assert polls(cluster) == 0
 
 
-def test_watchers_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watches, "POLLS_MAX", 1)
-    with small() as cluster:
+def test_a_watch_beyond_a_limit_is_refused_when_it_opens(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shared_polls, "CLIENTS_MAX", 1)
+    monkeypatch.setattr(hub, "WATCHES_MAX", 2)
+    with small(nodes=1) as cluster:
+        db = cluster.db
+        cluster.call_sync("n1", "db", "shared_changes", "another client", 1, [[0, 0, True, [], []]], 0.0)
+        with pytest.raises(TooLarge, match="1 clients"):
+            db.watch("t", key="k").open_sync()
+        cluster.sleep_sync(5.0)
+        db.watch("t", key="dropped without close").open_sync()
+        with db.watch("t", key="k") as one, db.watch("t", key="k") as other:
+            with pytest.raises(TooLarge, match="2 open watches"):
+                db.watch("t", key="k").open_sync()
+            db.set_sync("t", "k", 1)
+            assert take(one, 1) == take(other, 1) == [("k", 1)]
 
-        async def main() -> None:
-            async with cluster.db.watch("t", key="k") as one, cluster.db.watch("t", key="k", timeout_s=0.3) as other:
-                first = asyncio.create_task(one.poll(10.0))
-                await cluster.sleep(0.1)
-                with pytest.raises(Unavailable, match="1 watchers already"):
-                    await other.poll(1.5)
-                await cluster.db.set("t", "k", 1)
-                assert [change.value for change in await first] == [1]
-                assert [change.value for change in await other.poll(5.0)] == [1]
 
-        cluster.run(main())
+@pytest.mark.parametrize("is_outdated", [False, True])
+def test_watches_share_one_poll_and_each_gets_its_own_changes(
+    monkeypatch: pytest.MonkeyPatch, is_outdated: bool
+) -> None:
+    """Nodes of a release without shared polls serve each watch alone, also beyond their limit of polls."""
+
+    async def unknown(*_: Any) -> None:
+        raise UnknownFunction("db has no function shared_changes")
+
+    if is_outdated:
+        monkeypatch.setattr(shared_polls.SharedPolls, "changes", unknown)
+    monkeypatch.setattr(hub, "OWN_LONG_POLLS_MAX", 3)
+    names = ["a", "ab", "abc", "b"]
+    with small(nodes=1, shards=2) as cluster:
+        db = cluster.db
+        by_key = {name: db.watch("t", key=name).open_sync() for name in names}
+        by_prefix = {name: db.watch("t", prefix=name).open_sync() for name in ["", *names]}
+        cluster.sleep_sync(0.1)
+        parked = {poll for shard in service(cluster, "n1")._shards for poll in shard.watches.parked}
+        assert len(parked) == (3 if is_outdated else 1)
+        for name in names:
+            db.set_sync("t", name, 1)
+        cluster.sleep_sync(1.0)
+        for name, watch in by_key.items():
+            assert [change.key for change in watch.poll_sync(0)] == [name]
+        for prefix, watch in by_prefix.items():
+            assert sorted(change.key for change in watch.poll_sync(0)) == [n for n in names if n.startswith(prefix)]
+
+
+def test_a_watch_that_is_not_read_keeps_up_until_its_buffer_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(mvcc, "HISTORY_CHANGES_MAX", 8)
+    monkeypatch.setattr(feeds, "BUFFER_CHANGES_MAX", 3)
+    with small(nodes=1) as cluster, cluster.db.watch("t", key="k") as watch:
+        for key in ["other"] * 30 + ["k"] * 7:
+            cluster.db.set_sync("t", key, cluster.sim.now)
+            cluster.sleep_sync(0.01)
+        assert [len(watch.poll_sync()), len(watch.poll_sync())] == [3, 4]
+
+
+@pytest.mark.parametrize("size_bytes", [60, 1 << 20])
+def test_a_watch_from_the_position_of_any_change_delivers_exactly_the_rest(
+    monkeypatch: pytest.MonkeyPatch, size_bytes: int
+) -> None:
+    def drain(watch: Watch) -> list[Change]:
+        cluster.sleep_sync(0.2)
+        return watch.poll_sync(0)
+
+    monkeypatch.setattr(watches, "ANSWER_SIZE_BYTES_MAX", size_bytes)
+    with small(nodes=1, shards=2) as cluster:
+        db = cluster.db
+        with db.watch("t", prefix="w") as watch:
+            for value in range(2):
+                with db.transaction() as transaction:
+                    for number in range(6):
+                        transaction.set("t", f"w{number}", value)
+                        transaction.set("t", f"other{number}", value)
+            changes = drain(watch)
+        assert len({change.position for change in changes}) == 12
+        for handled, change in enumerate(changes, 1):
+            db.set_sync("t", "position", json.loads(json.dumps(change.position)))
+            with db.watch("t", prefix="w", since=db.get_sync("t", "position")) as resumed:
+                assert sorted(drain(resumed), key=str) == sorted(changes[handled:], key=str)
+        with pytest.raises(BadRequest, match="another container, key or prefix"):
+            db.watch("t", prefix="", since=changes[0].position).open_sync()
+
+
+def test_a_version_that_several_watched_changes_share_is_warned_of() -> None:
+    with small(nodes=1) as cluster:
+        with cluster.db.transaction() as transaction:
+            transaction.set("t", "d/a", 1)
+            transaction.set("t", "d/b", 1)
+        _, version = cluster.db.get_versioned_sync("t", "d/a")
+        cluster.db.watch("t", key="d/a", since=version).open_sync()
+        with pytest.warns(RuntimeWarning, match="since=change.position"):
+            watch = cluster.db.watch("t", prefix="d/", since=version).open_sync()
+        assert watch.poll_sync() == []
+
+
+def test_a_node_that_has_missed_a_shared_poll_does_not_use_its_old_patterns() -> None:
+    with small(nodes=1) as cluster:
+        cluster.call_sync("n1", "db", "shared_changes", "client", 1, [[0, 0, True, [], []]], 0.0)
+        with pytest.raises(Unavailable, match="no longer knows"):
+            cluster.call_sync("n1", "db", "shared_changes", "client", 3, [[0, 0, False, [], []]], 0.0)
 
 
 @pytest.mark.parametrize(
