@@ -175,7 +175,7 @@ NODES ?= 5
 SHARDS ?= 16
 
 soak: setup-core
-	$(BIN)/gostore sim --seed 1 --seeds $(SEEDS) --seconds $(SECONDS) --faults $(FAULTS) --nodes $(NODES) --shards $(SHARDS) --leases --jobs 0 --tally .soak/tally.jsonl --shrink 0
+	$(BIN)/gostore sim --seed 1 --seeds $(SEEDS) --seconds $(SECONDS) --faults $(FAULTS) --nodes $(NODES) --shards $(SHARDS) --leases --failover --jobs 0 --tally .soak/tally.jsonl --shrink 0
 	$(BIN)/python tests/power/soaked.py
 
 mutation: setup-mutation

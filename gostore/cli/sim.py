@@ -48,6 +48,9 @@ from gostore.core.verdict import EXIT_STATUS
 )
 @click.option("--leases", is_flag=True, help="Add clients that use leases and a lock.")
 @click.option(
+    "--failover", is_flag=True, help="Add a consumer that restarts from stored positions, and leaders that step down."
+)
+@click.option(
     "--jobs", default=1, show_default=True, type=click.IntRange(min=0), help="Number of processes; 0: one per CPU core."
 )
 @click.option(
@@ -70,6 +73,7 @@ from gostore.core.verdict import EXIT_STATUS
 def sim(
     nodes: int, seed: int, seeds: int, seconds: float, profile: str, replication: str, shards: int, jobs: int,
     tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None, leases: bool,
+    failover: bool,
 ) -> None:  # fmt: skip
     """Run deterministic simulations with faults and all checks.
 
@@ -83,10 +87,11 @@ def sim(
         summary = sim_command.replay_run(token, moment, save, say)
     elif moment is not None:
         raise BadRequest("--at requires --replay: it stops the replayed run at that event")
-    elif leases and replication != "raft":
-        raise BadRequest(f"--leases needs --replication raft, not {replication}")
+    elif (leases or failover) and replication != "raft":
+        flag = "--leases" if leases else "--failover"
+        raise BadRequest(f"{flag} needs --replication raft, not {replication}")
     else:
-        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases)
+        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases, failover)
         summary = sim_command.run_seeds(
             range(seed, seed + seeds), plan, jobs, tally, tries, save, say, hashed=wants_json()
         )

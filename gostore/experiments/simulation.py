@@ -15,6 +15,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.verdict import CheckCoverage
 from gostore.experiments.consistency_workload import Workload
+from gostore.experiments.failover_workload import FailoverWorkload
 from gostore.experiments.lease_workload import LeaseWorkload
 from gostore.experiments.run_checks import converge, coverage, judge
 from gostore.faults import Nemesis, Step, draw
@@ -42,7 +43,18 @@ CLIENT_PROPERTIES: Final = {
 }  # fmt: skip
 """Maps a coverage counter to the property that is checked on what it counts."""
 
-LEASE_PROPERTIES: Final = {"renewals": "lease duration", "lock_acquisitions": "mutual exclusion with fencing"}
+LEASE_PROPERTIES: Final = {
+    "renewals": "lease duration",
+    "lock_acquisitions": "mutual exclusion with fencing",
+    "consumer_restarts": "exact positions of changes",
+    "leaderships": "one leader at a time",
+}
+
+EXTRA_WORKLOADS: Final[dict[str, type[LeaseWorkload | FailoverWorkload]]] = {
+    "leases": LeaseWorkload,
+    "failover": FailoverWorkload,
+}
+"""The optional workloads, by the name of the setting and of the flag that adds each."""
 
 
 def coverage_of_runs(counts: Mapping[str, int], events: int, **bounds: Any) -> CheckCoverage:
@@ -58,8 +70,8 @@ class Run:
     """The parameters and results of the simulated run for one seed.
 
     ``violations`` describes each violated property, and ``unknown`` each check that was inconclusive. ``settings``
-    holds the cluster settings that differ from the defaults of these runs, and ``leases=True`` if the run includes
-    :mod:`gostore.experiments.lease_workload`.
+    holds the cluster settings that differ from the defaults of these runs, and True for each of the
+    :data:`EXTRA_WORKLOADS` that the run includes.
     """
 
     seed: int
@@ -96,8 +108,7 @@ class Run:
         command = (
             f"gostore sim --nodes {self.nodes} --seed {self.seed} --seconds {self.seconds:g} --faults {self.profile}"
         )
-        if self.settings.get("leases"):
-            command += " --leases"
+        command += "".join(f" --{name}" for name in EXTRA_WORKLOADS if self.settings.get(name))
         db = self.settings.get("db", {})
         return command + "".join(f" --{name} {db[name]}" for name in ("replication", "shards") if name in db)
 
@@ -143,7 +154,8 @@ class SimulatedRun:
         drawn = draw(random.Random(f"nemesis {seed}"), names, seconds, profile) if schedule is None else list(schedule)
         self.run = Run(seed, nodes, float(seconds), profile, drawn, dict(settings))
         self.indices = array("Q")
-        settings.pop("leases", None)
+        for name in EXTRA_WORKLOADS:
+            settings.pop(name, None)
         settings["db"] = {"snapshot_entries": SNAPSHOT_ENTRIES, **settings.get("db", {})}
         self.cluster = simulate(nodes, seed=seed, hashed=hashed, **settings)
         self._begun = time.perf_counter()
@@ -202,15 +214,19 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
     rng = random.Random(f"workload {run.seed}")
     workload: Workload | None = None
     nemesis = Nemesis(cluster, run.schedule)
-    leases = LeaseWorkload(cluster.db, random.Random(f"leases {run.seed}")) if run.settings.get("leases") else None
+    extras = [
+        kind(cluster.db, random.Random(f"{name} {run.seed}"))
+        for name, kind in EXTRA_WORKLOADS.items()
+        if run.settings.get(name)
+    ]
 
     async def main() -> None:
         nonlocal workload
         loop = asyncio.get_running_loop()
         workload = Workload(cluster, rng, loop.time)
         await workload.prepare()
-        if leases is not None:
-            await leases.prepare()
+        for extra in extras:
+            await extra.prepare()
         healed_s = 0.0
 
         async def faults_and_heal() -> None:
@@ -223,12 +239,12 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
         async with asyncio.TaskGroup() as group:
             group.create_task(faults_and_heal())
             group.create_task(workload.run(run.seconds))
-            if leases is not None:
-                group.create_task(leases.run(run.seconds))
+            for extra in extras:
+                group.create_task(extra.run(run.seconds))
         await cluster.wait_settled(SETTLE_S)
         run.settled_s = loop.time() - healed_s
-        if leases is not None:
-            await leases.finish()
+        for extra in extras:
+            await extra.finish()
         run.violations.extend(await converge(cluster))
         await workload.read_all()
 
@@ -246,9 +262,9 @@ def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
         run.violations.append(f"liveness: {error.message}")
     judge(cluster, run, workload)
     run.coverage = coverage(cluster, nemesis, workload)
-    if leases is not None:
-        run.violations.extend(leases.violations)
-        run.coverage |= leases.counts
+    for extra in extras:
+        run.violations.extend(extra.violations)
+        run.coverage |= extra.counts
     cluster.stop_sync()
 
 

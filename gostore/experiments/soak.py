@@ -53,7 +53,8 @@ class SoakPlan:
     """The settings that all runs of a ``gostore sim`` soak test share.
 
     ``replication`` is ``raft``, or a teaching mode with weaker guarantees (``primary_backup`` or ``quorum``).
-    ``shards`` is the number of database shards. ``leases`` adds the clients of leases and of a lock.
+    ``shards`` is the number of database shards. ``leases`` adds the clients of leases and of a lock, and
+    ``failover`` a consumer that restarts from stored positions and leaders that step down.
     """
 
     nodes: int = 5
@@ -62,6 +63,7 @@ class SoakPlan:
     replication: str = "raft"
     shards: int = SHARDS
     leases: bool = False
+    failover: bool = False
 
     @classmethod
     def of(cls, row: dict[str, Any]) -> SoakPlan:
@@ -72,6 +74,7 @@ class SoakPlan:
             row["faults"],
             shards=row.get("shards", SHARDS),
             leases=row.get("leases", False),
+            failover=row.get("failover", False),
         )
 
     @property
@@ -83,6 +86,8 @@ class SoakPlan:
         settings: dict[str, Any] = {"db": db} if db else {}
         if self.leases:
             settings["leases"] = True
+        if self.failover:
+            settings["failover"] = True
         return settings
 
     def run(self, seed: int, *, hashed: bool) -> Row:
@@ -114,7 +119,7 @@ def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]
         run = run_it(True)
     return {
         "commit": commit(), "code": code_hash() if hashed else "", "nodes": plan.nodes, "seconds": plan.seconds,
-        "faults": plan.profile, "shards": plan.shards, "leases": plan.leases,
+        "faults": plan.profile, "shards": plan.shards, "leases": plan.leases, "failover": plan.failover,
         **run.to_dict(), "wall_s": round(run.wall_s, 3), "settled_s": round(run.settled_s, 3),
         "progress_s": round(run.progress_s, 3),
         "token": "" if run.fine else str(Token.of(run, drawn=True)),
@@ -177,6 +182,7 @@ class Tally:
         plan = self.plan
         few = f"{plan.shards} shards, " if plan.shards != SHARDS else ""
         few += "leases, " if plan.leases else ""
+        few += "failover, " if plan.failover else ""
         lines = [
             f"commit {self.commit}: {self.seeds:,} seeds of {plan.nodes} nodes x {plan.seconds:g} s, "
             f"{few}faults {plan.profile}: {len(self.violated)} violated, {len(self.unknown)} inconclusive"

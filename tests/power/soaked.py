@@ -20,7 +20,7 @@ from gostore.experiments.soak import SoakPlan, read_tally
 ROOT = Path(__file__).resolve().parent.parent.parent
 TALLY = ROOT / ".soak" / "tally.jsonl"
 DOCUMENTS = {
-    SoakPlan(leases=True): (
+    SoakPlan(leases=True, failover=True): (
         "soak.md",
         "Soak test",
         "A soak test simulates the store for many seeds, each with its own workload and random faults, "
@@ -29,7 +29,7 @@ DOCUMENTS = {
         "of all nodes, failed syncs and flipped bits in chunks. It [misses some planted bugs](test-power.md). "
         "`make soak` runs it and writes this page.",
     ),
-    SoakPlan(3, 5.0, "disks", shards=2, leases=True): (
+    SoakPlan(3, 5.0, "disks", shards=2, leases=True, failover=True): (
         "soak-disks.md",
         "Soak test with lost and copied disks",
         "This [soak test](soak.md) adds faults of whole disks: a node loses its data directory, or a copy "

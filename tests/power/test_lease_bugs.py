@@ -1,7 +1,8 @@
-"""``gostore sim --faults full --leases`` finds planted bugs of leases and locks, on seeds that pass without them."""
+"""``gostore sim --faults full --leases`` and ``--failover`` find planted bugs, on seeds that pass without them."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from typing import Any
 from unittest.mock import patch
@@ -9,13 +10,17 @@ from unittest.mock import patch
 import pytest
 
 import gostore as gs
+from gostore.client import watch
 from gostore.client.coordination import locks
+from gostore.client.coordination.leases import Lease
+from gostore.client.watching.positions import ShardPosition, shard_text
 from gostore.core.lease_records import LEASES
 from gostore.experiments.soak import SoakPlan, run_one
 from gostore.services.db import state_machine
 from gostore.services.db.lease_keeper import LeaseKeeper
 
 PLAN = SoakPlan(3, 8.0, "full", shards=2, leases=True)
+FAILOVER = SoakPlan(3, 8.0, "full", shards=2, failover=True)
 SEEDS = range(1, 41)
 
 
@@ -53,27 +58,53 @@ def repeated_fencing_token() -> Any:
     return patch.object(locks._Contender, "_join", join)
 
 
+def renewal_after_a_reported_loss() -> Any:
+    """``wait_lost`` only reports, so the lease of a leader that has stepped down is renewed after the outage."""
+
+    async def wait_lost(self: Lease) -> None:
+        loop = asyncio.get_running_loop()
+        while not self._ended.is_set() and loop.time() < self._safe_until_s:  # noqa: ASYNC110
+            await asyncio.sleep(min(self._safe_until_s - loop.time(), 0.1))
+
+    return patch.object(Lease, "wait_lost", wait_lost)
+
+
+def position_skips_the_rest_of_its_version() -> Any:
+    def text(shard: int, position: ShardPosition) -> str:
+        return shard_text(shard, ShardPosition(position.version + bool(position.skip)))
+
+    return patch.object(watch, "shard_text", text)
+
+
+def position_repeats_its_version() -> Any:
+    return patch.object(watch, "shard_text", lambda shard, position: shard_text(shard, position._replace(skip=0)))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("bug", "finding"),
+    ("bug", "plan", "finding"),
     [
-        (early_expiry_after_a_leader_change, "early expiry"),
-        (lease_lost_in_a_snapshot, "early expiry"),
-        (repeated_fencing_token, "fencing"),
+        (early_expiry_after_a_leader_change, PLAN, "early expiry"),
+        (lease_lost_in_a_snapshot, PLAN, "early expiry"),
+        (repeated_fencing_token, PLAN, "fencing"),
+        (renewal_after_a_reported_loss, FAILOVER, "election: nobody can lead"),
+        (position_skips_the_rest_of_its_version, FAILOVER, "position: the orders"),
+        (position_repeats_its_version, FAILOVER, "position: customer"),
     ],
 )
-def test_the_soak_finds_the_bug(bug: Callable[[], Any], finding: str) -> None:
+def test_the_soak_finds_the_bug(bug: Callable[[], Any], plan: SoakPlan, finding: str) -> None:
     with bug():
-        rows = (run_one(seed, PLAN) for seed in SEEDS)
+        rows = (run_one(seed, plan) for seed in SEEDS)
         row = next((row for row in rows if any(text.startswith(finding) for text in row["violations"])), None)
         assert row is not None
         with gs.replay(row["token"]) as replayed:
             assert replayed.run.violations == row["violations"]
     print(f"{bug.__name__}: seed {row['seed']}")
-    assert run_one(row["seed"], PLAN)["violations"] == []
+    assert run_one(row["seed"], plan)["violations"] == []
 
 
-def test_the_workload_exercises_leases_and_the_lock() -> None:
-    row = run_one(1, SoakPlan(3, 3.0, "none", shards=2, leases=True), hashed=False)
+def test_the_workload_exercises_leases_the_lock_and_failover() -> None:
+    row = run_one(1, SoakPlan(3, 3.0, "none", shards=2, leases=True, failover=True), hashed=False)
     assert row["violations"] == []
     assert all(row["coverage"][name] for name in ("renewals", "watched_expiries", "lock_acquisitions"))
+    assert all(row["coverage"][name] for name in ("consumer_restarts", "leaderships"))

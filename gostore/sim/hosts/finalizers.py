@@ -90,7 +90,7 @@ def _with_subclasses(classes: list[type]) -> list[type]:
     found: dict[int, type] = {}
     while classes:
         found.update(zip(map(id, classes), classes, strict=True))
-        subclasses = itertools.chain.from_iterable(map(type.__subclasses__, classes))
+        subclasses: Iterator[type] = itertools.chain.from_iterable(map(type.__subclasses__, classes))
         classes = [cls for cls in subclasses if id(cls) not in found]
     return list(found.values())
 
