@@ -26,7 +26,8 @@ PREFIX: Final = "customer"
 
 CHECKPOINT: Final = "checkpoint"
 ELECTION: Final = "failover"
-TTL_S: Final = (0.5, 2.5)
+TTL_S: Final = (0.2, 1.0)
+"""The range of the candidates' times to live. It is short, so that an election of a shard's leader causes a loss."""
 
 TAKEOVER_S: Final = 3 * TTL_S[1] + 10.0
 """The time within which a settled cluster must let a new candidate lead, and deliver the remaining changes."""
