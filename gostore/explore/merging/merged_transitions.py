@@ -12,6 +12,8 @@ the guesses were. If it reads one, :class:`GuessRefuted` is raised before its ou
 again with better guesses. The same happens if an invariant or predicate reads an attribute in which merged states can
 differ. The exact transitions stay memoized, so no callback has to run again.
 
+With layers, an attribute is all attributes of that name in the node's objects.
+
 Messages keep their numbers, so the steps of a counterexample are valid in the exact system too.
 """
 
@@ -101,9 +103,9 @@ class StateMerger:
         if number not in self._valuations:
             state = self.exact.states[number]
             instance = self._runner.live(state.object_id)
-            held = getattr(instance.core.app, "__dict__", {})
-            uses = unordered_dicts(*self._runner.texts_of(instance))
-            valuation = {name: _value_key(value, uses.get(name)) for name, value in held.items()}
+            texts = self._runner.texts_of(instance)
+            held = _Attributes(self.watcher.watched_objects(instance.core, texts), unordered_dicts(*texts))
+            valuation = {name: held.key_of(name) for name in held.values}
             self._valuations[number] = {**valuation, SURROUNDINGS: self.exact.surroundings(number)}
         return self._valuations[number]
 
@@ -122,49 +124,70 @@ class StateMerger:
         state = self.exact.states[number]
         instance = self._runner.live(state.object_id)
         texts = self._runner.texts_of(instance)
-        if instance.must_reload or not self.watcher.watch(type(instance.core.app), texts):
+        if instance.must_reload or not (objects := self.watcher.watched_objects(instance.core, texts)):
             return unknown, number
+        held = _Attributes(objects, unordered_dicts(*texts))
         # A deleted attribute is known again, since deleting it once more would fail.
-        unknown = (unknown | self._dead_in(instance, unordered_dicts(*texts))).intersection(vars(instance.core.app))
+        unknown = (unknown | self._dead_in(instance, held)).intersection(held.values)
         if (state.object_id, unknown) not in self._projections:
-            key = self._projection(instance, unknown, texts)
+            key = self._projection(instance, objects, unknown)
             key = state.object_id if key is None else (instance.constant_values, instance.calls, key)
             numbers = self._projection_numbers
             self._projections[state.object_id, unknown] = numbers.setdefault(key, len(numbers))
         self.disregarded |= unknown
         return unknown, (self._projections[state.object_id, unknown], *self.exact.surroundings(number))
 
-    def _dead_in(self, instance: NodeInstance, uses: Mapping[str, DictUse]) -> set[str]:
-        held = vars(instance.core.app)
+    def _dead_in(self, instance: NodeInstance, held: _Attributes) -> set[str]:
         return {
             name
             for name, guard, values in self._guesses.get(instance.node, ())
-            if name in held and guard in held and _value_key(held[guard], uses.get(guard)) in values
-            if not (instance.has_recipes and _has_frames(held[name]))  # dropping a generator runs its code
+            if name in held.values and guard in held.values and held.key_of(guard) in values
+            if not (instance.has_recipes and _has_frames(held.values[name]))  # dropping a generator runs its code
         }
 
-    def _projection(self, instance: NodeInstance, unknown: Unknown, texts: tuple[str, ...]) -> Hashable | None:
+    def _projection(self, instance: NodeInstance, objects: list[Any], unknown: Unknown) -> Hashable | None:
         """Return the key of the live state without the attributes ``unknown`` and without unobservable orders."""
-        node_object = instance.core.app
-        known = {name: value for name, value in vars(node_object).items() if name not in unknown}
-        uses = (
-            {} if is_dataclass(node_object) else unordered_dicts(*texts)
-        )  # its generated methods are not in the source
+        known = [(one, {name: value for name, value in vars(one).items() if name not in unknown}) for one in objects]
+        # The generated methods of a dataclass are not in the source.
+        uses = {} if any(map(is_dataclass, objects)) else unordered_dicts(*self._runner.texts_of(instance))
         replaced: list[Any] = []
-        sorted_dicts = {
-            name: result
-            for name in known.keys() & uses.keys() - self.watcher.read_outside
-            if (result := canonical(known[name], uses[name], replaced)) is not known[name]
-        }
-        if sorted_dicts and (key := instance.key_with(known | sorted_dicts, replaced)) is not None:
-            self.disregarded.update(sorted_dicts)
-            return key
-        return instance.key_with(known, ())
+        in_order = []
+        sorted_names: set[str] = set()
+        for holder, attributes in known:
+            sorted_dicts = {
+                name: result
+                for name in sorted(attributes.keys() & uses.keys() - self.watcher.read_outside)
+                if (result := canonical(attributes[name], uses[name], replaced)) is not attributes[name]
+            }
+            in_order.append((holder, attributes | sorted_dicts))
+            sorted_names.update(sorted_dicts)
+        key = instance.key_with(in_order, replaced) if sorted_names else None
+        if key is None:
+            key = instance.key_with(known, ())
+        else:
+            self.disregarded |= sorted_names
+        # Deleting an attribute reads nothing, but fails in an object that lacks it.
+        present = tuple(unknown.intersection(vars(one)) for one in objects)
+        return None if key is None else (key, present)
 
 
-def _value_key(value: Any, use: DictUse | None) -> Any:
-    """Return the key by which guesses compare the values of an attribute."""
-    return key_of(value if use is None else canonical(value, use, []))
+class _Attributes:
+    """The attributes of a node's ``objects``. ``values`` has the values of each name in the objects that have it."""
+
+    def __init__(self, objects: list[Any], uses: Mapping[str, DictUse]) -> None:
+        self._objects = objects
+        self._uses = uses
+        self.values: dict[str, list[Any]] = {}
+        for holder in objects:
+            for name, value in vars(holder).items():
+                self.values.setdefault(name, []).append(value)
+
+    def key_of(self, name: str) -> Hashable:
+        """Return the key by which guesses compare the values of an attribute. It omits the attributes of layers."""
+        values = self.values[name]
+        if name in self._uses:
+            values = [canonical(value, self._uses[name], []) for value in values]
+        return tuple(key_of(value, self._objects) for value in values)
 
 
 def _has_frames(value: Any) -> bool:

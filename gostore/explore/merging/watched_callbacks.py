@@ -84,5 +84,7 @@ class WatchedCallbacks:
         if not EVERYTHING.isdisjoint(read) or self._runner.has_frames(object_id):
             return None
         instance = self._runner.live(object_id)
-        key = instance.key_with({name: value for name, value in vars(instance.core.app).items() if name in read}, ())
+        objects = self._watcher.watched_objects(instance.core, self._runner.texts_of(instance))
+        parts = [(one, {name: value for name, value in vars(one).items() if name in read}) for one in objects]
+        key = instance.key_with(parts, ())
         return key and (instance.constant_values, instance.calls, key)

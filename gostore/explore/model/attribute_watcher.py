@@ -1,14 +1,19 @@
-"""Records which attributes of the protocol objects are read and assigned, by callbacks and by other code."""
+"""Records which attributes of the protocol objects are read and assigned, by callbacks and by other code.
+
+A node with layers has several protocol objects. A name then stands for the attributes of that name in all of them.
+"""
 
 from __future__ import annotations
 
 import functools
 import re
+import sys
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple, TypeVar
 
 from gostore.explore.model.copying.state_copy import defines_slots, uses_default_pickling
 from gostore.protocol.class_loading import is_node_module
+from gostore.protocol.node import Core
 from gostore.usercode.protocol_code import is_protocol_code
 
 EVERYTHING: Final = frozenset({"__dict__", "__reduce_ex__", "__reduce__", "__getstate__", "__getattribute__"})
@@ -37,8 +42,9 @@ class AttributeWatcher:
 
     def __init__(self) -> None:
         self.read_outside: set[str] = set()
-        self._read, self._assigned = self.read_outside, set[str]()
-        self._node_object: Any = None
+        self._read = self.read_outside
+        self._assigned: dict[int, set[str]] = {}
+        """The names that the running callback has assigned in each object of its node, by the object's ``id``."""
         self._runs: list[Accesses] = []
         self._classes: set[type] = set()
 
@@ -51,7 +57,7 @@ class AttributeWatcher:
         get, assign = object.__getattribute__, object.__setattr__
 
         def read(node_object: Any, name: str) -> Any:
-            if name not in self._assigned or node_object is not self._node_object:
+            if name not in self._assigned.get(id(node_object), ()):
                 self._read.add(name)
             return get(node_object, name)
 
@@ -59,12 +65,19 @@ class AttributeWatcher:
             assign(node_object, name, value)
             if name in ("__class__", "__dict__"):
                 self._read |= EVERYTHING
-            elif node_object is self._node_object:
-                self._assigned.add(name)
+            elif (assigned := self._assigned.get(id(node_object))) is not None:
+                assigned.add(name)
 
         cls.__getattribute__, cls.__setattr__ = read, write
         self._classes.add(cls)
         return True
+
+    def watched_objects(self, core: Core, texts: tuple[str, ...]) -> list[Any]:
+        """Return a node's protocol object and those of its layers that can be watched; none if the first cannot."""
+        if not self.watch(type(core.app), texts):
+            return []
+        layers = () if core.layers is None else core.layers.layers.values()
+        return [core.app, *(layer for layer in layers if self.watch(type(layer), texts))]
 
     def note_surroundings(self) -> None:
         """Record that the running callback uses its node's timers or disk."""
@@ -85,20 +98,30 @@ class AttributeWatcher:
         finally:
             self._read, self._runs = outer
 
-    def callback(self, node_object: Any, texts: tuple[str, ...], run: Callable[..., T], *args: Any) -> T:
-        """Return the result of ``run``, which runs one callback of the protocol object ``node_object``."""
+    def callback(self, core: Core, texts: tuple[str, ...], run: Callable[..., T], *args: Any) -> T:
+        """Return the result of ``run``, which runs one callback of the node ``core``."""
         outer = self._read
-        self._read, self._assigned, self._node_object = (
-            set(() if self.watch(type(node_object), texts) else EVERYTHING),
-            set(),
-            node_object,
-        )
+        objects = self.watched_objects(core, texts)
+        self._read = set(() if objects else EVERYTHING)
+        self._assigned = {id(one): set() for one in objects}
         try:
             result = run(*args)
-            self._runs.append(Accesses(frozenset(self._read), frozenset(self._assigned)))
+            self._runs.append(self._accesses(objects))
             return result
         finally:
-            self._read, self._node_object = outer, None
+            self._read = outer
+            self._assigned = {}
+
+    def _accesses(self, objects: list[Any]) -> Accesses:
+        assigned = set[str]().union(*self._assigned.values())
+        # If one layer keeps its old value of a name that another assigns, the result depends on the old values.
+        kept = {
+            name
+            for one in objects
+            for name in assigned - self._assigned[id(one)]
+            if name in object.__getattribute__(one, "__dict__")
+        }
+        return Accesses(frozenset(self._read | kept), frozenset(assigned - kept))
 
 
 def combined(runs: list[Accesses]) -> Accesses:
@@ -112,13 +135,18 @@ def combined(runs: list[Accesses]) -> Accesses:
 def _is_watchable(cls: Any) -> bool:
     """Return whether this search has loaded ``cls`` and its bases, and they store attributes as usual."""
     return (
-        is_node_module(cls.__module__)
+        (is_node_module(cls.__module__) or _is_private_copy(cls))
         and all(is_node_module(base.__module__) or is_protocol_code(base.__module__) for base in cls.__mro__[1:-1])
         and cls.__getattribute__ is object.__getattribute__
         and cls.__setattr__ is object.__setattr__
         and uses_default_pickling(cls)
         and not defines_slots(cls)
     )
+
+
+def _is_private_copy(cls: type) -> bool:
+    original = getattr(sys.modules.get(cls.__module__), cls.__qualname__, cls)
+    return is_protocol_code(cls.__module__) and original is not cls
 
 
 @functools.lru_cache(maxsize=100)

@@ -200,28 +200,28 @@ class NodeInstance:
         self._frames = frames
         return (key, self.core.inbox) if self.core.inbox else key, frames.unidentified
 
-    def key_with(self, attributes: Mapping[str, Any], unshared: Sequence[Any]) -> Hashable | None:
-        """Return the key that the live state would have if its object had only these ``attributes``.
+    def key_with(self, objects: Sequence[tuple[Any, Mapping[str, Any]]], unshared: Sequence[Any]) -> Hashable | None:
+        """Return the key that the live state would have if each of the ``objects`` had only the attributes beside it.
 
         Return None if a part has no key, or if that state refers to one of the mutable objects ``unshared``.
         """
-        tasks, frames, held = self.core.tasks, Frames(self._labels), vars(self.core.app)
-        before = held.copy()
+        tasks, frames = self.core.tasks, Frames(self._labels)
+        originals = [(holder, vars(holder).copy()) for holder, _ in objects]
         try:
-            held.clear()
-            held.update(attributes)
+            _replace_attributes(objects)
             key = frames.key_of((self.state(), *(tasks.waits() if tasks is not None else ()), *unshared))
         finally:
-            held.clear()
-            held.update(before)
+            _replace_attributes(originals)
         size = len(key) - len(unshared)
         return None if frames.unidentified or any(part[0] == "again" for part in key[size:]) else key[:size]
 
     def has_sets_outside(self, attributes: Collection[str]) -> bool:
         """Return whether the key that :meth:`key` has just returned has a set that is not one of these attributes."""
         assert self._frames is not None
-        held = getattr(self.core.app, "__dict__", {})
-        return self._frames.sets > sum(type(held.get(name)) in (set, frozenset) for name in attributes)
+        layers = () if self.core.layers is None else self.core.layers.layers.values()
+        objects = [getattr(holder, "__dict__", {}) for holder in (self.core.app, *layers)]
+        unordered = sum(type(held.get(name)) in (set, frozenset) for held in objects for name in attributes)
+        return self._frames.sets > unordered
 
     @contextlib.contextmanager
     def watched_by(self, probe: OrderProbe) -> Iterator[None]:
@@ -349,6 +349,12 @@ class NodeInstance:
 
 
 _NO_FRAMES: Final = Frames()
+
+
+def _replace_attributes(objects: Sequence[tuple[Any, Mapping[str, Any]]]) -> None:
+    for holder, attributes in objects:
+        vars(holder).clear()
+        vars(holder).update(attributes)
 
 
 def _has_frames(value: Any) -> bool:

@@ -389,7 +389,7 @@ class LocalCallbacks:
     def _apply_watched(self, instance: NodeInstance, step: NodeInput, draws: Probe | Draws) -> Batches:
         if self.watcher is None:
             return self._apply(instance, step, draws)
-        return self.watcher.callback(instance.core.app, self.texts_of(instance), self._apply, instance, step, draws)
+        return self.watcher.callback(instance.core, self.texts_of(instance), self._apply, instance, step, draws)
 
     def _batches(self, core: Core, callback: str, *args: Any) -> Batches:
         batches = [_checked(getattr(core, callback)(*args))]

@@ -41,6 +41,9 @@ on_shared: list[Callable[[Exception], None]] = []
 A simulation may have stopped its run for that error.
 """
 
+_UNKNOWN_TEXT: Final = "eval(source)"
+"""Stands for a module whose source is lost. An analysis concludes from it that the code may do anything."""
+
 
 class IsolatedModules:
     """The private copies of the user's modules for one incarnation of one node.
@@ -102,7 +105,8 @@ class IsolatedModules:
 
     def texts(self) -> tuple[str, ...]:
         """Return the source code of the modules that this node has loaded."""
-        return tuple(self.known[name].text for name in self.loaded if name in self.known)
+        files = [name for name, module in self.loaded.items() if getattr(module, "__file__", None)]
+        return tuple(self.known[name].text if name in self.known else _UNKNOWN_TEXT for name in files)
 
     def _load(self, name: str) -> types.ModuleType:
         if name in self.loaded:

@@ -45,7 +45,7 @@ class Collector:
 
 
 def with_bases(protocol, header="import copy\nfrom collections import defaultdict"):
-    """Return one source with a class and its bases. Otherwise it would import this module, which prevents merging."""
+    """Return one source with a class and its bases. Otherwise it would import this module, which uses reflection."""
     own = [inspect.getsource(cls) for cls in reversed(protocol.__mro__) if cls.__module__ == __name__]
     return source_in_text([Cell(0, "\n".join([header, *own]))], protocol.__name__)
 
@@ -296,3 +296,44 @@ def test_a_planted_bug_in_a_benchmark_is_found(monkeypatch, instance, planted, c
     result = gs.explore(spec.replace(protocol=protocol), limit_s=600)
     assert result.outcome == "violated"
     assert result.replay().violation == result.violation
+
+
+def layered(layer, owner=""):
+    """Return a source in which ``layer`` runs below a class with the further members ``owner``."""
+    classes = [inspect.getsource(cls) for cls in reversed(layer.__mro__) if cls.__module__ == __name__]
+    stack = f"class Stack:\n    def __init__(self, me):\n        self.below = me.use({layer.__name__})\n{owner}"
+    return source_in_text([Cell(0, "\n".join(["from collections import defaultdict", *classes, stack]))], "Stack")
+
+
+def results_of_layer(source):
+    seen = set()
+    result = gs.explore(source, 4, always=lambda nodes: seen.add(nodes["n1"].below.result), timers={"n1": 2})
+    return result, seen - {None}
+
+
+def test_the_attributes_of_a_layer_are_merged_like_those_of_a_protocol(monkeypatch):
+    reduce_early(monkeypatch)
+    merged, seen = results_of_layer(layered(Collector))
+    assert (merged.outcome, seen, merged.distinct_states) == ("holds", {"done"}, 3 * 8 + 1)
+
+
+class ReadsAfterItsOwnerAssigns(Collector):
+    def on_timer(self, name):
+        if name == "first":
+            self.me.deliver("reset")
+        super().on_timer(name)
+
+    def conclude(self):
+        return self.last
+
+
+def test_a_layer_keeps_its_attribute_when_its_owner_assigns_one_of_that_name(monkeypatch):
+    reduce_early(monkeypatch)
+    owner = """
+    def __init__(self, me):
+        self.below = me.use(ReadsAfterItsOwnerAssigns, on_deliver=self.reset)
+
+    def reset(self, value):
+        self.last = None
+"""
+    assert results_of_layer(layered(ReadsAfterItsOwnerAssigns, owner))[1] == {"n2", "n3", "n4"}

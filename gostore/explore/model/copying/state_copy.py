@@ -317,9 +317,12 @@ def _fill(cell: Any, value: Any) -> None:
 # keys
 
 
-def key_of(value: Any) -> Any:
-    """Return a hashable key that is equal for structurally equal values. Raises :class:`UncomparableValue`."""
-    return _Keys(Frames()).of(value, 0)
+def key_of(value: Any, opaque: Iterable[object] = ()) -> Any:
+    """Return a hashable key that is equal for structurally equal values. Raises :class:`UncomparableValue`.
+
+    The key has only the position of each of the objects ``opaque``, and not its content.
+    """
+    return _Keys(Frames(), opaque).of(value, 0)
 
 
 class Frames:
@@ -356,9 +359,9 @@ class Frames:
 class _Keys:
     """Builds the key of one value. ``_seen`` numbers mutable objects by identity, to capture aliasing and cycles."""
 
-    def __init__(self, frames: Frames) -> None:
+    def __init__(self, frames: Frames, opaque: Iterable[object] = ()) -> None:
         self._frames = frames
-        self._seen: dict[int, int] = {}
+        self._seen = {id(value): number for number, value in enumerate(opaque)}
         self._visited: list[Any] = []
         self._is_in_set = False
         self._is_in_frame = False
