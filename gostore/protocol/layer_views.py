@@ -15,6 +15,7 @@ from gostore.core.events import Event
 from gostore.protocol.layer_messages import layers_in_label
 from gostore.protocol.object_attributes import own_attributes
 from gostore.protocol.roles import Role
+from gostore.protocol.value_walk import ATOMS
 from gostore.usercode.imported_code import texts_of
 
 Hide: TypeAlias = type | str | Role | Sequence[type | str | Role] | None
@@ -22,6 +23,8 @@ Hide: TypeAlias = type | str | Role | Sequence[type | str | Role] | None
 
 _LAYER_HANDLES: Final = frozenset({"LayerMe", "TwinLayerMe"})
 _NODE_HANDLES: Final = frozenset({"Me", "TwinMe"})
+
+_BUILT_IN: Final = ATOMS | {list, tuple, dict, set, frozenset}
 
 _WRAPPERS_MAX: Final = 3
 """The number of nested layers that are still recognized although none of them keeps its ``me``."""
@@ -89,7 +92,7 @@ def is_handle(value: Any) -> bool:
 
 def is_layer(value: Any, wrappers: int = _WRAPPERS_MAX) -> bool:
     """Return whether a value is the object of a layer: it holds the ``me`` of one, or only has layers of its own."""
-    if callable(value) or is_handle(value) or not (attributes := own_attributes(value)):
+    if type(value) in _BUILT_IN or callable(value) or is_handle(value) or not (attributes := own_attributes(value)):
         return False
     kinds = {type(attribute).__name__ for attribute in attributes.values()}
     if not kinds.isdisjoint(_LAYER_HANDLES):
@@ -115,7 +118,9 @@ class LayerFlattener:
         found: dict[str, Any] = {}
         self._owners.append(holder)
         for name, value in self._read(holder).items():
-            if is_layer(value):
+            if type(value) in ATOMS:  # the most frequent case
+                found[name] = value
+            elif is_layer(value):
                 inner = self.attributes(value) if self._is_shown(value) else {}
                 found |= {f"{name}.{path}": part for path, part in inner.items()}
             elif layers := _layers_in(value):

@@ -28,7 +28,7 @@ _TELLING_CALLBACKS: Final = {**CALLBACKS, "on_round": 1, "on_link": 2}
 
 def is_protocol_code(name: object) -> bool:
     """Return whether ``name`` is an imported module of which each node gets its own copy."""
-    return isinstance(name, str) and (is_own(name) or is_protocol_library(name))
+    return isinstance(name, str) and (is_protocol_library(name) or is_own(name))
 
 
 def is_foreign(name: object) -> bool:

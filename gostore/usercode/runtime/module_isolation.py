@@ -137,7 +137,8 @@ class IsolatedModules:
             self._loading -= 1
         around.update(self._steps)
         copied: dict[int, Any] = {}
-        assigned = [key for key, value in vars(original).items() if _is_assigned(value, scope.get(key, NOTHING))]
+        differing = [key for key, value in vars(original).items() if value is not scope.get(key, NOTHING)]
+        assigned = [key for key in differing if _is_assigned(vars(original)[key], scope.get(key, NOTHING))]
         times = _times_of(original) if assigned else ()
         for key in assigned:
             if key not in _ABOUT and key not in times:
@@ -269,14 +270,13 @@ def _is_assigned(value: object, loaded: object) -> bool:
 
     ``value`` is the attribute in the program, and ``loaded`` is its value in a fresh copy of the module.
     """
-    if is_plain(value):
-        return loaded is NOTHING or (is_plain(loaded) and loaded != value)
     if not isinstance(value, type | types.FunctionType):
-        return False
+        return is_plain(value) and (loaded is NOTHING or (is_plain(loaded) and loaded != value))
     home = value.__module__
-    if home in sys.modules and home != "__main__" and not is_protocol_code(home):
-        return False  # a library object, for which the node may have a replacement
-    return (home, value.__qualname__) != (getattr(loaded, "__module__", None), getattr(loaded, "__qualname__", None))
+    if (home, value.__qualname__) == (getattr(loaded, "__module__", None), getattr(loaded, "__qualname__", None)):
+        return False
+    # For an object of a foreign module, the node may have a replacement.
+    return home not in sys.modules or home == "__main__" or is_protocol_code(home)
 
 
 def _times_of(module: types.ModuleType) -> set[str]:
