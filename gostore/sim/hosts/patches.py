@@ -31,7 +31,7 @@ from gostore.sim.hosts import (
     threads,
 )
 from gostore.sim.hosts.cpython import Function, Patch, assignment, can_redirect, redirection, unpatched
-from gostore.sim.hosts.libraries import extensions, numpy_support, set_order
+from gostore.sim.hosts.libraries import extensions, numpy_support, process_pool, set_order
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, real_thread_id
 
 _GUARDED: Final = {(owner, name): new for owner, name, new in determinism_guard._PATCHES}
@@ -121,6 +121,8 @@ def _library_patches(name: str, library: ModuleType) -> list[Patch]:
         return _compile(sqlite.replacements())
     if name == "aiohttp.connector":  # the guard misses a module that is imported during a run
         return [assignment(library, attribute, new) for _, attribute, new in determinism_guard._TAKEN]
+    if name == "concurrent.futures.process":
+        return _compile(process_pool.replacements(library))
     if name == "uvloop":
         return _compile(event_loop.uvloop_replacements(library))
     refusals = _compile(extensions.refusals(name, library), modules.responsible_process)

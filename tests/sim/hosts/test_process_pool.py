@@ -1,0 +1,33 @@
+"""A process pool works on a simulated host."""
+
+import asyncio
+import socket
+import time
+from concurrent.futures import ProcessPoolExecutor
+
+import pytest
+
+import gostore as gs
+
+
+def work(number):
+    time.sleep(1)
+    return socket.gethostname(), 1 / number
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_jobs_run_in_parallel_on_the_host_that_submits_them(is_shared):
+    results = {}
+
+    async def main():
+        loop = asyncio.get_running_loop()
+        with shared if is_shared else ProcessPoolExecutor(2) as pool:
+            began_s = loop.time()
+            jobs = [loop.run_in_executor(pool, work, number) for number in (1, 0)]
+            first, error = await asyncio.gather(*jobs, return_exceptions=True)
+            took_s = round(loop.time() - began_s)
+            results[socket.gethostname()] = first, type(error), took_s, list(pool.map(abs, [-1, -2], chunksize=2))
+
+    with ProcessPoolExecutor(2) as shared, gs.simulate_hosts({"a": main, "b": main}) as cluster:
+        cluster.sleep_sync(5)
+    assert results == {name: ((name, 1.0), ZeroDivisionError, 1, [1, 2]) for name in "ab"}
