@@ -104,8 +104,10 @@ def as_policies(services: Any) -> tuple[dict[str, type], list[str]]:
 def _check(cls: type) -> None:
     name_of(cls)
     functions = functions_of(cls)
-    if not functions:
-        raise PolicyError(f"{cls.__name__} has no remote function: write @gs.remote above a method")
+    if not functions and not any(hasattr(cls, name) for name in CALLBACKS):
+        raise PolicyError(
+            f"{cls.__name__} has no remote function and no callback: write @gs.remote above a method, or add on_start"
+        )
     for name, function in functions.items():
         for parameter in list(inspect.signature(function).parameters.values())[1:]:
             if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):

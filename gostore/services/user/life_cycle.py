@@ -18,7 +18,7 @@ from gostore.core.policy_slots import SERVICE_PREFIX, PolicySource
 from gostore.env import Env
 from gostore.protocol.callback_names import misspelled
 from gostore.services.user.decorators import CALLBACKS
-from gostore.services.user.main_loops import is_in_main_loop
+from gostore.services.user.main_loops import Activity, Progress, StartObserver
 from gostore.usercode.runtime.error_reports import describe_failure, describe_user_error
 from gostore.usercode.runtime.output_capture import NodeOutput, current_output
 from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS
@@ -31,6 +31,15 @@ JOIN_WAIT_S: Final = 5.0
 
 START_S_MAX: Final = 20.0
 """After this time, an ``on_start`` that is not waiting for the store counts as a main loop, with a notice."""
+
+LOOP_S_MAX: Final = 4.0
+"""After this time, an ``on_start`` that is seen working in a loop counts as a main loop.
+
+A longer time suits start-ups that wait in such a loop, but delays the first calls of a main loop after each start.
+"""
+
+LAST_RESORT_SHARE: Final = 0.85
+"""The share of its waiting time after which a call is served beside a looping ``on_start``, instead of failing."""
 
 PEER_WAIT_S: Final = 1.0
 """How long a call from another ``on_start`` waits for this one. Both may be waiting for each other."""
@@ -51,11 +60,13 @@ class LifeCycle:
         """Set once the node has been online."""
         self.store_requests = 0
         """The number of this service's requests to the store that are in flight."""
+        self.activity = Activity()
         self._env = env
         self._membership = membership
         self._source = source
         self._start_failure = ""
-        self._on_start: Any = None
+        self._observer: StartObserver | None = None
+        self._progress = Progress.STARTING
         self._view_changed = asyncio.Event()
 
     # output and failures
@@ -128,8 +139,11 @@ class LifeCycle:
 
     async def _start(self) -> None:
         def begin() -> Any:
-            self._on_start = self.app.on_start()
-            return self._on_start
+            task = asyncio.current_task()
+            assert task is not None
+            result = self.app.on_start()
+            self._observer = StartObserver(task, result, self.activity)
+            return result
 
         try:
             error = await self._run("on_start", begin) if hasattr(self.app, "on_start") else None
@@ -145,7 +159,10 @@ class LifeCycle:
         idle_s = 0.0
         while not await _wait(self.started, POLL_S):
             idle_s += 0.0 if self.store_requests else POLL_S
-            if is_in_main_loop(self._on_start):
+            if self._observer is not None:
+                self._progress = self._observer.observe(is_in_store=self.store_requests > 0)
+            has_worked_long = self._progress is Progress.WORKING and idle_s >= LOOP_S_MAX
+            if has_worked_long or self._progress is Progress.ENDLESS:
                 self.started.set()
             elif idle_s >= START_S_MAX:
                 self.output.note(
@@ -153,15 +170,22 @@ class LifeCycle:
                     "run a main loop with node.start(...)"
                 )
                 self.started.set()
+        self._observer = None
 
     async def wait_ready(self, timeout_s: float, *, is_from_on_start: bool) -> None:
         """Wait until the service may be called. Raises a definite :class:`Unavailable` if it may not."""
         where = f"the service {self.name} on {self._env.name}"
-        if is_from_on_start and not await _wait(self.started, PEER_WAIT_S) and self._on_start is not None:
+        if is_from_on_start and not await _wait(self.started, PEER_WAIT_S) and self._observer is not None:
             return
-        if not await _wait(self.started, timeout_s):
-            reason = "its on_start has not returned" if self.joined.is_set() else "the node has not joined the cluster"
-            raise Unavailable(f"{where} is still starting: {reason}")
+        if not await _wait(self.started, LAST_RESORT_SHARE * timeout_s) and self._progress is not Progress.STARTING:
+            return
+        if not await _wait(self.started, (1 - LAST_RESORT_SHARE) * timeout_s):
+            if not self.joined.is_set():
+                raise Unavailable(f"{where} is still starting: the node has not joined the cluster")
+            raise Unavailable(
+                f"{where} is still starting: its on_start has not returned; if that is its main loop, run the loop "
+                "with node.start(...)"
+            )
         if self._start_failure:
             raise Unavailable(f"{where} has failed in on_start; restart the node: {self._start_failure}")
 

@@ -20,7 +20,7 @@ from gostore.cluster import View
 from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint, current_call
 from gostore.config import NodeConfig
-from gostore.core.errors import BadRequest, Unavailable
+from gostore.core.errors import BadRequest, GoStoreError, Unavailable
 from gostore.core.keyvalue import RequestIds
 from gostore.env import Env
 from gostore.protocol.saved_value import SavedValue
@@ -113,7 +113,10 @@ class NodeLoopRunner:
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         owner, _, method = getattr(coroutine, "__qualname__", "").rpartition(".")  # An aclose() has no name.
-        if method not in _READS:
+        if method in _READS:
+            self._life.activity.reads += 1
+        else:
+            self._life.activity.others += 1
             _note_effect()
         is_request = owner != Watch.__name__  # A watch may wait for ever.
         self._life.store_requests += is_request
@@ -121,6 +124,9 @@ class NodeLoopRunner:
             if current_call.get() is None:
                 await self._life.joined.wait()  # Otherwise on_start would fail on a node that starts in a partition.
             return await coroutine
+        except GoStoreError:
+            self._life.activity.failures += 1
+            raise
         finally:
             self._life.store_requests -= is_request
             if inspect.iscoroutine(coroutine):
@@ -202,7 +208,12 @@ class ServiceNode:
     async def _send(self, service: str, rpc: list[Any], to: str, timeout_s: float | None) -> Any:
         _note_effect()
         data = b"" if self._life.started.is_set() or service in BUILT_IN_SERVICES else FROM_ON_START
-        reply = await self._endpoint.call(to, service, *rpc, data=data, timeout_s=timeout_s)
+        self._life.activity.others += 1
+        try:
+            reply = await self._endpoint.call(to, service, *rpc, data=data, timeout_s=timeout_s)
+        except GoStoreError:
+            self._life.activity.failures += 1
+            raise
         return decode_value(reply.value, self._classes)
 
     @forwards_keywords

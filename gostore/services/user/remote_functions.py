@@ -74,7 +74,7 @@ class RemoteFunctions:
 
     def _arguments(self, name: str, given: Any) -> tuple[Sequence[Any], dict[str, Any]]:
         if name not in self._functions:
-            known = ", ".join(self._functions)
+            known = ", ".join(self._functions) or "none"
             raise UnknownFunction(f"{self._life.name} has no remote function {name!r}; it has: {known}")
         title, signature = f"{self._life.name}.{name}", self._signatures[name]
         try:

@@ -228,7 +228,51 @@ class Sleeper(Pingable):
         await asyncio.Event().wait()
 
 
-@pytest.mark.parametrize(("cls", "timeout_s"), [(MainLoop, 2), (Watcher, 2), (Greeter, 5), (Sleeper, 30)])
+@gs.service("app")
+class LeasedLoop(Pingable):
+    async def on_start(self):
+        async with self.node.db.lease(60):
+            await asyncio.gather(self.work(), asyncio.sleep(1))
+
+    async def work(self):
+        while True:  # noqa: ASYNC110
+            await asyncio.sleep(60)
+
+
+@gs.service("app")
+class FlagLoop(Pingable):
+    is_running = True
+
+    async def on_start(self):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self.work())
+
+    async def work(self):
+        while self.is_running:
+            for _ in range(2):
+                await asyncio.sleep(0.3)
+
+
+@gs.service("app")
+class Refresher(Pingable):
+    is_running = True
+
+    async def on_start(self):
+        await self.node.db.create_container("c")
+        while self.is_running:
+            self.value = await self.node.db.get("c", "k", default=None)
+            await asyncio.sleep(0.5)
+
+
+@pytest.mark.parametrize(("cls", "wait_s_max"), [(MainLoop, 1), (Watcher, 1), (LeasedLoop, 1), (FlagLoop, 5)])
+def test_a_main_loop_delays_no_call_for_long(cls: type, wait_s_max: float) -> None:
+    with simulate(1, cls) as cluster:
+        began_s = cluster.sim.now
+        assert cluster.call_sync("n1", "app", "ping")
+        assert cluster.sim.now - began_s <= wait_s_max
+
+
+@pytest.mark.parametrize(("cls", "timeout_s"), [(FlagLoop, 2), (Refresher, 2), (Greeter, 5), (Sleeper, 30)])
 def test_an_on_start_written_for_earlier_releases_does_not_block_calls(cls: type, timeout_s: float) -> None:
     with simulate(2, cls) as cluster:
         assert cluster.call_sync("n1", "app", "ping", timeout_s=timeout_s)
@@ -254,6 +298,79 @@ class Loader:
 def test_calls_wait_for_a_loop_that_an_exception_ends() -> None:
     with simulate(1, Loader) as cluster:
         assert cluster.call_sync("n1", "app", "ping")
+
+
+class Preparing:
+    is_loaded = False
+
+    async def on_start(self):
+        await self.node.db.create_container("c")
+        self.node.start(self.publish())
+        await self.prepare()
+        self.is_loaded = True
+
+    async def publish(self):
+        await asyncio.sleep(8)
+        await self.node.db.set("c", "config", 1)
+        await self.node.db.create_container("published")
+
+    @gs.remote
+    async def ping(self):
+        return self.is_loaded
+
+
+@gs.service("app")
+class Retrying(Preparing):
+    async def prepare(self):
+        while True:
+            with contextlib.suppress(gs.GoStoreError):
+                return await self.node.db.scan("published")
+            await asyncio.sleep(0.5)
+
+
+@gs.service("app")
+class Polling(Preparing):
+    async def prepare(self):
+        while not await self.node.db.exists("c", "config"):  # noqa: ASYNC110
+            await asyncio.sleep(0.5)
+
+
+@gs.service("app")
+class Counting(Preparing):
+    async def prepare(self):
+        rounds = 0
+        while (rounds := rounds + 1) < 4:  # noqa: ASYNC110
+            await asyncio.sleep(0.5)
+        for _ in range(8):
+            await asyncio.sleep(1)
+
+
+@gs.service("app")
+class Waiting(Preparing):
+    async def prepare(self):
+        async with self.node.db.watch("c", key="config") as watch:
+            async for _ in watch:
+                break
+
+
+@pytest.mark.parametrize("cls", [Retrying, Polling, Counting, Waiting])
+def test_calls_wait_for_a_start_up_that_loops_and_then_ends(cls: type) -> None:
+    with simulate(1, cls) as cluster:
+        if cls in (Retrying, Counting):
+            with pytest.raises(Unavailable, match=r"node\.start"):
+                cluster.call_sync("n1", "app", "ping", timeout_s=5)
+        assert cluster.call_sync("n1", "app", "ping")
+
+
+def test_a_service_needs_no_remote_function() -> None:
+    @gs.service("worker")
+    class Worker:
+        async def on_start(self):
+            await self.node.db.create_container("made")
+
+    with simulate(1, Worker) as cluster:
+        cluster.sleep_sync(1)
+        assert cluster.db.scan_sync("made") == []
 
 
 @gs.service("broken")
