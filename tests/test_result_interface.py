@@ -118,7 +118,13 @@ def test_a_result_has_the_common_interface(engine, outcome):
     assert result.summary.startswith("No violation in 1 run: " if is_clean_sample else f"{outcome.capitalize()}: ")
     assert term in result.summary
     assert "\n" not in result.summary
-    assert str(result).startswith(result.summary)
+    if engine in ("explore", "fault search") and outcome != "violated":
+        first, assumptions, remedy = str(result).splitlines()
+        assert first[:30] == result.summary[:30]
+        assert assumptions.startswith("Assumptions: ")
+        assert remedy.startswith("Remedy: ")
+    else:
+        assert str(result).startswith(result.summary)
     assert (type(result.violation), bool(result.violation)) == (str, outcome == "violated")
     assert (type(result.reason), bool(result.reason)) == (str, outcome == "inconclusive")
     assert (result.violation or result.reason).partition("\n")[0].rstrip(":.") in result.summary

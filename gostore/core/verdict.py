@@ -178,3 +178,16 @@ def verdict_line(outcome: CheckOutcome, properties: str | Iterable[str], detail:
         sentences = [detail, subject and f"{'Properties' if len(names) > 1 else 'Property'}: {subject}"]
     ended = [text if text.endswith((".", "!", "?")) else f"{text}." for text in sentences if text]
     return " ".join([f"{outcome.capitalize()}:", *ended])
+
+
+def displayed_verdict(outcome: Iterable[str], assumptions: Iterable[str], remedy: Iterable[str]) -> str:
+    """Return the three lines in which a search shows a verdict without a counterexample. Each is given as sentences::
+
+        Inconclusive: the search stopped after 60 s. Property: mutual exclusion.
+        Assumptions: 3 nodes, 4 requests; messages arrive in order.
+        Remedy: To look for deep violations, try mode="random".
+
+    The ``summary`` of the result says the same in one line.
+    """
+    parts = {"": outcome, "Assumptions: ": assumptions, "Remedy: ": remedy}
+    return "\n".join(label + " ".join(filter(None, dict.fromkeys(sentences))) for label, sentences in parts.items())

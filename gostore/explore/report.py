@@ -15,7 +15,7 @@ from gostore.check.property_names import (
 )
 from gostore.check.specification import Specification
 from gostore.core.plural import plural
-from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, verdict_line
+from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, displayed_verdict, verdict_line
 from gostore.explore.findings import FailureKind, Findings, Violation
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.model.approximations import Approximations, Cause, Remedy, derive_outcome
@@ -30,6 +30,9 @@ from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
 
 SMALLER_ADVICE: Final = "To finish, lower the bounds or steer the search."
+
+_NO_REMEDY_NEEDED: Final = "None is needed; larger bounds cover more executions."
+_REMOVE_CAUSE: Final = "Remove the cause that the first line names."
 
 _NETWORKS: Final = {
     Network.GROWING: "messages may be lost, reordered and duplicated",
@@ -64,9 +67,12 @@ def build_result(
     remedies = tuple(valid_remedies(spec, options, candidates)) if options and record.text() else ()
     reason = "; ".join([record.text(), *(str(remedy) for remedy in remedies if "mode" not in remedy.changes)])
     report = _Report(spec, budget, parts, record)
+    caveats = [_describe_ignored_attributes(spec), describe_broken(spec.broken_assumptions)]
+    summary = " ".join(filter(None, [report.summary(reason, remedies), *caveats]))
     return Exploration(
         outcome=derive_outcome(violation.text if violation else "", record),
-        summary=report.summary(reason, remedies) + _describe_ignored_attributes(spec) + _describe_overrides(spec),
+        summary=summary,
+        _display=summary if violation else report.display(remedies, caveats),
         violation=violation.text if violation else "",
         reason=reason,
         remedies=remedies,
@@ -104,26 +110,46 @@ class _Report:
         self._network = Network.ONCE if Network.ONCE in covered else next(iter(covered), None)
 
     def summary(self, reason: str, remedies: Sequence[Remedy]) -> str:
-        """Return the verdict, followed by the remarks of the searches."""
-        spec, parts = self._spec, self._parts
-        if (violation := parts[-1].violation) is not None:
+        """Return the verdict in one line, followed by the remarks of the searches."""
+        if (violation := self._parts[-1].violation) is not None:
             return f"{self._violated(violation)} {violation.hint}".rstrip()
-        reachable = describe_properties(spec, "sometimes")
+        sentences = [self._verdict(reason, f" ({self._scope()})")]
         if reason:
-            sentences = [verdict_line(INCONCLUSIVE, [*_universal_subjects(spec), *reachable], reason)]
             sentences.append(f"Bounds: {self._scope()}.")
-        elif subjects := _universal_subjects(spec):
-            sentences = [verdict_line(HOLDS, subjects, f"in every execution within the bounds ({self._scope()})")]
-        else:
-            sentences = [verdict_line(HOLDS, reachable)]
-        sentences += [part.witness.sentence for part in parts if part.witness is not None]
-        if all(part.covered is not None or part.witness is not None for part in parts) and self._network:
-            sentences.append(self._size(is_exhaustive=not reason))
-        sentences += [remark for part in parts for remark in part.remarks]
-        sentences += [f"{one.purpose.capitalize()}, try {one.arguments}." for one in remedies if "mode" in one.changes]
-        if _is_too_large(parts):
-            sentences.append(SMALLER_ADVICE)
+        sentences += [*self._evidence(), *self._remarks(), *self._advice(remedies)]
         return " ".join(dict.fromkeys(sentences))
+
+    def display(self, remedies: Sequence[Remedy], caveats: Sequence[str]) -> str:
+        """Return the three lines of a verdict without a violation."""
+        gaps = self._record.text()
+        changes = [f"Pass {one.arguments} {one.purpose}." for one in remedies if "mode" not in one.changes]
+        advice = [*changes, *self._advice(remedies)] or [_REMOVE_CAUSE if gaps else _NO_REMEDY_NEEDED]
+        assumptions = [f"{self._scope()}.", *caveats, *self._remarks()]
+        return displayed_verdict([self._verdict(gaps), *self._evidence()], assumptions, advice)
+
+    def _verdict(self, reason: str, scope: str = "") -> str:
+        universal = _universal_subjects(self._spec)
+        reachable = describe_properties(self._spec, "sometimes")
+        if reason:
+            return verdict_line(INCONCLUSIVE, [*universal, *reachable], reason)
+        if universal:
+            return verdict_line(HOLDS, universal, f"in every execution within the bounds{scope}")
+        return verdict_line(HOLDS, reachable)
+
+    def _evidence(self) -> list[str]:
+        """Return the sentences on the witnesses, and on the size of a search that has run to its end."""
+        sentences = [part.witness.sentence for part in self._parts if part.witness is not None]
+        if all(part.covered is not None or part.witness is not None for part in self._parts) and self._network:
+            sentences.append(self._size(is_exhaustive=not self._record.text()))
+        return sentences
+
+    def _remarks(self) -> list[str]:
+        return [remark for part in self._parts for remark in part.remarks]
+
+    def _advice(self, remedies: Sequence[Remedy]) -> list[str]:
+        """Return the sentences that suggest another mode, or a smaller search."""
+        sentences = [f"{one.purpose.capitalize()}, try {one.arguments}." for one in remedies if "mode" in one.changes]
+        return [*sentences, SMALLER_ADVICE] if _is_too_large(self._parts) else sentences
 
     def _violated(self, violation: Violation) -> str:
         kind, name, text = violation[:3]
@@ -221,15 +247,11 @@ def bounds_of(spec: Specification, budget: Budget) -> dict[str, Any]:
     return bounds | spec.assumptions
 
 
-def _describe_overrides(spec: Specification) -> str:
-    return f" {describe_broken(spec.broken_assumptions)}".rstrip()
-
-
 def _describe_ignored_attributes(spec: Specification) -> str:
     topology = topology_in(spec.names)
     if topology is None or not (ignored := topology.network_attributes()):
         return ""
-    return f" (The search does not honour the graph's {', '.join(ignored)}: channels= alone describes the network.)"
+    return f"(The search does not honour the graph's {', '.join(ignored)}: channels= alone describes the network.)"
 
 
 def _requests_in(spec: Specification) -> int:

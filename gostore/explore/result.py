@@ -32,6 +32,7 @@ from gostore.tab_completion import hidden_members
 class Exploration(Verdict):
     """The result of :func:`gostore.explore`. It is true only if ``outcome`` is ``"holds"``.
 
+    A printed result shows the outcome, the assumptions and the remedy in three lines, or else the counterexample.
     ``summary`` is the verdict in one line. ``violation`` describes the violation, and ``reason`` says why the outcome
     is ``"inconclusive"``. ``checked`` lists the evaluated properties, the bounds, the counts, and the approximations:
     whatever the search has left out within its bounds. ``spec`` is what was searched.
@@ -73,6 +74,7 @@ class Exploration(Verdict):
     """The validated remedies that an inconclusive verdict names. Each has ``changes``, as keyword arguments."""
     simulation: SimProtocolCluster | None = None
     """The stopped cluster of a cross-check that has failed, with its ``history`` and ``space_time()``; or None."""
+    _display: str
     _setup: Setup | None
     _budget: Budget
 
@@ -179,13 +181,13 @@ class Exploration(Verdict):
 
     def __str__(self) -> str:
         shown = self.witness.trace if self.witness and not self.violation else self.trace
-        return "\n".join([self.summary, *self.violation.splitlines()[1:], *(shown.lines() if shown else ())])
+        return "\n".join([self._display, *self.violation.splitlines()[1:], *(shown.lines() if shown else ())])
 
     __repr__ = __str__
 
     def _repr_html_(self) -> str:
-        verdict = " ".join([self.summary, *self.violation.splitlines()[1:]])
-        text = f"<p><b>{html.escape(verdict)}</b></p>"
+        verdict, *details = map(html.escape, " ".join([self._display, *self.violation.splitlines()[1:]]).splitlines())
+        text = f"<p><b>{verdict}</b>{''.join(f'<br>{line}' for line in details)}</p>"
         if not self.violation and self.witness is not None and self.witness.steps:
             return text + self.witness._repr_html_()
         if self.trace is None or (self.kind is FailureKind.LIVENESS and not self.steps):

@@ -41,6 +41,7 @@ from gostore.core.verdict import (
     CheckCoverage,
     CheckOutcome,
     Verdict,
+    displayed_verdict,
     join_properties,
     outcome_of,
     verdict_line,
@@ -180,6 +181,15 @@ class FaultSearchResult(Verdict):
         # A sample proves nothing, so the line does not begin with "Holds".
         return f"No violation in {plural(seen['runs'], 'run')}: {join_properties(self.checked.properties)} ({scope})."
 
+    def _display(self) -> str:
+        faults = self.checked.bounds["faults"]
+        kinds = faults if isinstance(faults, str) else ", ".join(faults) or "none"
+        assumptions = [f"the faults are {kinds}.", describe_broken(self.checked.bounds.get(OVERRIDDEN, ()))]
+        remedy = "A sample proves nothing; raise seeds=, or search a small instance with gs.explore."
+        if self.reason:
+            remedy = "Remove the cause that the first line names, or raise seeds=."
+        return displayed_verdict([self._verdict_line()], assumptions, [remedy])
+
     def space_time(self, **options: Any) -> Any:
         """Draw the run. For a violation, the diagram marks the conflicting operations and the writes that were lost."""
         if self._run.verdict is not None and self._run.verdict.outcome == VIOLATED:
@@ -190,8 +200,8 @@ class FaultSearchResult(Verdict):
         return self.cluster.space_time(**options)
 
     def __repr__(self) -> str:
-        if self:
-            return self.summary
+        if not self._run.ends_search:
+            return self._display()
         steps = "".join(f"\n        {step!r}," for step in self.schedule)
         replay = f"    seeds=[{self.seed!r}],\n    schedule=[{steps}\n    ]," if steps else ""
         return "\n".join(
