@@ -1,22 +1,31 @@
 """Every feature of a scenario gives the same verdict in every engine, or the engine refuses it explicitly.
 
 The protocol is a register whose writer waits for all acknowledgements. The wrong version replies at once, so that a
-later read at another node is stale. Each scenario is run with both versions.
+later read at another node is stale. Each scenario is run with both versions. The second half of this file does the
+same for every kind of property in every runner.
 """
 
+import asyncio
 import enum
+import inspect
+import re
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from contextlib import suppress
+from dataclasses import dataclass, field, fields, replace
 from functools import partial
 from itertools import product
+from pathlib import Path
 
 import networkx as nx
 import pytest
 
 import gostore as gs
+from gostore.check.specification import PREDICATES
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.lab.checks import Inconclusive, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
+from gostore.lab.random_orders import random_orders
+from gostore.sim.specified_run import unchecked_fields
 from gostore.usercode.capture.from_object import policy_source
 from tests.support.seeds import a_third_of
 
@@ -310,7 +319,13 @@ def graded(scenario, spec):
     return "holds"
 
 
+def searched_for_faults(scenario, spec):
+    """The faults are those of the other simulations: the messages between the nodes are slow."""
+    return gs.search_faults(spec, seeds=4, schedule=[(0, "delay", 3.0)]).outcome
+
+
 ENGINES = {
+    "fault search": searched_for_faults,
     "check": lambda scenario, spec: gs.check(simulated(scenario, spec), spec).outcome,
     "search": lambda scenario, spec: gs.explore(spec).outcome,
     "search from a cluster": searched_from_a_cluster,
@@ -324,7 +339,11 @@ ENGINES = {
     "lab": graded,
 }
 
-REFUSALS = {("17 nodes", engine): "16" for engine in ENGINES.keys() - {"check", "replay of a recording"}}
+REFUSALS = {
+    ("17 nodes", engine): "16" for engine in ENGINES.keys() - {"check", "replay of a recording", "fault search"}
+}
+REFUSALS["clock drift", "fault search"] = "clock_drift"
+REFUSALS["maximum delay", "fault search"] = "max_delay_s"
 REFUSALS["invariant", "lab"] = "needs peek"
 REFUSALS["rounds", "situations"] = "no example"  # of a restart, since crashed nodes stay down
 REFUSALS["rounds", "turning point of a run"] = "within a round"
@@ -407,3 +426,224 @@ def test_real_processes_and_their_replay_give_the_same_verdict(feature):
         assert gs.replay(cluster.recording_sync(), spec).outcome == expected
         if spec.always is None:  # The objects of real nodes are in other processes.
             assert gs.check(cluster, spec).outcome == expected
+
+
+# every kind of property in every runner
+
+
+class Deaf(Right):
+    def on_message(self, sender, message):
+        super().on_message(sender, ["set", self.value] if message else message)
+
+
+class Mute(Right):
+    def on_message(self, sender, message):
+        pass
+
+
+class Flickering(Right):
+    """Shows a wrong value from a write until its acknowledgement, and never to a client."""
+
+    def on_request(self, request):
+        reply = super().on_request(request)
+        if request.args:
+            self.value = "torn"
+        return reply
+
+    def finish_if(self, is_done):
+        if is_done:
+            self.value = 5
+        super().finish_if(is_done)
+
+
+def is_never_torn(nodes):
+    return all(node.value != "torn" for node in nodes.values())
+
+
+def has_no_gap(nodes):
+    return not ("n1" in nodes and "n2" in nodes and nodes["n1"].is_written and nodes["n2"].value != 5)
+
+
+def confirms_last(nodes, messages):
+    return not (nodes["n1"].is_written and any(message.sender == "n1" for message in messages))
+
+
+def is_replicated(nodes):
+    return nodes["n2"].value == 5
+
+
+PROPERTIES = {
+    "model": (Right, Hasty, {"check": "register"}),
+    "function of replies": (Right, Deaf, {"check": gs.check.replied(reads_the_write)}),
+    "deliveries": (Deciding, Inventing, {"check": "consensus"}),
+    "invariant": (Right, Deaf, {"always": has_no_gap}),
+    "brief invariant": (Right, Flickering, {"always": is_never_torn}),
+    "messages in flight": (Right, Hasty, {"always": confirms_last}),
+    "sometimes": (Right, Deaf, {"sometimes": is_replicated}),
+    "eventually": (Right, Deaf, {"eventually": is_replicated}),
+    "eventually_always": (Right, Deaf, {"eventually_always": is_replicated}),
+    "deadlock": (Right, Mute, {"check": "register", "ask": {"alice": [("n2", "read"), ("n1", "write", 5)]}}),
+}
+"""A right class, a wrong one, and the fields of the property."""
+
+
+def spec_with(kind, is_wrong):
+    *classes, given = PROPERTIES[kind]
+    ask = {"alice": [("n1", "write", 5), ("n2", "read")]}
+    return gs.Specification(classes[is_wrong], 2, **{"ask": ask, "channels": "reliable", "timers": 0, **given})
+
+
+def workload_of(spec):
+    async def workload(cluster):
+        await cluster.faults.delay(0.5)
+        for request in spec.ask["alice"]:
+            with suppress(gs.GoStoreError):
+                await cluster.ask(*request, client="alice")
+        await asyncio.sleep(2)
+
+    return workload
+
+
+def finished_run(spec):
+    with gs.simulate(spec) as cluster:
+        cluster.run(workload_of(spec)(cluster))
+    return cluster
+
+
+def watched_run(spec):
+    if spec.always is None:
+        raise BadRequest("cluster.always takes only invariants")
+    with gs.simulate(spec) as cluster:
+        cluster.always(spec.always)
+        try:
+            cluster.run(workload_of(spec)(cluster))
+        except AssertionError:
+            return "violated"
+    return "holds"
+
+
+def second_opinion(spec):
+    outcomes = {gs.explore(spec, mode="simulation", seed=seed).outcome for seed in range(4)}
+    return "violated" if "violated" in outcomes else outcomes.pop()
+
+
+def replayed_counterexample(spec):
+    result = gs.explore(spec)
+    return "no token" if result.token is None else gs.replay(result.token, spec).outcome
+
+
+def ordered_at_random(spec):
+    try:
+        random_orders(lambda seed: gs.simulate(spec, seed=seed), spec)
+    except Inconclusive:
+        raise
+    except Wrong:
+        return "violated"
+    return "holds"
+
+
+_INVARIANTS = ("invariant", "brief invariant", "messages in flight")
+
+
+@dataclass
+class Runner:
+    """``modules`` evaluate properties or steer a simulation for it. ``weaker`` maps properties to other outcomes."""
+
+    run: Callable
+    modules: tuple
+    right: str = "holds"
+    weaker: dict = field(default_factory=dict)
+    refused: tuple = ()
+
+
+_UNDECIDED = dict.fromkeys(PREDICATES, ("holds", "inconclusive"))
+"""One finished run can show that a predicate is true, but not that it can never be."""
+
+RUNNERS = {
+    "search": Runner(
+        lambda spec: gs.explore(spec).outcome,
+        ("explore/search/state_checker", "explore/properties", "explore/search_config", "explore/liveness/fair_model"),
+    ),
+    "random mode": Runner(
+        lambda spec: gs.explore(spec, mode="random", max_states=300).outcome,
+        ("explore/sampling/session",),
+        "inconclusive",
+        {"sometimes": ("holds", "inconclusive")},
+    ),
+    "second opinion": Runner(second_opinion, ("explore/sampling/cluster_run",), "inconclusive"),
+    "replay of a token": Runner(
+        replayed_counterexample,
+        tuple(f"explore/replay/{name}" for name in ("judge", "directed_nodes", "step_performer", "to_schedule")),
+        "no token",
+        {"sometimes": ("no token", "no token")},
+    ),
+    "replay of a recording": Runner(
+        lambda spec: gs.replay(finished_run(spec).recording_sync(), spec).outcome,
+        ("replay/recording_replay", "replay/turning_point"),
+        weaker=_UNDECIDED | {"deadlock": ("holds", "holds")},  # it judges the replies that there are
+        refused=("messages in flight",),
+    ),
+    "search_faults": Runner(
+        lambda spec: gs.search_faults(spec, faults=["delay"], seeds=6).outcome,
+        ("sim/fault_search", "sim/faulty_run", "sim/specified_run"),
+        weaker={"sometimes": ("holds", "inconclusive")},
+    ),
+    "search_faults with a workload": Runner(
+        lambda spec: gs.search_faults(spec, workload_of(spec), faults=["pause"], seeds=1).outcome,
+        (),
+        weaker={"sometimes": ("holds", "inconclusive"), "deadlock": ("holds", "holds")},  # it has its own timeouts
+    ),
+    "check": Runner(
+        lambda spec: gs.check(finished_run(spec), spec).outcome,
+        ("check/api",),
+        # Its verdict says that it covers only the present state, and the replies that there are.
+        weaker=_UNDECIDED | dict.fromkeys(("brief invariant", "messages in flight", "deadlock"), ("holds", "holds")),
+    ),
+    "cluster.always": Runner(
+        watched_run,
+        ("sim/protocol_cluster", "sim/protocol_control", "testbed/protocol_cluster"),
+        refused=tuple(PROPERTIES.keys() - _INVARIANTS),
+    ),
+    "game": Runner(
+        lambda spec: played_token(None, spec),
+        ("play/game",),
+        weaker=dict.fromkeys(PREDICATES, ("holds", "holds")),
+    ),
+    "lab": Runner(lambda spec: graded(None, spec), (), refused=(*_INVARIANTS, *PREDICATES)),
+    "random orders of a lab": Runner(ordered_at_random, ("lab/random_orders",), refused=(*_INVARIANTS, *PREDICATES)),
+}
+
+
+@pytest.mark.parametrize(("kind", "name"), a_third_of(product(PROPERTIES, RUNNERS)))
+def test_every_runner_checks_every_kind_of_property_or_refuses_it(kind, name):
+    runner = RUNNERS[name]
+    if kind in runner.refused:
+        with pytest.raises((BadRequest, ConfigError, Inconclusive)):
+            runner.run(spec_with(kind, is_wrong=True))
+        return
+    outcomes = tuple(runner.run(spec_with(kind, is_wrong)) for is_wrong in (False, True))
+    assert outcomes == runner.weaker.get(kind, (runner.right, "violated"))
+
+
+def test_every_runner_is_listed():
+    package = Path(gs.__file__).parent
+    uses = re.compile(r"\b(PropertyChecks|Invariants|SpecifiedRun|Steered(Network|Nodes)|satisfies)[()]")
+    files = (file for file in package.rglob("*.py") if "_materials" not in file.parts)
+    found = {file.relative_to(package).as_posix()[:-3] for file in files if uses.search(file.read_text("utf-8"))}
+    # These define the shared parts. The labs' scripted network steers messages, but takes no specification.
+    parts = {"check/predicates", "sim/property_checks", "sim/steering", "lab/scripted_network"}
+    assert found - parts == {module for runner in RUNNERS.values() for module in runner.modules}
+    functions = {name: getattr(gs, name) for name in gs.__all__ if inspect.isfunction(getattr(gs, name))}
+    with_properties = {name for name, one in functions.items() if "always" in inspect.signature(one).parameters}
+    assert with_properties <= {"explore", "replay", "play", "search_faults"}
+
+
+def test_every_field_of_a_specification_is_a_listed_property_or_part_of_the_scenario():
+    properties = {name for *_, given in PROPERTIES.values() for name in given}
+    adapting = {"consistency", "initial", "kinds", "peek", "deadlock", "fair_draws"}
+    scenario = {"protocol", "nodes", "others", "byzantine", "channels", "timers", "crashes", "restarts", "partition"}
+    bounds = {"prune", "symmetric", "clock_drift", "clock_resolution_s", "clock_ticks", "max_delay_s"}
+    assert {one.name for one in fields(gs.Specification)} == properties | adapting | scenario | bounds
+    assert list(unchecked_fields(gs.Specification(Right, restarts=False, max_delay_s=1), ["restarts"])) == [
+        "max_delay_s"
+    ]

@@ -159,7 +159,7 @@ def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyEr
             raise error
     subject.withhold_points(f"your class cannot be model-checked: {error.message}", NOT_SEARCHABLE)
     if start is None and spec.partition is None and spec.prune is None:
-        random_orders(partial(subject.simulate_scenario, spec), spec, answers=answers)
+        random_orders(partial(subject.simulate_scenario, spec), spec.without(*spec.predicates), answers=answers)
 
 
 def _continued_failure(result: Exploration, start: Any) -> Wrong:

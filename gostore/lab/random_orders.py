@@ -15,7 +15,7 @@ from typing import Any, Final
 from gostore.check.api import check as judge
 from gostore.check.deliveries import Delivered, is_delivery_check
 from gostore.check.planned_requests import route_request
-from gostore.check.predicates import Invariants, SkippedState
+from gostore.check.predicates import Invariants, SkippedState, name_of
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
 from gostore.lab.checks import Inconclusive, Wrong
@@ -51,6 +51,11 @@ def random_orders(
     if spec.message_invariants or (spec.invariants and spec.peek is None):
         raise Inconclusive(
             f"the invariant {spec.invariant_name} was not evaluated: random runs see only the nodes' replies to peek=",
+            hint="Submit a Python class that can be model-checked.",
+        )
+    for argument, predicate in spec.single_predicates:
+        raise Inconclusive(
+            f"{argument}={name_of(predicate)} was not evaluated: random runs check only safety",
             hint="Submit a Python class that can be model-checked.",
         )
     for seed in range(1, ORDERS + 1):

@@ -1,12 +1,13 @@
 """Searches seeds and fault schedules for a failure of simulated hosts or of a protocol, and shrinks the schedule.
 
-Each seed gets up to four runs:
+Each seed gets up to five runs:
 
 1. A run without faults reveals when the nodes change files and send messages.
 2. A node crashes at one of those moments, which a random time would rarely hit. Random faults follow, because the
    damage may show only after another crash.
 3. If that node changed files while it recovered, it crashes again during one of those changes.
-4. The whole schedule is random.
+4. The whole schedule is random, and begins just after a message.
+5. For half of a protocol's seeds, the same schedule begins before the first request, so that it hits the first message.
 
 This module only chooses the faults. :mod:`gostore.sim.faulty_run` watches a specification's properties in each run.
 """
@@ -379,7 +380,10 @@ class _Search:
                 yield self.run(seed, [crash, self._aim(rng, recovery, kinds)])
         if cluster._has_effect(steps, clients):
             start_s = rng.choice(messages).at_s if messages else rng.uniform(0, calm.duration_s)
-            yield self.run(seed, _moved(steps, min(0.0, start_s - min(step.at_s for step in steps))))
+            first_s = min(step.at_s for step in steps)
+            yield self.run(seed, _moved(steps, min(0.0, start_s - first_s)))
+            if isinstance(cluster, SimProtocolCluster) and rng.random() < 0.5:
+                yield self.run(seed, _moved(steps, -first_s))
 
     def over_seeds(
         self, seeds: Sequence[int | str], faults: FaultKinds, max_down: int | None, schedule: Schedule | None
