@@ -568,7 +568,7 @@ RUNNERS = {
         lambda spec: gs.explore(spec, mode="random", max_states=300).outcome,
         ("explore/sampling/session",),
         "inconclusive",
-        {"sometimes": ("holds", "inconclusive")},
+        {"sometimes": ("inconclusive", "inconclusive")},
     ),
     "second opinion": Runner(second_opinion, ("explore/sampling/cluster_run",), "inconclusive"),
     "replay of a token": Runner(
