@@ -31,6 +31,7 @@ from gostore.compat.renames import renamed_keywords
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
+from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
 from gostore.core.replay_token import TokenKind
 from gostore.core.verdict import CheckCoverage
@@ -191,6 +192,7 @@ class Moment:
 
     __repr__ = __str__ = text
 
+    @html_output
     def _repr_html_(self) -> str:
         import html
 

@@ -10,6 +10,7 @@ from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.compat.step_texts import StepTexts
 from gostore.core.errors import BadRequest
+from gostore.core.notebook_markup import html_output
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.trace_events import JournalContinuation
@@ -185,6 +186,7 @@ class Exploration(Verdict):
 
     __repr__ = __str__
 
+    @html_output
     def _repr_html_(self) -> str:
         verdict, *details = map(html.escape, " ".join([self._display, *self.violation.splitlines()[1:]]).splitlines())
         text = f"<p><b>{verdict}</b>{''.join(f'<br>{line}' for line in details)}</p>"

@@ -6,6 +6,7 @@ import html
 from dataclasses import dataclass
 from typing import Any, cast
 
+from gostore.core.notebook_markup import html_output
 from gostore.explore.replay.counterexample import CounterexampleReplay
 from gostore.explore.trace import Trace
 
@@ -47,5 +48,6 @@ class Witness:
 
     __repr__ = __str__
 
+    @html_output
     def _repr_html_(self) -> str:
         return cast(str, self.space_time()._repr_html_()) if self.steps else f"<p>{html.escape(self.sentence)}</p>"

@@ -22,6 +22,7 @@ from gostore.client.io_thread import client_thread
 from gostore.client.nodes import ProcessState
 from gostore.cluster.classroom_placement import AnchoredRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
+from gostore.core.notebook_markup import html_output, volatile
 from gostore.launch.classroom_code import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode
 from gostore.launch.process_cluster import ProcessCluster, weak_callback
 from gostore.system.net_interfaces import own_address
@@ -165,10 +166,11 @@ class Classroom(AttachedCluster):
             return "<classroom: ended>"
         return f'<classroom of {len(self.nodes)} nodes; students join with gs.join("{self.short_code or self.code}")>'
 
+    @html_output
     def _repr_html_(self) -> str:
         if not self._running:
             return "The classroom has ended."
-        return (
+        return volatile(
             "Students join with<pre style='font-size: 200%; user-select: all'>import gostore as gs\n"
             f"gs.join(&quot;{html.escape(self.short_code or self.code)}&quot;)</pre>"
         )

@@ -18,6 +18,7 @@ from gostore.check.property_names import NO_EXCEPTIONS
 from gostore.check.specification import Specification, specification_of
 from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.core.errors import BadRequest, Corrupt
+from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint
@@ -196,6 +197,7 @@ class RecordingReplay(ReplayResult):
         divergence = f"{self.diverged_at}." if self.violation and self.diverged_at is not None else ""
         return self._describe(divergence, self.divergence_cause)
 
+    @html_output
     def _repr_html_(self) -> str:
         return f"<p>{html.escape(repr(self))}</p>{self.space_time()._repr_html_()}"
 

@@ -17,6 +17,7 @@ from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
 from gostore.viz.live.service_watch import watch_of
 from gostore.viz.palette import INK
+from gostore.viz.protocol_state.node_layout import CIRCLE_NODES_MAX
 from gostore.viz.saving import draw
 from gostore.viz.svg_colors import printable
 
@@ -50,13 +51,14 @@ def plot_cluster(
     if watch is None:
         graph = ClusterGraph(cluster.snapshot_sync())
         picture = cluster_picture(graph)
+        ring = ring_of(graph)
         if key is not None and file is not None:
             raise BadRequest("plot() marks either a key or a file; pass one of them")
         if key is not None:
-            picture["mark"] = shown_mark(key_mark(key, cluster.locate_sync(key)), picture)
+            picture["mark"] = shown_mark(key_mark(key, cluster.locate_sync(key)), picture, ring)
         if file is not None:
-            picture["mark"] = shown_mark(file_mark(file, cluster.locate_file_sync(file)), picture)
-        return _draw_picture(picture, ring_of(graph), ax)
+            picture["mark"] = shown_mark(file_mark(file, cluster.locate_file_sync(file)), picture, ring)
+        return _draw_picture(picture, ring, ax)
     if key is not None or file is not None:
         raise BadRequest("key= and file= mark replicas in the store; for your own class, use color=")
     if encodings.get("chart"):
@@ -66,6 +68,10 @@ def plot_cluster(
     watch.check_encodings()
     picture = cluster_picture(ClusterGraph(snapshot))
     watch.decorate(picture, snapshot)
+    is_grid = "topology" not in watch.links() and len(picture["nodes"]) > CIRCLE_NODES_MAX
+    if is_grid and encodings.get("layout") is None and any(arrows["pairs"] for arrows in picture["arrows"]):
+        # The live view keeps the grid, in which nodes stay in place. A still can follow the overlay's arrows.
+        return plot_cluster(cluster, ax, **{**encodings, "layout": "spring"})
     for error in watch.errors():
         warnings.warn(error, RuntimeWarning, stacklevel=3)
     return _draw_picture(picture, watch.links(), ax)

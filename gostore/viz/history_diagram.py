@@ -18,6 +18,7 @@ from gostore.check.consistency.result import show_keyed
 from gostore.check.history import Operation
 from gostore.check.txn.transactions import show_transaction
 from gostore.check.violation_summary import Link
+from gostore.core.notebook_markup import html_output
 from gostore.viz.svg_colors import FONT, dark_style_sheet, ink, printable
 
 OPERATIONS_MAX: Final = 30
@@ -119,6 +120,7 @@ class HistoryDiagram:
 
         return save(self.svg(), path)
 
+    @html_output
     def _repr_html_(self) -> str:
         from gostore.viz.static_image import image
 

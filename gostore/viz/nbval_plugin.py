@@ -1,7 +1,8 @@
-"""A pytest plugin that keeps nbval from comparing the saved picture of a live view.
+"""A pytest plugin that keeps nbval from comparing the parts of GoStore's output that differ between runs.
 
-That picture has a random id, and is rewritten while later cells run, which nbval does not follow. The cell's other
-outputs are still compared.
+These are marked by :func:`gostore.core.notebook_markup.volatile`: the pictures of widgets, which have random ids and
+are rewritten while later cells run, and those of real processes. A cell's other outputs are still compared, and so is
+a widget's plain text, such as a verdict or a grade.
 
 pytest loads this file into every run, so it is installed as the top-level module ``gostore_nbval``, and imports nothing
 of GoStore. ``-p no:gostore_nbval`` disables it.
@@ -12,9 +13,12 @@ from __future__ import annotations
 from typing import Any, Final
 
 PATTERNS: Final = {
-    r"(?s)<gostore-view (?:(?!</gostore-view>).)*<p data-saved-view>.*?</gostore-view>": "LIVE VIEW",
-    r'(?s)<svg data-saved-view="".*</svg>': "LIVE VIEW",
+    r"(?s)<!--gostore-volatile-->.*?<!--/gostore-volatile-->": "",
+    # The live view in a notebook that an earlier release has saved:
+    r"(?s)<gostore-view (?:(?!</gostore-view>).)*<p data-saved-view>.*?</gostore-view>": "",
+    r'(?s)<svg data-saved-view="".*</svg>': "",
     r"<ClusterView of [\d,]+ nodes?>": "LIVE VIEW",
+    r'students join with gs\.join\("[^"]*"\)>': "CODE>",  # plain text cannot hold the marker
 }
 
 
@@ -30,3 +34,10 @@ def pytest_collectstart(collector: Any) -> None:
     """Add the patterns to those of a notebook that nbval has collected."""
     if hasattr(collector, "sanitize_patterns"):
         collector.sanitize_patterns.update(PATTERNS)
+
+
+def pytest_itemcollected(item: Any) -> None:
+    """Remove from a cell's saved outputs the empty one that a progress line leaves. Under nbval, none is shown."""
+    cell = getattr(item, "cell", None)
+    if cell is not None and hasattr(item.parent, "sanitize_patterns"):
+        cell.outputs = [output for output in cell.outputs if output.get("data", {}).get("text/html") != ""]

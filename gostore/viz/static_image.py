@@ -14,6 +14,8 @@ import sys
 from html import escape
 from typing import Any, Final
 
+from gostore.core.notebook_markup import without_formulas
+
 WIDGETS_ONLY: Final = ("VSCODE_", "COLAB_RELEASE_TAG")
 """Prefixes of the environment variables that identify front ends which load a widget's model only when the widget
 itself is displayed.
@@ -34,7 +36,7 @@ def live(place: str, body: str) -> str:
 
     An untrusted notebook loses the element, and keeps only the class of the ``div`` inside it.
     """
-    marked = f'<div class="gostore-place-{escape(place)}">{body}</div>'
+    marked = f'<div class="gostore-place-{escape(place)}">{without_formulas(body)}</div>'
     return f'<gostore-view data-view="{escape(place)}" style="display:block">{marked}</gostore-view>'
 
 

@@ -9,6 +9,7 @@ from typing import Any
 import anywidget
 import traitlets
 
+from gostore.core.notebook_markup import volatile
 from gostore.viz import static_image as still
 
 
@@ -24,6 +25,9 @@ class FallbackWidget(anywidget.AnyWidget):
     replace the widget.
     """
 
+    _first_text: str | None = None
+    """The plain text with which the widget was displayed. It stays, because nbval does not follow updates."""
+
     @traitlets.default("place")
     def _new_place(self) -> str:
         return secrets.token_hex(8)
@@ -37,6 +41,7 @@ class FallbackWidget(anywidget.AnyWidget):
 
     def _ipython_display_(self) -> None:
         self._shown = still.supports_placeholders()
+        self._first_text = self._text()
         if self._shown:
             still.show(self._bundle(), self.place)
         else:
@@ -48,4 +53,11 @@ class FallbackWidget(anywidget.AnyWidget):
             still.show(self._bundle(), self.place, update=True)
 
     def _bundle(self) -> dict[str, Any]:
-        return {"text/plain": repr(self), "text/html": self.still()}
+        return {"text/plain": self._first_text or self._text(), "text/html": self.stored_html()}
+
+    def _text(self) -> str:
+        return repr(self)
+
+    def stored_html(self) -> str:
+        """Return :meth:`still` for a cell's output. It has a random id and may be rewritten, so it is volatile."""
+        return volatile(self.still())

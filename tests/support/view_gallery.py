@@ -160,7 +160,14 @@ GALLERY = {
     "push_sum": Exhibit(PushSum, lambda: 100, 4, {"color": "estimate"}),
     "ring": Exhibit(HashRing, lambda: 10, 1, {"layout": "ident", "edges": "successor", "label": ["ident", "data"]}),
     "fork": Exhibit(
-        Miner, lambda: 5, 1, {"color": {"tip": lambda n: n.blocks[-1][1]}, "label": {"height": lambda n: len(n.blocks)}}
+        Miner,
+        lambda: 5,
+        1,
+        {
+            "color": {"tip": lambda n: n.blocks[-1][1]},
+            "label": {"height": lambda n: len(n.blocks)},
+            "log": "blocks",
+        },
     ),
     "colouring": Exhibit(Colouring, nx.dodecahedral_graph, 3, {"color": "shade", "label": "changes"}),
     "deadlock": Exhibit(Waiter, lambda: 6, 1, {"edges": "waits_for", "color": "deadlocked", "label": "resource"}),

@@ -29,6 +29,7 @@ from typing import Any, Final
 from gostore.compat.renames import renamed_members
 from gostore.core.confidence_intervals import proportion_interval
 from gostore.core.errors import BadRequest
+from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.failure_trace import FailureTrace, resolve_token_step
@@ -150,6 +151,7 @@ class TurningPoint:
             )
         return self.picture(**options)
 
+    @html_output
     def _repr_html_(self) -> str:
         text = "".join(f"<p>{html.escape(line)}</p>" for line in str(self).splitlines())
         return text + (str(self.picture()._repr_html_()) if self.picture is not None else "")

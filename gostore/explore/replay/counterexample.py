@@ -13,6 +13,7 @@ from gostore.check.specification import specification_of
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
+from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import Token, hash_of
@@ -177,6 +178,7 @@ class CounterexampleReplay(ReplayResult):
         deviations = "; ".join(self._deviations()) if self.violation else ""
         return self._describe(deviations and f"But {deviations}.")
 
+    @html_output
     def _repr_html_(self) -> str:
         remark = f"<p>{html.escape(repr(self))}</p>" if self.reason or self._deviations() else ""
         return remark + cast(str, self.space_time()._repr_html_())

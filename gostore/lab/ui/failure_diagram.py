@@ -1,7 +1,12 @@
-"""Draws the run of a failed check, with its timers, the values that its nodes saved and the state that they lost."""
+"""Draws the run of a failed check, with its timers, the values that its nodes saved and the state that they lost.
+
+A short run is drawn whole. Of a longer one, :mod:`gostore.lab.ui.repeated_steps` selects the events, and the diagram's
+note says what is left out. A run on a graph also shows that graph, and a synchronous run a table of its rounds.
+"""
 
 from __future__ import annotations
 
+import math
 from bisect import bisect
 from dataclasses import replace
 from itertools import pairwise
@@ -11,13 +16,18 @@ from gostore.core.plural import plural
 from gostore.lab.checks import Wrong
 from gostore.lab.restart_losses import restart_losses
 from gostore.lab.ui.repeated_steps import select_events, sends_with
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_observer import TIMERS
+from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.viz.spacetime.model import EVENTS_MAX, SpaceTime, space_time
+from gostore.viz.spacetime.panels import Panel, graph_panel, rounds_panel
 from gostore.viz.spacetime.svg import width_for_labels
-from gostore.viz.spacetime.violation import events_of
+from gostore.viz.spacetime.violation import events_of, facts_of
 
+SHORT_RUN_EVENTS_MAX: Final = 160
+"""A run with up to this many events is drawn with its repetitions, unless it is minimized."""
 WHOLE_ROWS_MAX: Final = 2 * EVENTS_MAX
-"""The number of events to which a minimized run is reduced. If twice as many remain, only nearest causes are drawn."""
+"""The number of events to which a longer run is reduced."""
 
 MARKED_GAP: Final = 20
 """If at least this many successive steps are left out, a line in the diagram says so."""
@@ -29,39 +39,60 @@ _SELECTING: Final = frozenset({"since_s", "until_s", "nodes", "categories", "eve
 
 
 def draw_failure(cluster: Any, wrong: Wrong, **options: Any) -> SpaceTime:
-    """Return the diagram of a failure. A minimized run is drawn whole, unless ``options`` select a part of it."""
+    """Return the diagram of a failure. ``options`` are those of ``space_time``, and may select a part of the run."""
     diagram = None
-    if wrong.is_minimized and _SELECTING.isdisjoint(options):
-        diagram = _draw_whole(cluster, wrong, options)
-        options["events_max"] = EVENTS_MAX
+    if isinstance(cluster, ProtocolCluster) and _SELECTING.isdisjoint(options):
+        diagram = _draw_run(cluster, wrong, options)
     diagram = _with_states(cluster, diagram or cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options))
-    if "width_px" in options or not wrong.is_minimized:
+    diagram = replace(diagram, panels=_panels(cluster, diagram))
+    if "width_px" in options:
         return diagram
     return replace(diagram, width_px=min(width_for_labels(diagram), WIDTH_PX_MAX))
 
 
-def _draw_whole(cluster: Any, wrong: Wrong, options: dict[str, Any]) -> SpaceTime | None:
-    facts = events_of(cluster, wrong.about)
+def _panels(cluster: Any, diagram: SpaceTime) -> tuple[Panel, ...]:
+    run = diagram.whole_run()
+    topology = getattr(cluster, "topology", None)
+    graph = None if topology is None else graph_panel(topology)
+    rounds = rounds_panel(run.causality, list(cluster.nodes), topology.data if topology else {}, run.facts)
+    return tuple(panel for panel in (graph, rounds) if panel is not None)
+
+
+def _draw_run(cluster: Any, wrong: Wrong, options: dict[str, Any]) -> SpaceTime | None:
+    """Return the diagram of the run up to its failure, or None if it has no events."""
+    # A minimized run ends with its failure, also if that is a lack of progress, which no event shows.
+    facts = events_of(cluster, wrong.about) if wrong.is_minimized else facts_of(cluster, wrong.about, wrong.time_s)
     run = space_time(cluster.events, violation=facts).whole_run()
     run.history.advance(len(run.history.inputs))
-    shown = select_events(run, WHOLE_ROWS_MAX)
-    if not 0 < len(shown) <= 2 * WHOLE_ROWS_MAX:
+    end_s = max((fact.time_s for fact in facts), default=math.inf)
+    if not wrong.is_minimized and not wrong.about:
+        end_s = math.inf if wrong.time_s is None else wrong.time_s
+    selection = select_events(run, end_s, 0 if wrong.is_minimized else SHORT_RUN_EVENTS_MAX, WHOLE_ROWS_MAX)
+    if not selection.events:
         return None
-    options = {"title": wrong.text, "violation": facts, "events_max": len(shown), **options}
+    options = {"title": wrong.text, "violation": facts, "events_max": len(selection.events), **options}
     # Without categories to choose from, it adds no causes of its own to the selection.
-    diagram = space_time(cluster.events, shown, categories=["fault"], **options)
+    diagram = space_time(cluster.events, selection.events, categories=["fault"], by_steps=True, **options)
     run = diagram.whole_run()
     timers = _silent_timers(diagram)
     run.silent_rows = list(timers)
     steps = sorted({*filter(None, diagram.steps()), *(run.rows[index].step for index in timers)})
-    note = f"the minimized run, 0 to {diagram.rows[-1].event.time_s:.3f} s"
-    if omitted := max(steps, default=0) - len(steps):
-        note += f", without {plural(omitted, 'idle or repeated step')}"
+    has_all_nodes = {event.node for event in selection.events} <= set(diagram.nodes)
+    is_complete = selection.has_all_new_steps and has_all_nodes
+    noun = "idle or repeated step" if is_complete else "step"
+    omitted = max(steps, default=0) - len(steps)
+    note = f"the {'minimized ' if wrong.is_minimized else ''}run, 0 to {diagram.rows[-1].event.time_s:.3f} s"
+    if not is_complete:
+        note = f"a part of {note}; the cause may be among the other {omitted:,} steps, which the debugger has"
+    elif omitted:
+        note += f", without {plural(omitted, noun)}"
     labels = {run.rows[index].step: label for index, label in timers.items()}
     for previous, step in pairwise(steps):
         if step - previous > MARKED_GAP:
-            labels[previous + 1] = f"{step - previous - 1:,} idle or repeated steps"
-    return replace(_with_fates(diagram), note=note, landmarks=_landmarks(diagram, labels))
+            labels[previous + 1] = plural(step - previous - 1, noun) + ("" if is_complete else " are left out")
+    if wrong.is_minimized:
+        diagram = _with_fates(diagram)
+    return replace(diagram, note=note, landmarks=_landmarks(diagram, labels))
 
 
 def _silent_timers(diagram: SpaceTime) -> dict[int, str]:
@@ -80,8 +111,13 @@ def _silent_timers(diagram: SpaceTime) -> dict[int, str]:
         change, gap = changes[row.input], bisect(drawn, row.step)
         names = [f"`{name}`" for name, *_ in change.splices if name != TIMERS]
         if names and gap < len(drawn):
-            first.setdefault((gap, f"{row.node} on timer {change.timer} changes {', '.join(names)}"), index)
+            first.setdefault((gap, f"{row.node} {_timer_words(change.timer)} changes {', '.join(names)}"), index)
     return {index: f"step {run.rows[index].step}: {text}" for (_, text), index in first.items()}
+
+
+def _timer_words(timer: str) -> str:
+    """Name the cause of a timer's step. That a round ends with a timer is a detail of the engines."""
+    return "at the end of the round" if ROUND_TIMER in timer else f"on timer {timer}"
 
 
 def _landmarks(diagram: SpaceTime, labels: dict[int, str]) -> tuple[tuple[int, str], ...]:
@@ -120,6 +156,6 @@ def _with_states(cluster: Any, diagram: SpaceTime) -> SpaceTime:
         elif event.kind == "saved" and (value := details.get(step.input)):
             words = f"persists {value}"
         elif step.kind == "timer" and (name := details.pop(step.input, "")):
-            words = f"on timer {name}: {words}"
+            words = f"{_timer_words(name)}: {words}"
         rows.append(replace(row, words=words))
     return replace(diagram, rows=tuple(rows))

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest, ErrorWithGlossary
+from gostore.core.notebook_markup import without_formulas
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Wrong
 from gostore.lab.class_under_test import subject_of
@@ -41,7 +42,8 @@ STATES_MAX: Final = 5_000
 def _tell(line: StatusLine, failed: GradedCheck) -> None:
     """Show the first failure in the status line, until the table of results replaces it."""
     if is_notebook():
-        line.show(f"{escape(failed.title)}: {escape(failed.told[0])}<br>Running the remaining checks.")
+        failure = without_formulas(f"{escape(failed.title)}: {escape(failed.told[0])}")
+        line.show(f"{failure}<br>Running the remaining checks.")
 
 
 def _keep_states(journal: Journal, *, is_minimized: bool) -> None:

@@ -13,6 +13,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from gostore.core.errors import GoStoreError
+from gostore.core.notebook_markup import volatile, without_formulas
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.ui.failed_run import load_failed_run
 from gostore.lab.ui.grade_table import NotebookGrade, Table
@@ -32,6 +33,8 @@ class GradeWatcher:
 
     _open: ClassVar[dict[str, GradeWatcher]] = {}
     """Maps a lab's name to its active watcher. One is enough, as rerunning the cell discards the previous output."""
+
+    _first_text = ""
 
     def __init__(self, lab: OpenLab, cls: type) -> None:
         from IPython.core.interactiveshell import InteractiveShell
@@ -62,7 +65,7 @@ class GradeWatcher:
         cls = self._shell.user_ns.get(self._name)
         has_changed = isinstance(cls, type) and self._renew(cls)
         if has_changed:
-            static_image.show(self._bundle, self._place, update=True)
+            static_image.show(self._output(), self._place, update=True)
         for view in list(OPEN_VIEWS):
             view.follow_grade(self._name, self._failed, restart=has_changed and self._source is not None)
 
@@ -97,4 +100,9 @@ class GradeWatcher:
         return str(self._bundle["text/plain"])
 
     def _ipython_display_(self) -> None:
-        static_image.show(self._bundle, self._place)
+        self._first_text = self._bundle["text/plain"]
+        static_image.show(self._output(), self._place)
+
+    def _output(self) -> dict[str, str]:
+        """Return the cell's output. Only its HTML is rewritten, because nbval does not follow updates."""
+        return {"text/plain": self._first_text, "text/html": volatile(without_formulas(self._bundle["text/html"]))}

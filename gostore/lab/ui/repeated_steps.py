@@ -1,7 +1,10 @@
-"""Selects the events of a minimized run that are worth a row in its diagram.
+"""Selects the events of a failed run that are worth a row in its diagram.
 
-Minimizing cannot remove what the nodes do of their own accord: they start, send heartbeats and retransmit. Such steps
-are drawn once. A livelock therefore appears as the steps that lead to it, and one round of its cycle.
+Nodes do much of their own accord: they start, send heartbeats and retransmit. Such steps are drawn once. A livelock
+therefore appears as the steps that lead to it, and one round of its cycle.
+
+If too many steps remain, the selection keeps those in which a bug usually shows: the first steps that take each path
+through the class's code, late messages that change their receiver, and the nearest causes of the failure.
 
 Events are identified by ``id()`` here, because ``Event.id`` repeats after a restart.
 """
@@ -10,36 +13,58 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from gostore.core.events import Event
 from gostore.protocol.state_observer import TIMERS
+from gostore.trace.export import TESTBED
+from gostore.viz.spacetime.event_selection import select_explanation
+from gostore.viz.spacetime.labels import label_of
+from gostore.viz.spacetime.model import EVENTS_LIMIT
 from gostore.viz.spacetime.run import Run
 from gostore.viz.spacetime.timeline import Row
 
 CAUSES_MAX: Final = 2
 """The most repeated steps that are drawn to explain one message: a heartbeat, and the reply to it."""
 
+LATE_WEIGHT: Final = 4
+"""This many times more late messages that change their receiver are drawn than steps of another kind."""
+
 _NUMBERS: Final = frozenset({"message", "operation", "bytes"})
 """The fields in which the events of equal steps may differ."""
 
 
-def select_events(run: Run, rows_max: int) -> list[Event]:
-    """Return the nodes' events up to the run's last fact, without idle nodes and repetitions.
+class Selection(NamedTuple):
+    """The events to draw. With ``has_all_new_steps``, the other steps are idle or repeat one of these."""
+
+    events: list[Event]
+    has_all_new_steps: bool
+
+
+def select_events(run: Run, end_s: float, whole_max: int, rows_max: int) -> Selection:
+    """Return the nodes' events up to ``end_s``. If they are more than ``whole_max``, leave out idle and repeated steps.
 
     If more than ``rows_max`` remain, steps that merely resemble earlier ones are left out too.
     """
-    end_s = max((fact.time_s for fact in run.facts), default=float("inf"))
-    active = _active_nodes(run)
-    steps = [row for row in run.rows if row.node in active and row.time_s <= end_s and row.kind != "drop"]
-    new = _with_causes(run, _new_steps(run, steps))
-    events = [event for step in steps if step in new for event in step.events if event.kind != "node_stopped"]
-    events = _without_repeated_losses(run, events)
-    if len(events) > rows_max:
-        events = _first_of_each_kind(run, events, rows_max)
+    steps = [row for row in run.rows if row.node != TESTBED and row.time_s <= end_s and row.kind != "drop"]
+    events = _events_of(steps)
+    if len(events) > whole_max:
+        active = _active_nodes(run)
+        steps = [step for step in steps if step.node in active]
+        new = _with_causes(run, _new_steps(run, steps))
+        steps = [step for step in steps if step in new]
+        events = _without_repeated_losses(run, _events_of(steps))
+    has_all_new_steps = len(events) <= rows_max
+    if not has_all_new_steps:
+        events = _most_telling(run, steps, events, rows_max)
     drawn = set(map(id, events))
     drops = (event for event in run.causality.events if event.kind == "drop" and event.time_s <= end_s)
-    return [*events, *(drop for drop in drops if id(run.causality.cause(drop)) in drawn)]
+    events += [drop for drop in drops if id(run.causality.cause(drop)) in drawn]
+    return Selection(events[-EVENTS_LIMIT:], has_all_new_steps)
+
+
+def _events_of(steps: Sequence[Row]) -> list[Event]:
+    return [event for step in steps for event in step.events if event.kind != "node_stopped"]
 
 
 def sends_with(run: Run, *outcomes: str) -> set[int]:
@@ -57,7 +82,7 @@ def _active_nodes(run: Run) -> set[str]:
 
 def _new_steps(run: Run, steps: Sequence[Row]) -> set[Row]:
     """Return the steps with a fact or a lasting effect, and those that a node has not taken in its present state."""
-    changing = {change.input for change in run.history.changes if any(name != TIMERS for name, *_ in change.splices)}
+    changing = _changing_inputs(run)
     taken: dict[str, set[Hashable]] = {step.node: set() for step in steps}
     new = {run.rows[run.row_of(fact)] for fact in run.facts}
     for step in steps:
@@ -68,6 +93,11 @@ def _new_steps(run: Run, steps: Sequence[Row]) -> set[Row]:
             taken[step.node].add(signature)
             new.add(step)
     return new
+
+
+def _changing_inputs(run: Run) -> set[int]:
+    """Return the indexes of the inputs that have changed an attribute of their node."""
+    return {change.input for change in run.history.changes if any(name != TIMERS for name, *_ in change.splices)}
 
 
 def _signature(run: Run, event: Event) -> Hashable:
@@ -92,25 +122,60 @@ def _without_repeated_losses(run: Run, events: Sequence[Event]) -> list[Event]:
     return list(first.values())
 
 
-def _first_of_each_kind(run: Run, events: Sequence[Event], rows_max: int) -> list[Event]:
-    """Keep the facts, the starts, and as many of the first events of each kind as fit, with the sends of messages.
+def _most_telling(run: Run, steps: Sequence[Row], events: Sequence[Event], rows_max: int) -> list[Event]:
+    """Return about ``rows_max`` of the events, with the send of each message that arrives."""
+    ranks = _ranks(run, steps)
+    kept: set[int] = set()
+    if run.facts:
+        kept.update(map(id, select_explanation(run.causality, run.facts, rows_max // 4)))
+    candidates = set(map(id, events))
+    for step in sorted(steps, key=ranks.__getitem__):
+        if len(kept & candidates) >= rows_max:
+            break
+        # Of a broadcast, one send shows the message. Others are drawn if their arrival is.
+        first_sends = {label_of(event): event for event in reversed(step.events) if event.kind == "send"}
+        for event in step.events:
+            if event.kind != "send" or event is first_sends[label_of(event)]:
+                kept.add(id(event))
+                candidates.add(id(event))
+            if event.kind == "recv":
+                kept.add(id(run.causality.cause(event)))
+    return [event for event in _events_of(run.rows) if id(event) in kept and event.kind not in ("drop", "fault")]
 
-    The kind of an event includes the input that has caused it, so a rare step stays however late it comes.
+
+def _ranks(run: Run, steps: Sequence[Row]) -> dict[Row, int]:
+    """Return for each step how many earlier ones were of its kind, on any node. The lowest ranks are drawn first.
+
+    A step's kind is its input, the lines that it runs, the attributes that it changes, and whether it is a late
+    message that changes some. A rare step therefore stays however late it comes.
     """
-    inputs: dict[str, Hashable] = {}
+    changes = {change.input: change for change in run.history.changes}
+    changing = _changing_inputs(run)
+    late = _late_arrivals(run)
     counts: Counter[Hashable] = Counter()
-    ranks = {id(fact): 0 for fact in run.facts}
-    for event in events:
-        data = event.data
-        kind = event.kind, data.get("from") or data.get("to"), data.get("function") or data.get("name"), data.get("ok")
-        if event.kind in ("recv", "request"):
-            inputs[event.node] = kind
-        if event.kind == "node_started":
-            ranks[id(event)] = 0
-        elif event.kind != "send":
-            counts[step := (event.node, inputs.get(event.node), kind)] += 1
-            rank = ranks.setdefault(id(event), counts[step])
-            if event.kind == "recv" and (send := run.causality.cause(event)) is not None:
-                ranks[id(send)] = min(rank, ranks.get(id(send), rank))
-    limit = max(2, min(sorted(ranks.values())[rows_max:], default=len(events)))
-    return [event for event in events if ranks.get(id(event), limit) < limit]
+    ranks = {}
+    for step in steps:
+        change = changes.get(step.input)
+        path = () if change is None else (frozenset(change.lines), frozenset(name for name, *_ in change.splices))
+        effects = frozenset((event.kind, event.data.get("function") or event.data.get("name")) for event in step.events)
+        is_late_change = step.input in changing and any(id(event) in late for event in step.events)
+        kind = step.kind, path, effects, is_late_change
+        ranks[step] = counts[kind] // LATE_WEIGHT if is_late_change else counts[kind]
+        if step.kind == "node_started":
+            ranks[step] = 0
+        counts[kind] += 1
+    return ranks
+
+
+def _late_arrivals(run: Run) -> set[int]:
+    """Return the ``id()`` of each arrival of a message that a later one to the same node has overtaken."""
+    newest_s: dict[str, float] = {}
+    late = set()
+    for event in run.causality.events:
+        if event.kind == "recv" and (send := run.causality.cause(event)) is not None:
+            # Messages of different senders overtake each other all the time, unless the delay is considerable.
+            overtaken_by_s = newest_s.get(event.node, send.time_s) - send.time_s
+            if overtaken_by_s > (event.time_s - send.time_s) / 2:
+                late.add(id(event))
+            newest_s[event.node] = max(send.time_s, newest_s.get(event.node, send.time_s))
+    return late

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.faults.injector import CHANCES
+from gostore.protocol.state_outline import compact_text
 from gostore.viz.cluster.view_model import format_bytes
 
 GROUP_NAMES_MAX: Final = 12
@@ -17,6 +18,17 @@ def fault_words(data: Mapping[str, Any]) -> str:
     if (words := _WORDS.get(kind)) is not None:
         return words(arguments)
     return " ".join([kind.replace("_", " "), *(f"{name} {value}" for name, value in arguments.items())])
+
+
+def weight_text(attributes: Mapping[str, Any]) -> str:
+    """Return the label of a link with these edge attributes: its ``weight`` or ``cost``, or ""."""
+    return next((compact_text(attributes[name]) for name in ("weight", "cost") if name in attributes), "")
+
+
+def _add_link(arguments: Mapping[str, Any]) -> str:
+    link = f"the link from {arguments['source']} to {arguments['target']}"
+    attributes = [f"{name} {compact_text(value)}" for name, value in arguments.get("attributes", {}).items()]
+    return f"{link} now has {', '.join(attributes)}" if attributes else f"{link} is added"
 
 
 def _partition(arguments: Mapping[str, Any]) -> str:
@@ -96,7 +108,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "partition": _partition,
     "fail_link": "the link from {source} to {target} fails".format_map,
     "restore_link": "the link from {source} to {target} works again".format_map,
-    "add_link": "the link from {source} to {target} is added or changed".format_map,
+    "add_link": _add_link,
     "isolate": _isolate,
     "heal": _heal,
     "delay": _delay,

@@ -21,6 +21,7 @@ The snapshot (``testbed.snapshot()``) is a dictionary of JSON values:
                       ``rest``, ``pid``, ``shards`` (those it leads), ``shards_held``, ``chunks``, ``bytes``,
                       ``counters`` (cumulative) and ``life`` (the state of its process, as the testbed knows it)
 ``arcs``              ``[start, end, owners]``: tokens as 16 hex digits, start <= token < end, and the preference list
+``former_tokens``     where the nodes that have lost their tokens had the first one, so that they keep their places
 ``replication``       the shards' replication policy: ``raft`` or a teaching mode; ``None`` until a node has reported it
 ``groups``            the consensus groups, ``masters`` first, then the shards by number; see below
 ``links``             the links with a fault: ``from``, ``to``, ``blocked``, ``drop``, ``delay_s``; also ``rates``
@@ -64,6 +65,9 @@ TOKENS: Final = 1 << 64
 ROTATIONS_MAX: Final = 64
 """The number of arrangements of a partition's sides that are tried, to move the fewest nodes."""
 
+NAMED_TOKENS_MAX: Final = 24
+"""Up to this many tokens are named on the ring, and the nodes then stand in the order of their first tokens."""
+
 CLASSROOM: Final = "classroom"
 """The name of the cluster of ``gs.classroom``. Each notebook of a class has learned of its nodes in another order."""
 
@@ -82,9 +86,9 @@ class ClusterGraph:
         self._edges: dict[tuple[str, str], dict[str, Any]] = {}
         nodes: Sequence[Mapping[str, Any]] = snapshot["nodes"]
         shares, pairs = _shares(snapshot.get("arcs", ()))
-        positions = dict(
-            zip(order_around_ring([node["name"] for node in nodes], sides), circle(len(nodes)), strict=True)
-        )
+        turns = {**snapshot.get("former_tokens", {}), **first_tokens(snapshot)}
+        order = _order_by_tokens([node["name"] for node in nodes], turns)
+        positions = dict(zip(order_around_ring(order, sides), circle(len(nodes)), strict=True))
         styles = node_identities([node["name"] for node in nodes], by_name=snapshot.get("name") == CLASSROOM)
         for node, (color, texture) in zip(nodes, styles, strict=True):
             name = node["name"]
@@ -116,9 +120,9 @@ def graph_of(snapshot: Mapping[str, Any], *, plain: bool = False) -> nx.DiGraph:
     """Convert a cluster snapshot to a directed networkx graph.
 
     Each node has the snapshot's fields and these attributes: ``color`` (``#rrggbb``); ``texture`` (a number, 0 for
-    none); ``pos`` (x, y in -1..1 with y downwards; the first node is at the top, the others follow clockwise, and the
-    nodes on one side of a partition are adjacent); ``look`` (a value of :data:`gostore.viz.cluster.state.LOOKS`); and
-    ``share`` (the fraction of the ring of which it is the first owner, 0..1).
+    none); ``pos`` (x, y in -1..1 with y downwards; clockwise in launch order or, if there are few tokens, in theirs;
+    the nodes on one side of a partition are adjacent); ``look`` (a value of :data:`gostore.viz.cluster.state.LOOKS`);
+    and ``share`` (the fraction of the ring of which it is the first owner, 0..1).
 
     An edge a -> b has the snapshot's data on the link a -> b, and ``share``: the fraction of the ring of which a is the
     first owner and b a replica. ``graph.graph`` holds the rest of the snapshot, and ``sides``
@@ -145,11 +149,33 @@ def circle(count: int) -> list[tuple[float, float]]:
     return [(math.sin(turn), -math.cos(turn)) for turn in turns]
 
 
+def first_tokens(snapshot: Mapping[str, Any]) -> dict[str, float]:
+    """Return the position of each node's first token in turns, or nothing if the tokens are too many to be named."""
+    arcs = [arc for arc in snapshot.get("arcs", ()) if int(arc[1], 16) % TOKENS]  # no token ends the arc at the top
+    if len(arcs) > NAMED_TOKENS_MAX:
+        return {}
+    tokens = sorted(((turn_of(end), owners[0]) for _, end, owners in arcs if owners), reverse=True)
+    return {node: turn for turn, node in tokens}
+
+
+def _order_by_tokens(names: list[str], turns: Mapping[str, float]) -> list[str]:
+    """Return the nodes in the order of their tokens, beginning so that evenly spaced nodes are close to them."""
+    if not turns:
+        return names
+    order = sorted(names, key=lambda name: turns.get(name, 1.0))
+
+    def distance(rotated: list[str]) -> float:
+        gaps = ((turns[name] - slot / len(names)) % 1 for slot, name in enumerate(rotated) if name in turns)
+        return sum(min(gap, 1 - gap) ** 2 for gap in gaps)
+
+    return min((order[start:] + order[:start] for start in range(len(order))), key=distance)
+
+
 def order_around_ring(names: Sequence[str], sides: Sequence[PartitionSide]) -> list[str]:
     """Return the order in which to draw the nodes around the token ring, clockwise from the top.
 
-    This is the launch order, unless the network is partitioned. The nodes of each side are then made adjacent, so that
-    one boundary can enclose them. Nodes that are down or paused belong to no side and keep their positions.
+    This is the order of ``names``, unless the network is partitioned. The nodes of each side are then made adjacent,
+    so that one boundary can enclose them. Nodes that are down or paused belong to no side and keep their positions.
     """
     group_of = {name: i for i, side in enumerate(sides) for name in side.nodes}
     order = [name for name in names if name in group_of]

@@ -47,7 +47,7 @@ def draw_protocol(
     for start, width in picture["walls"]:
         rim = [cmath.rect(1, math.tau * (start + width * part / 24 - 0.25)) for part in range(25)]
         wall = [project(point) for point in (1.3 * rim[0], *(point / 2 for point in rim), 1.3 * rim[-1])]
-        parts.append(_stroke([wall], DROP, 3, 'stroke-dasharray="12 7"'))
+        parts.append(line_paths([wall], DROP, 3, 'stroke-dasharray="12 7"'))
     for arrows, color in reversed(list(zip(picture["arrows"], ARROW_COLORS, strict=False))):
         width = max(0.7, min(2.0, radius / 6)) / (2 if len(arrows["pairs"]) > 2 * len(nodes) else 1)
         parts += arrow_paths([(points[a], points[b]) for a, b in arrows["pairs"]], radius, color, width)
@@ -68,7 +68,7 @@ def _timers(timers: Mapping[str, Sequence[Any]], points: Mapping[str, complex], 
             angle = math.tau * min(left_s / (full_s or 1), 1)
             reach = radius * (1.14 + 0.12 * number)
             arc = [points[node] + cmath.rect(reach, angle * part / 24 - math.pi / 2) for part in range(25)]
-            yield _stroke([arc], GONE if number else MUTED, radius * (0.06 if number else 0.1))
+            yield line_paths([arc], GONE if number else MUTED, radius * (0.06 if number else 0.1))
 
 
 def _messages(
@@ -125,14 +125,15 @@ def _path(lines: Iterable[Sequence[complex]]) -> str:
     return "".join("M" + "L".join(f"{point.real:.1f} {point.imag:.1f}" for point in line) for line in lines)
 
 
-def _stroke(lines: Iterable[Sequence[complex]], color: str, width: float, more: str = "") -> str:
+def line_paths(lines: Iterable[Sequence[complex]], color: str, width: float, more: str = "") -> str:
+    """Return one element that draws these polylines, with the further attributes ``more``."""
     path = _path(lines)
     return path and f'<path d="{path}" fill="none" stroke="{color}" stroke-width="{width:.2g}" {more}/>'
 
 
 def cross_paths(points: Iterable[complex]) -> str:
     """Return a cross at each point, which marks a fault."""
-    return _stroke([(at - arm, at + arm) for at in points for arm in (4 + 4j, 4 - 4j)], DROP, 2)
+    return line_paths([(at - arm, at + arm) for at in points for arm in (4 + 4j, 4 - 4j)], DROP, 2)
 
 
 def arrow_paths(segments: Iterable[Segment], radius: float, color: str, width: float) -> list[str]:
@@ -143,7 +144,7 @@ def arrow_paths(segments: Iterable[Segment], radius: float, color: str, width: f
         tip = end - unit * (radius + 1)
         shafts.append((start, tip - unit * size))
         heads.append((tip, tip - unit * size * (1 + 0.42j), tip - unit * size * (1 - 0.42j), tip))
-    return [_stroke(shafts, color, width), f'<path d="{_path(heads)}" fill="{color}"/>'] if heads else []
+    return [line_paths(shafts, color, width), f'<path d="{_path(heads)}" fill="{color}"/>'] if heads else []
 
 
 def _links(
@@ -152,15 +153,15 @@ def _links(
     links = [link for link in topology["links"] if link[0] in points and link[1] in points] if topology else []
     working = [(points[a], points[b]) for a, b, has_failed, _ in links if not has_failed]
     if topology is None:
-        yield _stroke(combinations(points.values(), 2) if len(points) <= MESH_MAX else (), LINE, 1)
+        yield line_paths(combinations(points.values(), 2) if len(points) <= MESH_MAX else (), LINE, 1)
     elif topology["directed"]:
         yield from arrow_paths(working, radius, GONE, min(1.0, radius / 8))
     else:
-        yield _stroke(working, GONE, max(0.15, min(0.8, 6 / math.sqrt(len(working) or 1))))
+        yield line_paths(working, GONE, max(0.15, min(0.8, 6 / math.sqrt(len(working) or 1))))
     faulty = [link for link in picture["links"] if link["look"] == "slow" or not picture["walls"]]
     failed = [(points[a], points[b]) for a, b, has_failed, _ in links if has_failed]
     segments = [*failed, *((points[link["a"]], points[link["b"]]) for link in faulty)]
-    yield _stroke(segments, DROP, 1.5, 'stroke-dasharray="2 4"')
+    yield line_paths(segments, DROP, 1.5, 'stroke-dasharray="2 4"')
     crosses = [(a + b) / 2 for a, b in failed]
     crosses += [0.4 * points[link["a"]] + 0.6 * points[link["b"]] for link in faulty if link["look"] == "blocked"]
     yield cross_paths(crosses)

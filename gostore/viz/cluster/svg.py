@@ -17,6 +17,7 @@ from gostore.protocol.values import short
 from gostore.viz.cluster.animation import Moment, animate_frames
 from gostore.viz.cluster.message_svg import draw_pulses, draw_walkthrough, walkthrough_places
 from gostore.viz.cluster.protocol_svg import draw_protocol
+from gostore.viz.cluster.ring_svg import NAMES_PX, RingAnnotations, rank_badge
 from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
@@ -96,20 +97,47 @@ def _moment(
         places = walkthrough_places(walkthrough, picture, MIDDLE, RING_PX / 2)
         parts = [*draw_walkthrough(walkthrough, places), *_nodes(picture, places, stable=stable, has_ring=False)]
     else:
-        # With many nodes the names are outside the ring, so shrink it to make space.
-        radius = RING_PX / 2 - (18 if len(picture["nodes"]) >= ON_RING_MIN else 0)
-        positions = node_places(picture, MIDDLE, radius, ringed=bool(ring and ring["arcs"]))
-        parts = _ring(ring, picture, MIDDLE, radius)
-        parts += _links(picture, positions)
-        parts += _walls(picture, MIDDLE, radius, positions)
-        parts += _replica_marks(picture["mark"], radius, positions) if picture.get("mark") else []
-        parts += draw_walkthrough(walkthrough, positions) if walkthrough else draw_pulses(pulses, positions)
-        parts += _nodes(picture, positions, stable=stable)
+        parts = _ring_stage(picture, ring, stable, pulses, walkthrough)
     if stable or picture["mode"] != "cluster":
         return "".join([text_at(MARGIN_PX, 30, caption, size=15, weight=600), *parts])
     parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, caption, color=MUTED, size=11))
     parts += _side(picture, RING_PX + 2 * MARGIN_PX + 8)
     return f'{_headline(picture, walkthrough)}<g transform="translate(0 {HEADLINE_PX})">{"".join(parts)}</g>'
+
+
+def _ring_stage(
+    picture: Picture,
+    ring: Mapping[str, Any],
+    stable: bool,
+    pulses: Sequence[Sequence[Any]],
+    walkthrough: Mapping[str, Any] | None,
+) -> list[str]:
+    """Return the store's ring and nodes, or those of a graph."""
+    radius = RING_PX / 2
+    # Names outside the ring need room: those of many nodes, or of a few tokens.
+    if len(picture["nodes"]) >= ON_RING_MIN:
+        radius -= 18
+    elif ring.get("tokens"):
+        radius -= NAMES_PX
+    positions = node_places(picture, MIDDLE, radius, ringed=bool(ring and ring["arcs"]))
+    colors = {node["id"]: node["color"] for node in picture["nodes"]}
+    annotations = RingAnnotations(complex(*MIDDLE), radius - BAND_PX, radius, colors)
+    mark = picture.get("mark") or {}
+    parts = [*_ring(ring, picture, MIDDLE, radius), *annotations.tokens(ring)]
+    parts += _links(picture, positions)
+    parts += _walls(picture, MIDDLE, radius, positions)
+    parts += _replica_marks(mark, radius, positions) if mark else []
+    parts += draw_walkthrough(walkthrough, positions) if walkthrough else draw_pulses(pulses, positions)
+    if mark.get("walk") and not walkthrough:
+        parts += [*annotations.walk(mark["walk"]), *annotations.strip(mark["walk"])]
+    parts += _nodes(picture, positions, stable=stable)
+    for rank, name in enumerate(mark.get("ranks", ()), 1):
+        if name in mark["owners"] and name in positions:
+            x, y, disc = positions[name]
+            parts.append(rank_badge(complex(x + 0.8 * disc, y - 0.8 * disc), rank))
+    if joined := ring.get("joined"):
+        parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 8, short(joined["words"], 80), size=11))
+    return parts
 
 
 def _headline(picture: Picture, walkthrough: Mapping[str, Any] | None) -> str:
@@ -136,7 +164,8 @@ def _replica_marks(
     for tick in mark["ticks"]:
         (x1, y1), (x2, y2) = _at(MIDDLE, radius - BAND_PX - 5, tick["turn"]), _at(MIDDLE, radius + 5, tick["turn"])
         out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{INK}" stroke-width="3"/>')
-        for x, y, _ in (places[name] for name in tick["owners"] if tick["main"] and name in places):
+        has_threads = tick["main"] and not mark.get("walk")
+        for x, y, _ in (places[name] for name in tick["owners"] if has_threads and name in places):
             out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x:.1f} {y:.1f}" stroke="{INK}" stroke-dasharray="2 4"/>')
     for name, (x, y, disc) in places.items():
         if name in (mark["owners"] or ()):
@@ -361,22 +390,26 @@ def draw_log(table: Mapping[str, Any], x: float, y: float, columns: int) -> tupl
     out = [text_at(x, y + 22, table["name"], size=13, weight=600)]
     out.append(text_at(x + 9 * len(table["name"]) + 8, y + 22, table["note"], size=11, color=MUTED))
     y += 37
+    # A few columns share the room of all.
+    pitch = 46 * min(columns / max(len(table["columns"][-columns:]), 1), 4)
     for column, position in enumerate(table["columns"][-columns:]):
         text, color = (f"≠ {position}", TROUBLE) if position in table["conflicts"] else (str(position), MUTED)
-        out.append(text_at(x + 72 + 46 * column, y, text, size=11, color=color, anchor="middle"))
+        out.append(text_at(x + 49 + pitch * (column + 0.5), y, text, size=11, color=color, anchor="middle"))
     for node, cells in table["rows"]:
         y += 17
         out.append(text_at(x, y, short(node, 7), size=11))
-        out += [_log_cell(x + 50 + 46 * column, y, *cell) for column, cell in enumerate(cells[-columns:]) if cell]
+        for column, cell in enumerate(cells[-columns:]):
+            if cell:
+                out.append(_log_cell(x + 50 + pitch * column, y, pitch - 2, *cell))
     return out, y
 
 
-def _log_cell(x: float, y: float, term: str, text: str, color: int, is_filled: bool) -> str:
+def _log_cell(x: float, y: float, width: float, term: str, text: str, color: int, is_filled: bool) -> str:
     tint = TYPE_COLORS["light"][color]
     fill = tint if is_filled else PAPER
-    box = f'<rect x="{x:g}" y="{y - 11:g}" width="44" height="15" fill="{fill}" stroke="{tint}"/>'
-    words = short(f"{term} {text}".strip(), 6)
-    return box + text_at(x + 22, y, words, size=11, color=PAPER if is_filled else INK, anchor="middle")
+    box = f'<rect x="{x:g}" y="{y - 11:g}" width="{width:.4g}" height="15" fill="{fill}" stroke="{tint}"/>'
+    words = short(f"{term} {text}".strip(), int(width / 7))
+    return box + text_at(x + width / 2, y, words, size=11, color=PAPER if is_filled else INK, anchor="middle")
 
 
 def _stroke_px(look: str, radius: float, *, woven: bool) -> float:

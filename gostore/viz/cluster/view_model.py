@@ -3,7 +3,8 @@
 A *picture* is a dictionary of JSON values that is ready to draw: names, labels, colours, and coordinates in -1..1. The
 front end formats nothing and knows nothing about clusters. The *ring* is separate, because it is large and changes only
 with the epoch: ``{"owners": [id...], "arcs": [[start, width, first, second...]...]}``, with positions as fractions of a
-turn and owners as indices. Ring tokens are not passed on, as JavaScript's numbers cannot hold 64-bit integers.
+turn and owners as indices. :mod:`gostore.viz.cluster.ring_annotations` adds ``tokens`` and ``joined``.
+Ring tokens are not passed on, as JavaScript's numbers cannot hold 64-bit integers.
 """
 
 from __future__ import annotations
@@ -28,7 +29,9 @@ from gostore.viz.cluster.raft_panel import (
     terms_led,
 )
 from gostore.viz.cluster.recent_events import RecentEvents, format_clock
+from gostore.viz.cluster.ring_annotations import named_tokens
 from gostore.viz.cluster.state import LOOKS, DisplayState, moment_of
+from gostore.viz.cluster.stress_layout import stress_layout
 from gostore.viz.cluster.tree_layout import row_positions, rows_by_hop
 from gostore.viz.palette import OKABE_ITO, colors
 
@@ -57,7 +60,10 @@ def ring_of(graph: nx.DiGraph | ClusterGraph) -> dict[str, Any]:
         known = [index[name] for name in names if name in index]
         if known:
             arcs.append([round(turn_of(start), 7), round(width_of(start, end), 7), *known])
-    return {"owners": owners, "arcs": arcs}
+    ring = {"owners": owners, "arcs": arcs}
+    if tokens := named_tokens(arcs, owners):
+        return ring | {"tokens": tokens}
+    return ring
 
 
 def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None = None) -> Picture:
@@ -107,9 +113,9 @@ def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> 
     (x, y). All others are listed when the node is selected. The edge attributes are ``color``, ``width`` (pixels),
     ``label`` and ``dashed``.
 
-    The layout ``ring`` puts the nodes on a circle in their order, and ``spring`` is networkx's force layout with a
-    fixed seed. ``tree`` has a row for each hop from the nodes without an incoming edge, or else from the first node.
-    ``auto`` uses the nodes' ``pos`` if all have one, otherwise ``ring`` for up to eight nodes, otherwise
+    The layout ``ring`` puts the nodes on a circle in their order, and in ``spring`` their distances follow the
+    hops between them. ``tree`` has a row for each hop from the nodes without an incoming edge, or else from the first
+    node. ``auto`` uses the nodes' ``pos`` if all have one, otherwise ``ring`` for up to eight nodes, otherwise
     ``spring``. Raises ``ValueError`` for any other layout.
     """
     names = list(graph)
@@ -328,10 +334,9 @@ def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple
         return _tree_positions(graph, names), True
     if layout == "ring" or (layout == "auto" and len(names) <= 8) or len(names) < 2:
         return circle(len(names)), False
-    import networkx as nx
-
-    spring = nx.spring_layout(graph, seed=1, k=1.6 / math.sqrt(len(names)))
-    xs, ys = ([float(spring[name][axis]) for name in names] for axis in (0, 1))
+    ids = node_ids(names)
+    spring = stress_layout(list(ids.values()), [(ids[a], ids[b]) for a, b, *_ in graph.edges])
+    xs, ys = ([spring[ids[name]][axis] for name in names] for axis in (0, 1))
     return list(zip(_spread(xs), _spread(ys), strict=True)), True
 
 

@@ -12,12 +12,14 @@ from typing import TYPE_CHECKING, Any, Final
 import traitlets
 
 from gostore.core.errors import GoStoreError
+from gostore.core.notebook_markup import without_formulas
 from gostore.system.files.output_files import FileKind, write_output
 from gostore.system.gc_tuning import collection_paused
 from gostore.viz.assets import build_widget_module
 from gostore.viz.debugger.document import Document, packed
 from gostore.viz.spacetime.open_debuggers import forget_debugger
-from gostore.viz.static_image import live_image
+from gostore.viz.spacetime.svg import stacked_svg
+from gostore.viz.static_image import image, live_image
 from gostore.viz.svg_colors import printable
 from gostore.viz.widget_base import FallbackWidget
 
@@ -49,7 +51,7 @@ PAGE: Final = """<!doctype html>
 <style>body {{ margin: 0; }}
 {style}</style>
 <body>
-<div id="debugger"><noscript>{still}</noscript></div>
+{panels}<div id="debugger"><noscript>{still}</noscript></div>
 <script type="module">
 {script}
 showPage("{data}", document.getElementById("debugger"));
@@ -97,12 +99,16 @@ class DebuggerWidget(FallbackWidget):
         if not self._is_full_screen:  # rewriting the cell's output would end the full screen
             super()._keep()
 
+    def _panels_html(self) -> str:
+        """Return the figures that stand above the debugger, such as the graph of the run."""
+        return ""
+
     def html(self) -> str:
         """Return the debugger as one HTML page that needs neither a kernel nor a network."""
         script, style = str(self._esm), str(self._css)
         return PAGE.format(
             title=escape(printable(self.title)), style=style, script=script, still=self.space_time().image(),
-            data=packed(self.document(is_complete=True) | {"offline": True}),
+            data=packed(self.document(is_complete=True) | {"offline": True}), panels=self._panels_html(),
         )  # fmt: skip
 
     def save(self, path: str | Path) -> Path:
@@ -211,7 +217,24 @@ class Debugger(DebuggerWidget):
         super().close()
 
     def still(self) -> str:
-        return live_image(self.place, self.svg, f"{self._diagram.title}. {self._diagram.note}")
+        diagram = self._diagram
+        about = f"{diagram.title}. {diagram.note}"
+        if not diagram.panels:
+            return live_image(self.place, self.svg, about)
+        # The debugger replaces only the rows, so the panels stay in sight above it.
+        return self._panels_html() + live_image(self.place, replace(diagram, panels=()).svg(), about)
+
+    def _panels_html(self) -> str:
+        panels = self._diagram.panels
+        words = "\n".join(panel.text for panel in panels)
+        return without_formulas(image(stacked_svg(panels, words), words)) if panels else ""
+
+    def stored_html(self) -> str:
+        """Return :meth:`still`. That of a simulated run is the same each time, so nbval can compare it."""
+        return super().stored_html() if self._run.is_real else self.still()
+
+    def _text(self) -> str:
+        return "<Space-time diagram of real processes>" if self._run.is_real else repr(self)
 
     def __repr__(self) -> str:
         return repr(self._diagram)

@@ -7,6 +7,7 @@ from typing import Any
 
 import traitlets
 
+from gostore.core.notebook_markup import volatile
 from gostore.viz.assets import script, style
 from gostore.viz.cluster.svg import picture_alt_text, svg_of
 from gostore.viz.film.captions import Position
@@ -53,7 +54,7 @@ class PictureView(FallbackWidget):
 
     def _exported_svg(self) -> str:
         frame = self._shot().frame
-        return svg_of(frame.picture, frame.ring, stable=True)
+        return volatile(svg_of(frame.picture, frame.ring, stable=True))
 
     def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
         bundle = super()._repr_mimebundle_(**kwargs)

@@ -160,7 +160,7 @@ def _novelty(frames: Sequence[Frame]) -> list[int]:
         picture = frame.picture
         words = {picture.get("caption", ""), *(node["state"] for node in picture["nodes"])}
         if picture["mark"]:
-            words.add(picture["mark"]["name"])
+            words.add(picture["mark"].get("name", ""))
         ranks.append(int(not words <= seen))
         seen |= words
     return ranks

@@ -29,8 +29,9 @@ from gostore.core.hlc import stamp_wall_ms
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.rerun import Rerun
 from gostore.testbed.protocol_cluster import ProtocolCluster
-from gostore.viz.cluster.networkx_graph import ClusterGraph
+from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
+from gostore.viz.cluster.ring_annotations import joined_keys
 from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
 from gostore.viz.film.frames import Film, frame_signature
 from gostore.viz.live.cell_tracker import CellTracker
@@ -122,6 +123,8 @@ class LiveViewController(Following, Filming):
         self._mark: dict[str, Any] | None = None
         self._locator: Callable[[], dict[str, Any]] | None = None
         self._note = ""
+        self._former_tokens: dict[str, float] = {}
+        self._last_ring: dict[str, Any] = {"owners": [], "arcs": []}
         self._ended = False
         self._visibility: dict[str, tuple[bool, float]] = {}
         """Maps the id of each displayed copy of the view to (whether it is visible, time of its last report)."""
@@ -455,14 +458,15 @@ class LiveViewController(Following, Filming):
             self._navigator.close()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
-        graph = ClusterGraph({**self._snapshot, "below": self._gauges.below})
+        self._former_tokens |= first_tokens(self._snapshot)
+        graph = ClusterGraph({**self._snapshot, "below": self._gauges.below, "former_tokens": self._former_tokens})
         if self._past_event_count != self._event_count:
             with self._counting:
                 events, self._past_event_count = list(self._recent_events), self._event_count
             self._past = RecentEvents(events, started_ms=self._snapshot.get("started_ms") or 0)
         picture = cluster_picture(graph, self._past)
-        picture["mark"], picture["note"] = shown_mark(self._mark, picture), self._note
-        changes, ring = [], ring_of(graph)
+        changes, ring = [], self._with_joined_keys(ring_of(graph))
+        picture["mark"], picture["note"] = shown_mark(self._mark, picture, ring), self._note
         if self._protocol is not None:
             self._protocol.decorate(picture, self._snapshot)
             picture["motion"], changes = self._motion(self._protocol), self._protocol.take_changes()
@@ -492,6 +496,13 @@ class LiveViewController(Following, Filming):
             picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if is_slow else 2)
         picture["caption"] = self._film.captions.text_at(self._position(picture))
         return picture, ring
+
+    def _with_joined_keys(self, ring: dict[str, Any]) -> dict[str, Any]:
+        """Add the keys that have moved to a new node. They stay marked until the ring changes again."""
+        if ring["arcs"] != self._last_ring["arcs"]:
+            joined = joined_keys(self._last_ring, ring)
+            self._last_ring = ring if joined is None else ring | {"joined": joined}
+        return self._last_ring | ring
 
     def _draw(self) -> None:
         """Rebuild the live view's drawing data for the nodes and the token ring.

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.networkx_graph import turn_of
+from gostore.viz.cluster.ring_annotations import clockwise_walk
 
 CHUNKS_MARKED_MAX: Final = 64
 NAME_SIZE_MAX: Final = 40
@@ -45,8 +46,11 @@ def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
     return {"name": path, "owners": owners, "ranks": ranks, "ticks": ticks, "chunks": len(chunks)}
 
 
-def shown_mark(mark: Mark | None, picture: Mapping[str, Any]) -> Mark | None:
-    """Return a key's or file's token ring marker for display: with a caption (``words``), minus dead replicas."""
+def shown_mark(mark: Mark | None, picture: Mapping[str, Any], ring: Mapping[str, Any] | None = None) -> Mark | None:
+    """Return a key's or file's token ring marker for display: with a caption (``words``), minus dead replicas.
+
+    Given the ``ring``, it has the clockwise ``walk`` of the key, or of the file's first chunk.
+    """
     if mark is None:
         return None
     name = mark["name"] if len(mark["name"]) <= NAME_SIZE_MAX else f"{mark['name'][: NAME_SIZE_MAX - 1]}…"
@@ -59,7 +63,8 @@ def shown_mark(mark: Mark | None, picture: Mapping[str, Any]) -> Mark | None:
         f", in {mark['chunks']:,} chunks; the ranks shown are for the first chunk" if mark.get("chunks", 1) > 1 else ""
     )
     words = f"{name} is on {names_of(owners, len(owners))}{parts}" if owners else f"No running node holds {name}"
-    return {"words": words, "owners": owners, "ranks": mark["ranks"], "ticks": ticks}
+    walk = None if ring is None else clockwise_walk(ring, ticks[0]["turn"], mark["ranks"])
+    return {"name": name, "words": words, "owners": owners, "ranks": mark["ranks"], "ticks": ticks, "walk": walk}
 
 
 def _tick(token: str, owners: Sequence[str], *, main: bool) -> dict[str, Any]:

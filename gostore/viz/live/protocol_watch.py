@@ -35,6 +35,7 @@ from gostore.sim.quiescence import is_quiet
 from gostore.sim.rerun import Rerun
 from gostore.testbed.node_outlines import copied_objects, reported_outlines
 from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.viz.cluster.fault_labels import weight_text
 from gostore.viz.cluster.partitions import running_nodes
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.protocol_state.attribute_choice import matches
@@ -61,7 +62,7 @@ DOTS_MAX: Final = 3_000
 NODES_MAX: Final = 10_000
 LINKS_MAX: Final = 100_000
 WEIGHTS_MAX: Final = 40
-"""Up to this many links are labelled with their ``weight``."""
+"""Up to this many links are labelled with their ``weight`` or ``cost``."""
 TYPES_MAX: Final = 24
 SHOWN_FLIGHTS_MAX: Final = 20_000
 REAL_STEP_GAP_S: Final = 0.005
@@ -398,7 +399,7 @@ class ProtocolWatch:
                 raise BadRequest(f"a picture has at most {LINKS_MAX:,} links; draw a part of cluster.graph() instead")
             links = []
             for a, b, has_failed, data in edges:
-                weight = compact_text(data["weight"]) if "weight" in data and len(edges) <= WEIGHTS_MAX else ""
+                weight = weight_text(data) if len(edges) <= WEIGHTS_MAX else ""
                 links.append([*((a, b) if topology.is_directed else sorted((a, b))), has_failed, weight])
             self._links = topology, {"topology": {"directed": topology.is_directed, "links": sorted(links)}}
         return self._links[1]

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 __all__ = ["ClusterView", "GraphView", "PictureView"]
 
-NOT_LIVE: Final = "<p data-saved-view><i>Not live: this is a saved picture. Run the cell for the live view.</i></p>"
+NOT_LIVE: Final = "<p><i>Not live: this is a saved picture. Run the cell for the live view.</i></p>"
 
 
 class ClusterView(PictureView, LiveViewController):
@@ -115,9 +115,6 @@ class ClusterView(PictureView, LiveViewController):
     def still(self) -> str:
         return live(self.place, image(self._moving(), picture_alt_text(self.picture)) + NOT_LIVE)
 
-    def _exported_svg(self) -> str:
-        return super()._exported_svg().replace("<svg ", '<svg data-saved-view="" ', 1)  # see nbval_plugin
-
     def _show_debugger(self, debugger: Any) -> None:
         if not can_be_replaced():
             super()._show_debugger(debugger)
@@ -188,9 +185,11 @@ class ClusterView(PictureView, LiveViewController):
 
     def _moving(self) -> str:
         with self._drawing:
-            now = self._shot().frame
-            earlier = [frame for frame in self._film.frames if frame.position.time_s <= now.position.time_s]
-        return stored_animation([*earlier, now])
+            frames = list(self._film.frames)
+            # While an earlier step is shown, the stored animation still tells the whole run.
+            if self._navigator is None or self._navigator.rerun is None or not frames:
+                frames.append(self._shot().frame)
+        return stored_animation(frames)
 
     def close(self) -> None:
         """Stop updating the live view, and release its cluster, which keeps running. The last image stays."""

@@ -63,6 +63,7 @@ CHANGE_CHARACTERS_MAX: Final = 40
 HOLDS_LOCK: Final = "holds lock"
 
 _GENERIC: Final = frozenset({"number", "id", "name", "index", "count", "size"})
+_UNITS: Final = frozenset({"s", "ms"})
 _FILLERS: Final = frozenset({"current", "my", "id", "name", "node"})
 _IDENTIFIERS: Final = frozenset({"id", "name", "node", "peer", "member", "sender", "origin"})
 _INDEX_WORDS: Final = frozenset({"log", "last", "index"})
@@ -189,13 +190,22 @@ class AttributeChooser:
             informative = [one for one in labels if one.text not in UNSET or _weight_of(one.path) >= ESSENTIAL]
             chosen = (informative or labels[:1])[:LABELS_MAX]
             labels = sorted((one for one in fields if one in chosen), key=self._place_of)
-        labels = given.get("label", list(dict.fromkeys([*given.get("color", ()), *labels])))
+        labels = list(dict.fromkeys([*given.get("color", ()), *labels]))
+        in_key = [one for one in given.get("color", ()) if self._has_few_words(one)]
+        labels = given.get("label", [one for one in labels if one not in in_key])
         watched.update(path for paths in self.channels.values() for path in paths)
         return NodeChoice(
             role, source is not None and source.kind == "class", tuple(labels),
             tuple(_renumbered(log, fields) for log in logs[:LOGS_MAX]),
             _commit_counter(fields, logs), frozenset(watched),
         )  # fmt: skip
+
+    def _has_few_words(self, one: Field) -> bool:
+        """Return whether the key of the colours names all values of an attribute, so that a label would repeat it."""
+        evidence = self._evidence.get(one.path)
+        if evidence is None or len(evidence.texts) > VALUES_MAX:
+            return False
+        return evidence.kinds <= {"word", "enum", "flag", "none"} and evidence.kinds != {"none"}
 
     def _place_of(self, one: Field) -> tuple[int, bool]:
         """Order the chosen labels by a key that changes less often than their scores, so that they keep still."""
@@ -279,7 +289,9 @@ def _identifies_another(one: Field, node: str) -> bool:
 
 @lru_cache(maxsize=PATHS_MAX)
 def _weight_of(path: str) -> int:
-    weights = [WEIGHTS.get(word, 0) for word in words_in(path)] or [0]
+    if words_in(path) <= _UNITS:  # a unit marks a duration only after another word, as in timeout_s
+        return 0
+    weights = [WEIGHTS.get(word, 0) for word in words_in(path)]
     return min(weights) if min(weights) < 0 else max(weights)
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from gostore.protocol.state_outline import Field, compact_text
 from gostore.viz.palette import GONE, OKABE_ITO, TYPE_COLORS
-from gostore.viz.protocol_state.attribute_choice import HOLDS_LOCK, OFFICES
+from gostore.viz.protocol_state.attribute_choice import HOLDS_LOCK, OFFICES, words_in
 
 BLUE, GOLD, GREEN, PINK, SKY, _ = OKABE_ITO
 CATEGORY_COLORS: Final = (SKY, GREEN, PINK, GOLD, BLUE, "#F0E442", "#6650c8", "#8c564b", *TYPE_COLORS["dark"][8:])
@@ -36,6 +36,7 @@ NAMED_COLORS: Final = {
 VIRIDIS: Final = ("#440154", "#472d7b", "#3b528b", "#2c728e", "#21918c", "#28ae80", "#5ec962", "#addc30", "#fde725")
 """Samples of van der Walt and Smith's colour map, whose lightness grows evenly."""
 SWATCHES_MAX: Final = 8
+COLOR_WORDS: Final = frozenset({"color", "colour"})
 NOT_NUMBERS: Final = frozenset({"None", "inf", "-inf", "nan"})
 
 
@@ -56,11 +57,15 @@ class ColorScale:
         numbers = {node: one.number for node, one in fields.items() if one.number is not None}
         others = {one.text for one in fields.values() if one.number is None}
         ramp = None
-        if numbers and others <= NOT_NUMBERS:
+        # The colours of a graph colouring have no order, and a scale would make neighbours look alike.
+        are_integers = all(fields[node].kind == "integer" for node in numbers)
+        is_named_color = words_in(self.name) & COLOR_WORDS and not self.name.endswith("()")  # "color()" is a lambda
+        is_colouring = is_named_color and are_integers and len(counts) <= len(CATEGORY_COLORS)
+        if numbers and others <= NOT_NUMBERS and not is_colouring:
             self._low, self._high = min(self._low, *numbers.values()), max(self._high, *numbers.values())
             colors = dict.fromkeys(fields, GONE) | {node: self._shade(number) for node, number in numbers.items()}
             listed = sorted(others)
-            if len(counts) <= SWATCHES_MAX and all(fields[node].kind == "integer" for node in numbers):
+            if len(counts) <= SWATCHES_MAX and are_integers:
                 listed[:0] = dict.fromkeys(fields[node].text for node in sorted(numbers, key=numbers.__getitem__))
                 colors |= self._distinct_shades(numbers)
             else:

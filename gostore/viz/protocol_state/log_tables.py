@@ -1,9 +1,13 @@
-"""Aligns the logs of a protocol's nodes in tables, and marks the positions at which they differ."""
+"""Aligns the logs of a protocol's nodes in tables.
+
+Positions at which they differ are marked only in a log that the user has chosen. A list that merely looks like a log
+may differ in every correct run, for example in the votes that each node has received.
+"""
 
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.viz.cluster.headline import names_of
@@ -16,8 +20,8 @@ ROWS_MAX: Final = 12
 CELL_COLORS: Final = 7
 
 
-def log_tables(choices: Mapping[str, NodeChoice]) -> list[dict[str, Any]]:
-    """Return one table for each log, with a row for each node that has it."""
+def log_tables(choices: Mapping[str, NodeChoice], *, are_chosen: bool) -> list[dict[str, Any]]:
+    """Return one table for each log, with a row for each node that has it. Only chosen logs are compared."""
     paths = dict.fromkeys(log.path for choice in choices.values() for log in choice.logs)
     tables = []
     for path in paths:
@@ -31,7 +35,7 @@ def log_tables(choices: Mapping[str, NodeChoice]) -> list[dict[str, Any]]:
         cells = {node: log.cells for node, log in logs.items()}
         note = f"filled: position ≤ {counter}" if counter else ""
         has_gaps = any(log.text[0] == "{" for log in logs.values())
-        tables.append(_table(label_of(path), cells, counts, note, has_gaps=has_gaps))
+        tables.append(_table(label_of(path), cells, counts, note, has_gaps=has_gaps, compares=are_chosen))
     return tables
 
 
@@ -52,11 +56,12 @@ def _table(
     note: str,
     *,
     has_gaps: bool = False,
+    compares: bool = False,
 ) -> dict[str, Any]:
     """Align the last entries of the nodes' logs by position.
 
     A cell is ``[term, text, index of its colour, whether it is filled]``, or None where the node has no entry.
-    ``conflicts`` lists the positions at which two nodes, drawn or not, have different entries.
+    With ``compares``, ``conflicts`` lists the positions at which two nodes, drawn or not, have different entries.
     """
     versions: dict[int, dict[tuple[str, str], None]] = {}
     for row in cells.values():
@@ -65,7 +70,8 @@ def _table(
     columns = sorted(versions)[-COLUMNS_MAX:]
     if columns and columns[-1] - columns[0] < COLUMNS_MAX:  # there is room for the positions that no node has
         columns = list(range(columns[0], columns[-1] + 1))
-    colors = {position: _cell_colors(entries) for position, entries in versions.items()}
+    colors_of = _cell_colors if compares else _neutral_colors
+    colors = {position: colors_of(entries) for position, entries in versions.items()}
     rows = []
     for node in _drawn_nodes(cells):
         row = cells[node]
@@ -77,7 +83,7 @@ def _table(
         first = row[0][0] if row and not has_gaps else 0
         unknown = ["", "…", CELL_COLORS, False]
         rows.append([node, [entries.get(column, unknown if column < first else None) for column in columns]])
-    conflicts = sorted(position for position, entries in versions.items() if len(entries) > 1)
+    conflicts = sorted(position for position, entries in versions.items() if compares and len(entries) > 1)
     notes = [note] if note else []
     if conflicts:
         notes.append(f"≠ nodes differ at {names_of(list(map(str, conflicts)), 3)}")
@@ -100,4 +106,13 @@ def _cell_colors(entries: Iterable[tuple[str, str]]) -> dict[tuple[str, str], in
         wanted = integer_in(term) - 1 if term else zlib.crc32(text.encode(errors="replace"))
         choices = [(wanted + 3 * shift) % CELL_COLORS for shift in range(CELL_COLORS)]
         colors[term, text] = next((color for color in choices if color not in colors.values()), choices[0])
+    return colors
+
+
+def _neutral_colors(entries: Collection[tuple[str, str]]) -> dict[tuple[str, str], int]:
+    """Colour the entries of one position by their terms. Different entries without a term are grey."""
+    colors = {}
+    for term, text in entries:
+        is_ambiguous = not term and len(entries) > 1
+        colors[term, text] = CELL_COLORS if is_ambiguous else _cell_colors([(term, text)])[term, text]
     return colors

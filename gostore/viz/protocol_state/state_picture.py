@@ -151,7 +151,7 @@ class StatePicture:
             counters = [fact for fact in node["facts"] if fact[0] in ("sent", "received", "saves", "delivered")]
             node["facts"] = [["node", process], *counters]
         picture["columns"] = [names[path] for path in columns]
-        picture["logs"] = log_tables(choices)
+        picture["logs"] = log_tables(choices, are_chosen=self.encodings.names("log") is not None)
         if not picture["logs"] and self.encodings.names("log") is None:
             picture["logs"] = delivery_table(nodes)
         # The last state of a stopped cluster is its result, so it keeps its colours and arrows.

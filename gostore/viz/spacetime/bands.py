@@ -47,9 +47,19 @@ def bands_of(
     times = [event.time_s for event in rows]
     sorted_by_time = times == sorted(times)
 
-    def key(event: Event) -> tuple[float, int]:
+    row_of = {id(event): index for index, event in enumerate(rows)}
+
+    def key(event: Event) -> Place:
         """Return the key that sorts an event like the space-time diagram's rows: by time if possible, then causally."""
-        return (event.time_s if sorted_by_time else 0.0, causality.position(event))
+        position = causality.position(event)
+        if not sorted_by_time:
+            return 0.0, position
+        if id(event) in row_of:
+            return event.time_s, row_of[id(event)]
+        # An event that is not drawn goes before the first row of its instant that follows it.
+        first, end = bisect_left(times, event.time_s), bisect_right(times, event.time_s)
+        following = next((row for row in range(first, end) if causality.position(rows[row]) > position), end)
+        return event.time_s, following - 1 + (position + 1) / (len(causality.events) + 1)
 
     keys = [key(event) for event in rows]
     bands = _Bands(keys, nodes)
@@ -72,7 +82,7 @@ def fault_bands(events: Iterable[tuple[int, Event]], last: int, nodes: Sequence[
     return bands.closed
 
 
-Place = tuple[float, int]
+Place = tuple[float, float]
 
 
 def _critical_sections(
@@ -114,13 +124,13 @@ class _Bands:
     It replays all faults in order, because a fault that began before the first row may still be active.
     """
 
-    def __init__(self, keys: list[tuple[float, int]], nodes: Sequence[str]) -> None:
+    def __init__(self, keys: list[Place], nodes: Sequence[str]) -> None:
         self.closed: list[Band] = []
         self._keys = keys
         self._nodes = nodes
-        self._open: list[tuple[tuple[float, int], str, str, str, str]] = []
+        self._open: list[tuple[Place, str, str, str, str]] = []
 
-    def take(self, event: Event, at: tuple[float, int]) -> None:
+    def take(self, event: Event, at: Place) -> None:
         kind, arguments = event.data.get("fault"), event.data.get("arguments", {})
         node = event.node if event.kind == "node_started" else arguments.get("node")
         if event.kind == "node_started" or kind == "restart":
@@ -136,9 +146,7 @@ class _Bands:
                 words = describe_diagram_event(event)
                 self._open += [(at, name, look, str(kind), words) for name in affected_nodes(arguments, self._nodes)]
 
-    def close(
-        self, at: tuple[float, int], looks: Sequence[str], node: str | None = None, fault: str | None = None
-    ) -> None:
+    def close(self, at: Place, looks: Sequence[str], node: str | None = None, fault: str | None = None) -> None:
         still_open = []
         for band in self._open:
             start, name, look, kind, label = band

@@ -21,6 +21,7 @@ from typing import Any, Final
 from gostore import viz
 from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
+from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
 from gostore.protocol.layer_messages import layers_in_label
 from gostore.protocol.layer_views import HiddenLayers, Hide
@@ -30,10 +31,12 @@ from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
 from gostore.trace.journal import select_indexes
 from gostore.viz import static_image
+from gostore.viz.cluster.recent_events import DEADLY
 from gostore.viz.spacetime.bands import BOTH, Band, bands_of
 from gostore.viz.spacetime.event_selection import select_explanation
 from gostore.viz.spacetime.labels import PROTOCOL, describe_diagram_event
 from gostore.viz.spacetime.open_debuggers import close_debuggers, open_debugger
+from gostore.viz.spacetime.panels import Panel
 from gostore.viz.spacetime.run import Run
 from gostore.viz.spacetime.value_origins import ValueTracer
 
@@ -49,6 +52,7 @@ TRACED_MAX: Final = 3
 """The number of facts, counted from the last one, whose values an explanation follows back to their origins."""
 LATE: Final = "The violation is now unavoidable."
 """The label of the line below the turning point."""
+_LINK_CHANGES: Final = ("fail_link", "restore_link", "add_link")
 WIDTH_PX: Final = 720
 WIDTH_PX_MIN: Final = 480
 WIDTH_PX_MAX: Final = 2_400
@@ -95,6 +99,8 @@ class SpaceTime:
     """The rows below which a labelled line is drawn, with their labels."""
     run: Run | None = field(default=None, compare=False)
     """The run from which the rows were selected."""
+    panels: tuple[Panel, ...] = ()
+    """The figures that stand above the diagram, such as the graph of the run."""
 
     @property
     def origin_s(self) -> float:
@@ -159,9 +165,10 @@ class SpaceTime:
     def _ipython_display_(self) -> None:
         open_debugger(self)._ipython_display_()
 
+    @html_output
     def _repr_html_(self) -> str:
         """Return the static image, which the debugger replaces on screen if a kernel can serve it."""
-        return str(open_debugger(self).still()) if static_image.can_be_replaced() else self.image()
+        return str(open_debugger(self).stored_html()) if static_image.can_be_replaced() else self.image()
 
     def __repr__(self) -> str:
         return f"<{self.title}: {plural(len(self.rows), 'event')} of {plural(len(self.nodes), 'node')}>"
@@ -177,6 +184,7 @@ def space_time(
     nodes: Iterable[str] | None = None,
     categories: Iterable[str] | None = None,
     hide: Hide = None,
+    by_steps: bool = False,
     title: str = "",
     events_max: int = EVENTS_MAX,
     width_px: int = WIDTH_PX,
@@ -201,7 +209,8 @@ def space_time(
     ``violation`` lists the events that show a violation. ``too_late`` is the number, or an event, of the step that made
     it unavoidable (``found.turning_point()``). ``landmarks`` are further events to point out, each with a label. In the
     debugger, "Take over from here" calls ``branch(step)`` for a game, and ``analyse()`` finds the turning point.
-    ``states()`` returns the node states of events that do not come from a journal.
+    ``states()`` returns the node states of events that do not come from a journal. With ``by_steps``, the events
+    of each callback stay together, also if several nodes act at one instant.
 
     Raises :class:`BadRequest` for an event that is not in the journal and for values out of range.
     """
@@ -227,6 +236,8 @@ def space_time(
     shown = [e for e in shown if e.node in shown_nodes]
     note = _note(shown, total, run.origin_s, nearest=isinstance(event, Sequence))
     shown = _sort_by_time(causality, sorted([*shown, *visible], key=causality.position))
+    if by_steps:
+        shown = _if_causal(causality, sorted(shown, key=run.row_of)) or shown
     rows, row_of = _rows(causality, shown), {id(e): index for index, e in enumerate(shown)}
     marked = tuple(sorted({row_of[id(e)] for e in run.facts if id(e) in row_of}))
     faults = run.faults if categories is None or "fault" in categories else []
@@ -368,13 +379,38 @@ def _sort_by_time(causality: Causality, events: list[Event]) -> list[Event]:
             restarted_s[event.node] = event.time_s
         if restarted_s.get(event.node) == event.time_s:
             late.add(id(event))
-    by_time = sorted(events, key=lambda event: (event.time_s, id(event) in late))
-    row_of = {id(event): row for row, event in enumerate(by_time)}
-    for row, event in enumerate(by_time):
+    crashes = _crashes_after_steps(events, late)
+
+    def phase(event: Event) -> int:
+        """Order the events of one instant. A fault has no cause, so happened-before does not place it."""
+        if id(event) in late:
+            return 3
+        if event.kind == "fault":
+            if event.data["fault"] in _LINK_CHANGES:
+                return -1  # its ends react at once
+            return int((event.data["arguments"].get("node"), event.time_s) in crashes)
+        return 2 if event.kind == "drop" and (event.node, event.time_s) in crashes else 0
+
+    by_time = sorted(events, key=lambda event: (event.time_s, phase(event)))
+    return _if_causal(causality, by_time) or events
+
+
+def _if_causal(causality: Causality, events: list[Event]) -> list[Event] | None:
+    """Return the events if none of them precedes its cause, and otherwise None."""
+    row_of = {id(event): row for row, event in enumerate(events)}
+    for row, event in enumerate(events):
         cause = causality.cause(event)
         if cause is not None and row_of.get(id(cause), row - 1) >= row:
-            return events
-    return by_time
+            return None
+    return events
+
+
+def _crashes_after_steps(events: Sequence[Event], restarted: set[int]) -> set[tuple[str, float]]:
+    """Return the node and time of each crash at an instant at which its node has still acted, as in a round."""
+    faults = (event for event in events if event.kind == "fault" and event.data["fault"] in DEADLY)
+    crashes = {(event.data["arguments"].get("node"), event.time_s) for event in faults}
+    acts = (event for event in events if event.kind in ("recv", "send", "deliver") and id(event) not in restarted)
+    return crashes & {(event.node, event.time_s) for event in acts}
 
 
 def _rows(causality: Causality, events: Sequence[Event]) -> tuple[DiagramRow, ...]:
@@ -431,5 +467,5 @@ def _note(shown: Sequence[Event], total: int, origin_s: float, *, nearest: bool)
     if len(shown) >= total:
         return f"{plural(len(shown), 'event')}, {span}"
     if nearest:
-        return f"the {len(shown):,} events that explain it, of {total:,} before it, {span}"
+        return f"the {len(shown):,} nearest causes among {total:,} earlier events, {span}; the debugger has all"
     return f"the latest {len(shown):,} of {plural(total, 'event')}, {span}; {total - len(shown):,} are left out"

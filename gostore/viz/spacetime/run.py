@@ -48,6 +48,8 @@ class Run:
     """Maps the ``id`` of a ``send`` event to its message, if that is too large for the event."""
     silent_rows: Sequence[int] = ()
     """The indexes of the rows that belong to the ``selection`` although they have no events."""
+    is_real: bool = False
+    """Whether the events are those of real processes, which differ in each run."""
 
     def attach(self, journal: Journal) -> None:
         """Take the node states, the origin of time and the debugger's actions from the events' journal."""
@@ -61,6 +63,7 @@ class Run:
 
         self.states, self.origin_s = states, journal.origin_s
         self._cluster = cluster  # a real cluster has the input logs, so it must live as long as this run
+        self.is_real = cluster is not None and cluster.backend != "simulation"
         if self.branch is None and cluster is not None:
             self.branch = cluster.take_over
 

@@ -17,6 +17,7 @@ from xml.sax.saxutils import quoteattr
 from gostore.check.history import Operation
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
+from gostore.core.notebook_markup import html_output
 from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.palette import DROP, INK, LINE, MUTED, PAPER
 from gostore.viz.svg_colors import printable
@@ -107,6 +108,7 @@ class Mistake:
             out.append(f"  {panel.verdict}")
         return "\n".join(out)
 
+    @html_output
     def _repr_html_(self) -> str:
         from gostore.viz.static_image import image
 

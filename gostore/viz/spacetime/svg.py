@@ -13,6 +13,7 @@ from gostore.viz.cluster.recent_events import affected_nodes
 from gostore.viz.spacetime.bands import BOTH, DISK, DOWN, INSIDE, NETWORK, PAUSED
 from gostore.viz.spacetime.labels import label_of, short
 from gostore.viz.spacetime.model import DiagramRow, SpaceTime
+from gostore.viz.spacetime.panels import Panel
 from gostore.viz.svg_colors import FONT, dark_style_sheet, ink, printable
 
 ROW_PX: Final = 20
@@ -123,11 +124,6 @@ def svg_of(diagram: SpaceTime, *, follows_reader: bool = True) -> str:
     layout = Layout(diagram)
     words = f"{diagram.title}. {diagram.note}. Nodes: {', '.join(diagram.nodes)}"
     parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" class="gst" viewBox="0 0 {layout.width} {layout.height}" '
-        f'width="{layout.width}" height="{layout.height}" {FONT} font-size="12" role="img" '
-        f"aria-label={quoteattr(words)}>",
-        f"<style>{dark_style_sheet('gst')}</style>" if follows_reader else "",
-        f'<rect {ink("paper")} width="{layout.width}" height="{layout.height}" rx="{6 if follows_reader else 0}"/>',
         *(_text(MARGIN_PX, MARGIN_PX + 14 + TITLE_PX * i, line, "title") for i, line in enumerate(layout.title)),
         _text(MARGIN_PX, layout.note_y, _cut(diagram.note, int(layout.width / 6.9)), "muted"),
     ]
@@ -141,6 +137,25 @@ def svg_of(diagram: SpaceTime, *, follows_reader: bool = True) -> str:
     parts += _node_names(layout)
     parts += _marks(diagram, layout)
     parts += _labels(diagram, layout)
+    rows = Panel("".join(parts), layout.width, layout.height, words)
+    return stacked_svg([*diagram.panels, rows], words, follows_reader=follows_reader)
+
+
+def stacked_svg(panels: Sequence[Panel], words: str, *, follows_reader: bool = True) -> str:
+    """Return an SVG document that has these panels below each other, and ``words`` as its description."""
+    width = max(panel.width_px for panel in panels)
+    height = sum(panel.height_px for panel in panels)
+    parts = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" class="gst" viewBox="0 0 {width} {height}" '
+        f'width="{width}" height="{height}" {FONT} font-size="12" role="img" '
+        f"aria-label={quoteattr(words)}>",
+        f"<style>{dark_style_sheet('gst')}</style>" if follows_reader else "",
+        f'<rect {ink("paper")} width="{width}" height="{height}" rx="{6 if follows_reader else 0}"/>',
+    ]
+    top = 0
+    for panel in panels:
+        parts.append(f'<g transform="translate(0 {top})">{panel.elements}</g>' if top else panel.elements)
+        top += panel.height_px
     return printable("".join([*parts, "</svg>"]))
 
 

@@ -33,6 +33,7 @@ def text_diagram(diagram: SpaceTime) -> str:
     has_steps = diagram.clock == "seconds" and any(step is not None for step in steps)
     lines = [
         diagram.title,
+        *(f"\n{panel.text}\n" for panel in diagram.panels),
         diagram.note,
         "",
         f"  {'step' if has_steps else '':>{6 * has_steps}}{'time s':>10}  {header}".rstrip(),

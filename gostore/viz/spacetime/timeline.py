@@ -25,6 +25,7 @@ from gostore.recordings import recorder
 from gostore.recordings.recording import RecordedStep
 from gostore.testbed.state_history import StateHistory
 from gostore.trace.export import TESTBED
+from gostore.viz.cluster.recent_events import DEADLY
 from gostore.viz.spacetime.event_selection import PAUSE_S
 
 NO_STEP: Final = -1
@@ -54,7 +55,7 @@ class Row:
     time_s: float
     kind: str
     events: list[Event]
-    order: int
+    order: float
     input: int = -1
     step: int = NO_STEP
 
@@ -77,9 +78,25 @@ def build_timeline(events: Sequence[Event], history: StateHistory, until_s: floa
     rows = [Row(TESTBED, e.time_s, e.kind, [e], position + shift) for position, e in by_node.pop(TESTBED, ())]
     for node, own in by_node.items():
         rows += _rows_of(node, own, inputs.get(node, []), history, has_timers)
+    _put_crashes_last(rows)
     rows.sort(key=attrgetter("time_s", "order"))
     _number(rows, history)
     return rows
+
+
+def _put_crashes_last(rows: Sequence[Row]) -> None:
+    """Order each crash after the steps that its node has taken at the same instant, as in a synchronous round."""
+    crashes = {
+        (row.events[0].data["arguments"].get("node"), row.time_s): row
+        for row in rows
+        if row.kind == "fault" and row.events[0].data["fault"] in DEADLY
+    }
+    for row in rows if crashes else ():
+        crash = crashes.get((row.node, row.time_s))
+        if crash is not None and row.kind == "node_started":
+            del crashes[row.node, row.time_s]  # the node's later steps are those of its next incarnation
+        elif crash is not None and row.kind in ("recv", "timer"):
+            crash.order = max(crash.order, row.order + 0.5)
 
 
 def _rows_of(

@@ -36,12 +36,17 @@ def violation(
     options = {"title": sentence, **options}
     if "since_s" in options or "until_s" in options:
         return space_time(cluster.events, **options)
-    events = events_of(cluster, about) or _last_observable(cluster.events, time_s)
+    events = facts_of(cluster, about, time_s)
     if not events:
         return space_time(cluster.events, until_s=time_s, **options)
     losses = [event for event in cluster.events if event.kind == "writes_lost" and event.time_s <= events[-1].time_s]
     options.setdefault("landmarks", [(event, "data loss") for event in losses[-FACTS_MAX:]])
     return space_time(cluster.events, events, **{"events_max": ROWS_MAX, "violation": events, **options})
+
+
+def facts_of(cluster: Any, about: Iterable[Any], time_s: float | None) -> list[Event]:
+    """Return the events of ``about``, or else the last reply, delivery or node failure up to ``time_s``."""
+    return events_of(cluster, about) or _last_observable(cluster.events, time_s)
 
 
 def events_of(cluster: Any, about: Iterable[Any]) -> list[Event]:

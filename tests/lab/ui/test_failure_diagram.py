@@ -1,8 +1,12 @@
-"""The diagram of a minimized run has every new step, and draws repeated ones once."""
+"""The diagram of a failed run has every new step, draws repeated ones once, and says what it leaves out."""
 
+import networkx as nx
+
+import gostore as gs
 from gostore.lab import Wrong
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.submissions import extract_class_source
+from gostore.lab.ui import failure_diagram
 from gostore.lab.ui.failure_diagram import draw_failure
 
 PING_PONG = """
@@ -69,3 +73,77 @@ def test_the_diagram_and_the_debugger_say_what_a_restart_lost():
     diagram = livelock_diagram(restart)
     [row] = [row for row in diagram.rows if "`mark`" in row.words]
     assert diagram.run.words == {id(row.event): row.words}
+
+
+class Counter:
+    """Counts in a circle, and handles one number in another way."""
+
+    count = 0
+
+    def on_request(self, request):
+        if request.kind == "count":
+            self.me.send(self.me.peers[0], (0, request.args[0]))
+        return self.count
+
+    def on_message(self, sender, message):
+        number, last = message
+        self.count = number
+        if number == 70:
+            self.count = -1
+        if number < last:
+            self.me.send(sender, (number + 1, last))
+
+
+def counting_diagram(nodes, last):
+    with gs.simulate(Counter, nodes, latency=0.01) as cluster:
+        first = next(iter(cluster.nodes))
+        if cluster.topology is not None:
+            cluster.add_link_sync(1, 2, cost=9)
+        cluster.ask_sync(first, "count", last)
+        cluster.wait_settled_sync()
+        cluster.ask_sync(first, "read")
+        return draw_failure(cluster, Wrong("wrong count", about=[list(cluster.history)[-1]]))
+
+
+def test_a_short_run_is_drawn_whole():
+    diagram = counting_diagram(2, 40)
+    assert len(receivers(diagram)) == 41
+    assert diagram.note.startswith("the run,")
+
+
+def test_a_long_run_keeps_a_rare_step_and_admits_what_it_omits(monkeypatch):
+    monkeypatch.setattr(failure_diagram, "WHOLE_ROWS_MAX", 60)
+    diagram = counting_diagram(2, 150)
+    assert len(diagram.rows) < 80
+    assert any(row.event.kind == "recv" and "70" in row.words for row in diagram.rows)
+    assert "the cause may be among the other" in diagram.note
+
+
+def test_a_run_on_a_graph_shows_its_costs():
+    graph = nx.path_graph(3)
+    nx.set_edge_attributes(graph, 4, "cost")
+    diagram = counting_diagram(graph, 2)
+    assert "n0-n1 costs 4; n1-n2 costs 9" in diagram.text()
+    assert "now has cost 9" in diagram.text()
+    assert ">9</text>" in diagram.svg()
+
+
+class Minimum:
+    def on_start(self):
+        for peer in self.me.peers:
+            self.me.send(peer, self.me.data["input"])
+
+    def on_round(self, inbox):
+        self.me.deliver(min(value for _, value in inbox))
+
+
+def test_a_synchronous_run_is_a_table_of_nodes_by_rounds():
+    graph = nx.complete_graph(3)
+    nx.set_node_attributes(graph, {0: 5, 1: 6, 2: 7}, "input")
+    with gs.simulate(Minimum, graph, channels="synchronous") as cluster:
+        cluster.wait_settled_sync()
+        diagram = draw_failure(cluster, Wrong("they disagree", about=list(cluster.deliveries)))
+    (panel,) = diagram.panels
+    assert 'n0: input 5; sends "5" to all' in panel.text
+    assert "round 1\n    n0: hears from n1 n2; delivers 6" in panel.text
+    assert "on timer" not in diagram.text()

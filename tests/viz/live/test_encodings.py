@@ -11,8 +11,8 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
+from gostore.viz.cluster.stress_layout import stress_layout
 from gostore.viz.protocol_state.color_scale import VIRIDIS
-from gostore.viz.protocol_state.stress_layout import stress_layout
 from tests.support.view_controls import flights, labels, notices, use, viewed
 from tests.support.view_gallery import GALLERY, Echo, HashRing, Miner, PushSum, Worker
 
@@ -103,6 +103,26 @@ def test_a_fork_is_marked_also_in_the_last_of_many_nodes():
         rows = dict(table["rows"])
         assert table["conflicts"] == [2]
         assert rows["n1"][1][2] != rows["n20"][1][2]
+
+
+def test_a_guessed_log_raises_no_alarm():
+    with viewed(gs.simulate(Miner, 5)) as view:
+        (table,) = view.picture["logs"]
+        assert (table["conflicts"], table["note"]) == ([], "")
+        view.encode(log="blocks")
+        assert view.picture["logs"][0]["conflicts"] == [3]
+
+
+def test_a_colouring_has_distinct_hues_and_a_label_does_not_repeat_the_key():
+    class Painted:
+        def on_start(self):
+            self.color, self.state, self.s = int(self.me.name[1:]), "idle", len(self.me.name)
+
+    with viewed(gs.simulate(Painted, 10), color="color") as view:
+        assert view.picture["key"]["ramp"] is None
+        assert len({node["color"] for node in view.picture["nodes"]}) == 10
+        view.encode(color="state")
+        assert [name for name, _ in view.picture["nodes"][0]["labels"]] == ["color", "s"]
 
 
 def test_an_exception_differs_from_a_kill():

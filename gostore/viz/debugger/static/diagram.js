@@ -77,7 +77,9 @@ class Diagram {
     const lanes = trace.lanes.filter((node) => !app.hiddenNodes.has(node));
     const hasTime = isLabelled && trace.clock === "seconds" && width > 700;
     const left = 16 + 7 * String(trace.stepAt(trace.length - 1)).length + (hasTime ? 58 : 0);
-    const pitch = Math.min(isLabelled ? 52 : 160, ((width - left) * (isLabelled ? 0.28 : 0.98)) / Math.max(lanes.length, 1));
+    // In a narrow window, such as beside the dock, the lifelines take more of the width, so that arrows stay legible.
+    const room = isLabelled ? Math.max(0.28 * (width - left), Math.min(34 * lanes.length, 0.42 * (width - left))) : 0.98 * (width - left);
+    const pitch = Math.min(isLabelled ? 52 : 160, room / Math.max(lanes.length, 1));
     this.x = new Map(lanes.map((node, lane) => [node, left + pitch * (lane + 0.5)]));
     this.y = (row) => NAMES_HEIGHT + (app.places[row] + 0.5) * rowHeight - this.drawnTop;
     [this.pitch, this.left, this.right] = [pitch, left, left + pitch * lanes.length];

@@ -44,8 +44,10 @@ export function drawChart(element, series, nowS) {
       role: "img",
       "aria-label": `${series.name} over time`,
     };
+    const header = html("header", {}, html("b", {}, series.name), ...latest);
+    if (nowS <= series.times[0]) return [header]; // flat lines would claim that nothing has ever changed
     return [
-      html("header", {}, html("b", {}, series.name), ...latest),
+      header,
       axis("gs-chart-y", [high, low].map(formatNumber)),
       svg("svg", plot, ...paths.map((d, index) => svg("path", { d, style: `stroke: ${tone(index)}` }))),
       axis("gs-chart-x", [series.times[0], Math.max(nowS, ...series.times)].map(formatSeconds)),

@@ -24,6 +24,7 @@ import { FilmControls } from "../modules/film_controls.js";
 import { decodeFrames, motionTowards, unpack } from "../modules/film_data.js";
 import { clip, formatSeconds, px, tone } from "../modules/format.js";
 import { ProtocolStage } from "../modules/protocol_stage.js";
+import { tokenMarks, walkMarks } from "../modules/ring_annotations.js";
 import { StatePanels, toggleLink } from "../modules/state_panels.js";
 import { StepCursor } from "../modules/step_cursor.js";
 

@@ -34,8 +34,15 @@ if (!document.getElementById("gostore-stripped")) {
   document.addEventListener("animationstart", (event) => event.animationName === "gostore-stripped" && restorePlace(event.target));
 }
 
-// Call `mount(element)` for each placeholder of the view `place`, now and whenever one appears.
-function claimPlace(place, mount) {
+// MathJax would typeset a user's text between two dollar signs.
+const NO_FORMULAS = ["mathjax_ignore", "tex2jax_ignore"];
+
+// Call `draw(element)` for each placeholder of the view `place`, now and whenever one appears.
+function claimPlace(place, draw) {
+  const mount = (element) => {
+    element.classList.add(...NO_FORMULAS);
+    draw(element);
+  };
   PLACES.set(place, mount);
   for (const element of document.querySelectorAll("gostore-view")) if (element.dataset.view === place) mount(element);
   for (const element of document.querySelectorAll(STRIPPED)) restorePlace(element);
@@ -53,6 +60,6 @@ function besideOthers(element) {
     rule.textContent = `.${IN_A_ROW} { flex: 1 1 auto; min-width: min(480px, 50vw); }`;
     document.head.append(rule);
   }
-  element.classList.add(IN_A_ROW);
+  element.classList.add(IN_A_ROW, ...NO_FORMULAS);
   return element;
 }

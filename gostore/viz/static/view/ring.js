@@ -5,6 +5,7 @@ extend(
   class {
     drawRing() {
       this.drawBand(this.layers.ring, this.outer - this.band, this.outer, merge(this.ring.arcs, (arc) => arc[2]), true);
+      this.layers.tokens.replaceChildren(...(this.bare ? [] : tokenMarks(this, this.ring.tokens ?? [])));
       this.drawMoved();
       this.drawHeld();
     }
@@ -56,7 +57,7 @@ extend(
     }
 
     drawMoved() {
-      this.drawBand(this.layers.moved, this.outer + 4, this.outer + 9, this.moved, false);
+      this.drawBand(this.layers.moved, this.outer + 4, this.outer + 9, this.ring.joined?.ranges ?? this.moved, false);
     }
 
     focused() {
@@ -76,7 +77,8 @@ extend(
       for (const path of this.layers.ring.children)
         path.classList.toggle("gs-dim", (owns || isLarge) && path.dataset.owner !== id);
       const share = this.ring.arcs.reduce((sum, arc) => sum + (arc[2] === index ? arc[1] : 0), 0);
-      say(this.ringNote, isLarge && !this.bare ? `Ranges of ${id}: ${(100 * share).toFixed(1)} %` : "");
+      const ranges = isLarge && !this.bare ? `Ranges of ${id}: ${(100 * share).toFixed(1)} %` : "";
+      say(this.ringNote, ranges || (this.ring.joined?.words ?? ""));
     }
 
     hover(id) {
@@ -122,16 +124,18 @@ extend(
       this.tip.style.top = `${Math.max(y, this.tip.offsetHeight + 4)}px`;
     }
 
-    // Draw the key that was looked up: ticks on the ring, and a dotted line to each replica.
+    // Draw the key that was looked up: ticks on the ring, and its clockwise walk or else a dotted line to each replica.
     drawMark() {
       const layer = this.layers.mark;
       layer.replaceChildren();
+      const walk = this.width && !this.bare && this.tokens?.walk;
+      this.layers.clockwise.replaceChildren(...(walk ? walkMarks(this, walk) : []));
       this.asked = this.tokens?.owners || null;
       if (this.width && this.tokens && this.ring.arcs.length) {
         for (const { turn, owners, main } of this.tokens.ticks) {
           const [x1, y1] = at(this.cx, this.cy, this.outer - this.band - 5, turn);
           const [x2, y2] = at(this.cx, this.cy, this.outer + (main ? 8 : 4), turn);
-          if (main) {
+          if (main && !walk) {
             for (const id of owners) {
               const node = this.nodes.get(id);
               if (node) layer.append(svg("path", { class: "gs-thread", d: `M${px(x1)} ${px(y1)}L${px(node.x)} ${px(node.y)}` }));

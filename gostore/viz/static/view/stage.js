@@ -29,9 +29,9 @@ class Stage {
     this.svg.append(textures(this.id));
     // The canvas lies between two SVG layers, so that pulses never cover text.
     this.front = svg("svg", { class: "gs-svg gs-front", role: "presentation" });
-    for (const name of ["ring", "moved", "held", "links", "faults", "walls", "mark", "client", "arrows", "nodes", "roles"]) {
+    for (const name of ["ring", "moved", "held", "tokens", "links", "faults", "walls", "mark", "client", "arrows", "clockwise", "nodes", "roles"]) {
       this.layers[name] = svg("g", { class: `gs-${name}` });
-      (["client", "arrows", "nodes", "roles"].includes(name) ? this.front : this.svg).append(this.layers[name]);
+      (["client", "arrows", "clockwise", "nodes", "roles"].includes(name) ? this.front : this.svg).append(this.layers[name]);
     }
     this.canvas = html("canvas", { class: "gs-canvas", "aria-hidden": "true" });
     this.ringNote = html("div", { class: "gs-ring-note" });
@@ -76,7 +76,7 @@ class Stage {
     this.cy = this.height / 2;
     this.svg.classList.toggle("gs-many", cluster && count > MESH_MAX);
     this.tight = this.spokes = this.bare = false;
-    this.outer = Math.min(this.width, this.height) / 2 - 18 * k; // leave space outside for the highlight of moved ranges
+    this.outer = Math.min(this.width, this.height) / 2 - (this.ring.tokens?.length ? 30 : 18) * k; // leave space outside for moved ranges and the tokens' names
     let reach = ringed ? this.outer * (k > 1.5 ? 0.6 : 0.68) : this.outer - 24 * k;
     const discs = () => {
       this.gap = (2 * Math.PI * reach) / Math.max(count, 1);
@@ -224,6 +224,7 @@ class Stage {
   setRing(ring, jump = false) {
     const moved = jump ? [] : movedRanges(this.ring, ring);
     if (jump) this.moved = [];
+    const needsRoom = Boolean(ring.tokens?.length) !== Boolean(this.ring.tokens?.length);
     this.ring = ring;
     if (moved.length) {
       this.moved = moved;
@@ -234,6 +235,7 @@ class Stage {
         this.drawMoved();
       }, MOVED_MS);
     }
-    if (this.width) this.drawRing();
+    if (this.width && needsRoom) this.layout();
+    else if (this.width) this.drawRing();
   }
 }

@@ -1,0 +1,81 @@
+"""Draws the annotations of the token ring (:mod:`gostore.viz.cluster.ring_annotations`) in a still."""
+
+from __future__ import annotations
+
+import cmath
+import math
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from gostore.protocol.values import short
+from gostore.viz.cluster.protocol_svg import arrow_paths, line_paths
+from gostore.viz.cluster.svg_text import text_at
+from gostore.viz.palette import GONE, INK, LINE, MUTED, PAPER
+
+NAMES_PX: Final = 22
+"""The room outside the ring for the names of its tokens."""
+STRIP_PX: Final = 170
+
+
+class RingAnnotations:
+    """Draws on a ring with this centre, and with a band from the radius ``inner`` to ``outer``."""
+
+    def __init__(self, centre: complex, inner: float, outer: float, colors: Mapping[str, str]) -> None:
+        self._centre = centre
+        self._inner = inner
+        self._outer = outer
+        self._colors = colors
+
+    def _at(self, radius: float, turn: float) -> complex:
+        return self._centre + cmath.rect(radius, math.tau * (turn - 0.25))
+
+    def _arc(self, radius: float, start: float, width: float) -> list[complex]:
+        parts = 1 + int(120 * width)
+        return [self._at(radius, start + width * part / parts) for part in range(parts + 1)]
+
+    def tokens(self, ring: Mapping[str, Any]) -> Iterator[str]:
+        """Yield a dot and a name for each named token, and a line along the keys that have moved to a new node."""
+        for start, width, node in (ring.get("joined") or {}).get("ranges", ()):
+            yield line_paths([self._arc(self._outer + 5, start, width)], self._colors.get(node, GONE), 4)
+        for turn, node, name_turn in ring.get("tokens", ()):
+            dot = self._at((self._inner + self._outer) / 2, turn)
+            color = self._colors.get(node, GONE)
+            yield f'<circle cx="{dot.real:.1f}" cy="{dot.imag:.1f}" r="7" fill="{color}" stroke="{INK}"/>'
+            name = self._at(self._outer + 19, name_turn)
+            yield text_at(name.real, name.imag + 4, short(node, 6), weight=600, anchor="middle")
+
+    def walk(self, walk: Mapping[str, Any]) -> Iterator[str]:
+        """Yield an arrow inside the ring from a key to its last replica's token, with a head at each replica."""
+        radius = self._inner - 11
+        length = walk["stops"][-1][0]
+        yield line_paths([self._arc(radius, walk["turn"], length)], INK, 2)
+        heads = walk["stops"][-1:] if walk["strip"] else [stop for stop in walk["stops"] if stop[2]]
+        for distance, _, _ in heads:
+            end = walk["turn"] + distance
+            yield from arrow_paths([(self._at(radius, end - 0.008), self._at(radius, end + 0.002))], 0, INK, 2)
+
+    def strip(self, walk: Mapping[str, Any]) -> Iterator[str]:
+        """Yield the magnified walk in the centre of the ring: the key, and each token up to the last replica."""
+        if not walk["strip"]:
+            return
+        left, y = self._centre.real - STRIP_PX / 2, self._centre.imag
+        box = f'x="{left - 16:.1f}" y="{y - 44:.1f}" width="{STRIP_PX + 32}" height="76" rx="8"'
+        yield f'<rect {box} fill="{PAPER}" stroke="{LINE}"/>'
+        yield text_at(self._centre.real, y - 30, "clockwise, magnified →", size=11, color=MUTED, anchor="middle")
+        previous = left
+        for fraction, node, rank in walk["strip"]:
+            x = left + fraction * STRIP_PX
+            band = f'x="{previous:.1f}" y="{y - 4:.1f}" width="{x - previous - 1:.1f}" height="10"'
+            yield f'<rect {band} fill="{self._colors.get(node, GONE)}"/>'
+            yield text_at(x, y - 10, short(node, 4), size=11, color=INK if rank else MUTED, anchor="middle")
+            if rank:
+                yield rank_badge(complex(x, y + 18), rank)
+            previous = x
+        yield line_paths([[complex(left, y - 7), complex(left, y + 10)]], INK, 3)
+        yield text_at(left, y - 10, "key", size=11, anchor="middle")
+
+
+def rank_badge(at: complex, rank: int) -> str:
+    """Return a replica's position in the preference list, in a disc."""
+    disc = f'<circle cx="{at.real:.1f}" cy="{at.imag:.1f}" r="8" fill="{INK}"/>'
+    return disc + text_at(at.real, at.imag + 4, str(rank), size=11, weight=600, color=PAPER, anchor="middle")
