@@ -109,3 +109,15 @@ def test_the_second_opinion_sees_a_late_reading_that_is_compared_afterwards():
 
     result = gs.explore(Storing, 1, ask={"n1": ["go"]}, always=lambda nodes: nodes["n1"].waited <= 0.125, clock_drift=0)
     assert result.outcome == "violated"
+
+
+def test_the_type_of_a_reading_is_float_in_a_search_too():
+    class Typing:
+        has_float = False
+
+        def on_request(self, request):
+            self.has_float = type(self.me.now()) is float
+            return True
+
+    spec = gs.Specification(Typing, 1, ask={"n1": ["go"]}, always=lambda nodes: not nodes["n1"].has_float)
+    assert gs.explore(spec, clock_drift=0.01, simulations=0).outcome == "violated"

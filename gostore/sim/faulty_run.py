@@ -49,7 +49,7 @@ class FaultyRun(SpecifiedRun):
 
     async def send_all_requests(self) -> None:
         """Let the clients of ``ask`` run side by side."""
-        clients = parse_client_requests(self.spec.ask, self.spec.names)
+        clients = parse_client_requests(self.spec.ask, self.names)
         await asyncio.gather(*(self.send_requests(requests, PATIENCE_S) for requests in clients))
 
     async def wait_to_send(self, request: PlannedRequest) -> bool:
@@ -58,7 +58,7 @@ class FaultyRun(SpecifiedRun):
             self._pauses[request.client] = self.cluster.sim.rng(f"pauses of {request.client}")
         await asyncio.sleep(self._pauses[request.client].uniform(0, self._longest_pause_s))
         for _ in range(round(2 * LASTING_S[1] / _POLL_S)):
-            if self.cluster.process_state(self.spec.names[request.node]).alive:
+            if self.cluster.process_state(self.names[request.node]).alive:
                 return True
             await asyncio.sleep(_POLL_S)
         return False

@@ -52,7 +52,7 @@ class PropertyChecks:
         self._invariants = Invariants(spec.invariants, self._names, self._skipped_now.append)
         self._invariant_states = dict.fromkeys(spec.invariant_names, 0)
         """Maps each invariant to the number of states in which it was evaluated."""
-        self._skipped: dict[SkippedState, None] = {}
+        self.skipped: dict[SkippedState, None] = {}
         self._is_true: dict[tuple[str, str], bool] = {}
         """Maps the argument and the name of each evaluated predicate to the result of :meth:`is_satisfied`."""
 
@@ -87,7 +87,7 @@ class PropertyChecks:
         """
         self._skipped_now.clear()
         violation = self._invariants.violation(nodes, messages)
-        self._skipped |= dict.fromkeys(skipped for skipped in self._skipped_now if skipped.node not in future)
+        self.skipped |= dict.fromkeys(skipped for skipped in self._skipped_now if skipped.node not in future)
         # A node that does not reply to ``peek`` appears as None, so such a state shows nothing about the protocol.
         if violation or any(node is not None for node in nodes.values()):
             for name in self._invariant_states.keys() - {skipped.invariant for skipped in self._skipped_now}:
@@ -127,7 +127,7 @@ class PropertyChecks:
         elif self.latest is not None and self.latest.reason:
             gaps.append(self.latest.reason)
         gaps += self.unevaluated_invariants()
-        gaps += map(str, self._skipped)
+        gaps += map(str, self.skipped)
         unsatisfied = (one for one in spec.single_predicates if not self.is_satisfied(*one))
         return gaps + [open_predicate(*one) for one in unsatisfied]
 

@@ -85,6 +85,7 @@ class SpecifiedRun:
     def __init__(self, spec: Specification, cluster: SimProtocolCluster) -> None:
         self.spec = spec
         self.cluster = cluster
+        self.names: Sequence[str] = cluster.topology or tuple(cluster.nodes)
         self.checks = PropertyChecks(spec, cluster.nodes)
         self.violation: RunViolation | None = None
         self.error: Exception | None = None
@@ -126,7 +127,7 @@ class SpecifiedRun:
         for request in requests:
             if not await self.wait_to_send(request):
                 return
-            node = self.spec.names[request.node]
+            node = self.names[request.node]
             try:
                 await self.cluster.ask(node, request.kind, *request.args, client=request.client, timeout_s=timeout_s)
             except Timeout:

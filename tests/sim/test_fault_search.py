@@ -296,6 +296,14 @@ def test_a_workload_cannot_silently_drop_the_requests_of_a_specification():
         gs.search_faults(DOORS.replace(ask={"n1": ["enter"]}), lambda cluster: asyncio.sleep(1))
 
 
+def test_states_in_which_an_invariant_was_skipped_are_reported():
+    def looks_up(nodes):
+        return nodes["n1"] is not nodes["n2"]
+
+    result = gs.search_faults(Door, both_enter, always=looks_up, nodes=2, faults=["crash_stop"], seeds=1)
+    assert "looks_up was not evaluated while" in result.summary
+
+
 def test_an_exception_of_an_invariant_propagates():
     with pytest.raises(AttributeError, match="typo"):
         gs.search_faults(Door, both_enter, always=lambda nodes: nodes["n1"].typo)

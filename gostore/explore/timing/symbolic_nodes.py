@@ -48,7 +48,7 @@ UNTIMED_ENDING: Final = (
     "whether a reply or a delivery is missing at the end depends on a clock reading, which this check does not follow"
 )
 
-_CONVERSION: Final = re.compile(r"\b(int|float)\(")
+_CONVERSION: Final = re.compile(r"\b(int|float|type)\(")
 
 _WITH_DATA: Final = (Send, Reply, Deliver, Write)
 
@@ -127,7 +127,8 @@ class SymbolicCallbacks(LocalCallbacks):
 
         def called(function: Any) -> Any:
             watched = self._ids.hooks[CALLED](function)
-            return partial(_convert, function, watched) if function is int or function is float else watched
+            is_conversion = function is int or function is float or function is type
+            return partial(_convert, function, watched) if is_conversion else watched
 
         return {**self._ids.hooks, CALLED: called}
 
@@ -230,7 +231,7 @@ class SymbolicCallbacks(LocalCallbacks):
 
 def _convert(kind: type, otherwise: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
     if len(args) == 1 and type(args[0]) is Reading and not options:
-        return args[0].as_number(kind)
+        return args[0].__class__ if kind is type else args[0].as_number(kind)
     return otherwise(*args, **options)
 
 
