@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from gostore.check.consistency.hierarchy import LINEARIZABLE
@@ -179,6 +180,7 @@ class Setup:
         transitions = SymbolicTransitions if all_times and self._can_be_symbolic else NodeTransitions
         nodes = transitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
         nodes.is_fifo = network == Network.FIFO
+        nodes.check_oracle = partial(_check_oracle, self.spec)
         nodes.connect(topology_in(self.names), self.channels)
         clients = Clients([list(asks) for asks in self.asks], monitor, before)
         kind = AgreementRules if monitor.rejects_conflicts else Rules
@@ -329,3 +331,18 @@ def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping
             raise ConfigError(
                 f"start runs another {program.name} on {name} than the search; use the same class in both"
             )
+
+
+def _check_oracle(spec: Specification) -> None:
+    """Raise :class:`ConfigError` unless a search of ``spec`` can tell the nodes of crashes, as ``me.watch`` asks."""
+    if spec.is_timed:
+        remedy = "has no model of time; pass max_delay_s=None and no clock_drift, since it needs no bound on delays"
+    elif spec.channels == SYNCHRONOUS:
+        remedy = "is not needed in rounds, where a missing message shows a crash; use other channels"
+    elif spec.symmetric:
+        remedy = "cannot be combined with symmetric=; leave that out"
+    elif spec.crashes and not spec.has_final_crashes:
+        remedy = "reports crashes that are final; pass restarts=False"
+    else:
+        return
+    raise ConfigError(f"the oracle for crashes (me.watch, PerfectDetector) {remedy}")

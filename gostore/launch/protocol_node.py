@@ -406,6 +406,9 @@ class ProtocolNode(StoppableNode):
     def delivered(self, data: bytes) -> Any:
         return embed_packed(data)  # The event feed cannot carry tuples.
 
+    def is_down(self, node: str) -> None:
+        """A real process cannot tell a crash from a delay."""
+
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
         if self._channels == SYNCHRONOUS:
             return self.rounds.call_later(seconds, function, name)

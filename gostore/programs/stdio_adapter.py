@@ -173,6 +173,9 @@ class StdioNode:
     def delivered(self, data: bytes) -> Any:
         return unpack(data)
 
+    def is_down(self, node: str) -> None:
+        """A real process cannot tell a crash from a delay."""
+
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> asyncio.TimerHandle:
         return asyncio.get_running_loop().call_later(seconds, function, name)
 

@@ -94,14 +94,20 @@ class Assumptions:
         """Whether a crashed node may restart."""
         return self.faults in (None, "crash-recovery")
 
+    @property
+    def tolerance(self) -> str | int:
+        """The value of ``tolerates``, or the default for the fault model."""
+        if self.tolerates is not None:
+            return self.tolerates
+        return "third" if self.faults == "byzantine" else "minority"
+
     def faulty_max(self, nodes: int) -> int:
         """Return how many of ``nodes`` nodes may be faulty; with crash-recovery, at the same time."""
         if self.faults == "none":
             return 0
-        if isinstance(self.tolerates, int):
-            return min(self.tolerates, nodes - 1)
-        default = "third" if self.faults == "byzantine" else "minority"
-        return _TOLERANCES[self.tolerates or default](nodes)
+        if isinstance(self.tolerance, int):
+            return min(self.tolerance, nodes - 1)
+        return _TOLERANCES[self.tolerance](nodes)
 
     def default_nodes(self, usual: int) -> int:
         """Return the number of nodes for an engine that has ``usual`` nodes unless it is told otherwise."""

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Sized
 from typing import Any, Final, Protocol
 
+from gostore.core.errors import NotSupported
 from gostore.core.link_fault import LinkFault
 from gostore.env import Env
 from gostore.protocol.class_loading import Runnable
@@ -21,6 +22,7 @@ from gostore.protocol.neighbourhood import (
     on_graph,
 )
 from gostore.protocol.node import (
+    NO_ORACLE,
     Action,
     CancelTimer,
     Core,
@@ -30,6 +32,7 @@ from gostore.protocol.node import (
     Reply,
     Send,
     SetTimer,
+    WatchCrash,
     Write,
 )
 from gostore.protocol.saved_value import SavedValue
@@ -94,6 +97,10 @@ class Wire(Protocol):
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
         """Call ``function(name)`` after ``seconds``. The function uses no asyncio state other than the node's loop."""
+        ...
+
+    def is_down(self, node: str) -> bool | None:
+        """Return whether another node has crashed, or None if this engine cannot know that."""
         ...
 
     def failed(self, error: BaseException) -> None:
@@ -199,6 +206,8 @@ class Driver:
         self._loop = asyncio.get_running_loop()
         self._postmark = postmark or MessageStamper(env)
         self._timers: dict[Hashable, Timer] = {}
+        self.watches: tuple[WatchCrash, ...] = ()
+        """The timers that wait for the crash of another node."""
         self.sent = 0
         """The number of messages that this incarnation has sent."""
         self._actions_per_s_max = actions_per_s_max
@@ -237,6 +246,7 @@ class Driver:
         for timer in self._timers.values():
             timer.cancel()
         self._timers.clear()
+        self.watches = ()
 
     def end(self) -> None:
         """Kill the node's external program, if it runs one, after the node has terminated."""
@@ -293,6 +303,21 @@ class Driver:
         self._cancel(name)
         self._do(self.core.timer(name))
 
+    def notice_crashes(self) -> None:
+        """Start the timers of ``me.watch`` whose nodes are down."""
+        crashed = [watch for watch in self.watches if self._wire.is_down(watch.node)]
+        self.watches = tuple(watch for watch in self.watches if watch not in crashed)
+        for watch in crashed:
+            self._set_timer(watch)
+
+    def _watch(self, watch: WatchCrash) -> None:
+        if self._wire.is_down(watch.node) is None:
+            self._fail(Failed("me.watch", NotSupported(NO_ORACLE)))
+            return
+        self._cancel(watch.name)
+        self.watches += (watch,)
+        self.notice_crashes()
+
     def _expire(self, name: Hashable) -> None:
         self._timers.pop(name, None)  # the name may be a mutable object that the protocol has changed
         self._do(self.core.timer(name))
@@ -335,6 +360,8 @@ class Driver:
         match action:
             case Reply():
                 self._reply(action)
+            case WatchCrash():
+                self._watch(action)
             case SetTimer():
                 self._set_timer(action)
             case CancelTimer(name):
@@ -423,6 +450,8 @@ class Driver:
         self._env.events.publish("deliver", value=self._wire.delivered(data))
 
     def _cancel(self, name: Hashable) -> None:
+        if self.watches:
+            self.watches = tuple(watch for watch in self.watches if watch.name != name)
         if (timer := self._timers.pop(name, None)) is not None:
             timer.cancel()
 

@@ -90,6 +90,9 @@ class LayerMe(Me):
     def cancel(self, name: Hashable) -> None:
         super().cancel(self._address.timer_name(name))
 
+    def _timer_name(self, name: Hashable) -> Hashable:
+        return self._address.timer_name(name)
+
     def save(self, value: Any) -> None:
         save_in_scope(self.storage, value)
 

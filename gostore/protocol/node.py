@@ -117,6 +117,30 @@ class SetTimer(NamedTuple):
     seconds: float
 
 
+class WatchCrash(SetTimer):
+    """The action of ``me.watch``: a timer of 0 s that the engine starts only when another node is down.
+
+    Once it has started, it is an ordinary timer for recordings, counterexamples and diagrams.
+    """
+
+    __slots__ = ()
+
+    @property
+    def node(self) -> str:
+        """The watched node. Its name is the last part of the timer's, also within that of a layer."""
+        name: Any = self.name
+        while not isinstance(name, str):
+            name = name[-1]
+        return name
+
+
+NO_ORACLE: Final = (
+    "only a simulation or a search knows for certain that a node has crashed; "
+    "use a detector with timeouts, such as detector=gs.algorithms.HeartbeatDetector"
+)
+"""Why real processes and the grader refuse ``me.watch``."""
+
+
 class CancelTimer(NamedTuple):
     """The action of cancelling the timer ``name``."""
 
@@ -340,6 +364,24 @@ class Me(Handle):
     def cancel(self, name: Hashable) -> None:
         """Cancel the timer ``name``. Cancelling a timer that is not set has no effect."""
         self._core.do(CancelTimer(name))
+
+    def watch(self, node: str) -> None:
+        """Call ``on_timer(("crashed", node))`` once ``node`` has crashed. This is an oracle for failure detectors.
+
+        A simulation and a search know that without any message. On real processes, the call terminates this node.
+
+        Args:
+            node: The name of another node.
+
+        Raises:
+            ValueError: If there is no such node.
+        """
+        if node == self.name or node not in self.nodes():
+            raise ValueError(f"me.watch({node!r}): expected the name of another node, one of me.nodes()")
+        self._core.do(WatchCrash(self._timer_name(("crashed", node)), 0.0))
+
+    def _timer_name(self, name: Hashable) -> Hashable:
+        return name
 
     def save(self, value: Any) -> None:
         """Persist a value across crashes, replacing the previous one.

@@ -233,6 +233,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             )
         self.mail = MessageRouting(self._reliable, rounds)
         self._set_topology(topology)
+        self._crash_watchers: dict[str, None] = {}
+        """The nodes that have called ``me.watch``."""
 
     def _of(self, name: str) -> ProtocolNodeRecord:
         return self._places[name]
@@ -432,6 +434,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             record.failed_app = record.driver.core.app if error is not None and hasattr(record.driver, "core") else None
         record.life, record.driver = life, None
         self._instances.note_end(record.name)
+        for watcher in self._crash_watchers:
+            if (place := self._places.get(watcher)) and place.driver is not None:
+                self._post(watcher, place.driver.notice_crashes)
         # its frames would retain memory that the other nodes need
         if error is not None and not isinstance(error, MemoryError):
             record.raised = error.__traceback__

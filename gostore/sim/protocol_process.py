@@ -238,6 +238,11 @@ class NodeWire:
         scheduler = self._scheduler
         return self._loop.start(PlainTimer(scheduler.now + seconds, call, self._context, scheduler))
 
+    def is_down(self, node: str) -> bool:
+        self._cluster._crash_watchers[self._place.name] = None  # it asks again after each crash
+        record = self._cluster._places.get(node)
+        return record is None or record.life in (ProcessState.KILLED, ProcessState.CRASHED)
+
     def fault(self, to: str) -> LinkFault:
         return self._net.links.get(self._host.name, to).fault
 

@@ -149,7 +149,7 @@ class SteeredNodes:
             setting = TimerSetting(action.seconds, self.cluster.sim.now, self.read_clock(node))
             self.timers[node, action.name] = setting
             if (delay_s := self.delay_timer(node, action.name, setting)) is not None:
-                actions.append(SetTimer(action.name, delay_s))
+                actions.append(action._replace(seconds=delay_s))  # it may be a WatchCrash
         return actions
 
 

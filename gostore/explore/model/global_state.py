@@ -558,6 +558,8 @@ class Rules:
             clients = successor
         in_flight = self._with(state.messages, outcome.sent)
         nodes = (*state.nodes[:node], outcome.state, *state.nodes[node + 1 :])
+        if self.nodes.has_watches:
+            nodes = self.nodes.with_crash_notices(nodes)
         return GlobalState(nodes, clients, in_flight, state.left, state.node_timers)
 
     def _with(self, in_flight: Any, sent: tuple[int, ...]) -> Any:

@@ -34,7 +34,7 @@ from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.protocol.call_messages import answered_call
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
-from gostore.protocol.node import Action, CancelTimer, Core, Failed, Note, SetTimer, Write
+from gostore.protocol.node import Action, CancelTimer, Core, Failed, Note, SetTimer, WatchCrash, Write
 from gostore.protocol.suspending_core import ENTRIES_MAX, InputHistory
 from gostore.usercode.runtime.new_sets import NEW_SETS
 
@@ -48,7 +48,7 @@ NODES_MAX: Final = 16
 SHOWN_DRAWS_MAX: Final = 8
 """The number of a callback's random draws that the description of its step lists."""
 
-_LOCAL_ACTIONS: Final = frozenset({SetTimer, CancelTimer, Write})
+_LOCAL_ACTIONS: Final = frozenset({SetTimer, WatchCrash, CancelTimer, Write})
 """The actions whose effect depends on the node's timers or disk."""
 
 DRAWN_IN_PROPERTY: Final = "a property draws a random number{line}, of which only one value was tried"

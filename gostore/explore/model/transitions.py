@@ -17,7 +17,7 @@ event without ``draws`` stands for the first branch.
 from __future__ import annotations
 
 import random
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, fields
 from operator import attrgetter
@@ -47,7 +47,7 @@ from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_exp
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.durable_state import state_after
-from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, Write
+from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Note, Reply, Send, SetTimer, WatchCrash, Write
 from gostore.protocol.request_identity import RequestNumber
 from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.protocol.saved_value import SavedValue
@@ -176,6 +176,8 @@ class State:
     round_timer_s: float | None = None
     """The duration of the round timer, if it is set. It is not among the ``timers``, since only a round fires it."""
     turn: Turn = None
+    watches: frozenset[WatchCrash] = frozenset()
+    """The timers of ``me.watch`` that have not started, because their nodes are up."""
 
     @property
     def is_up(self) -> bool:
@@ -234,6 +236,9 @@ class NodeTransitions:
         self.names = names
         self.approximations = approximations or Approximations()
         """The record of what the search leaves out."""
+        self.check_oracle: Callable[[], None] = lambda: None
+        """Is called when a node uses ``me.watch``, and raises an error if the search cannot model that."""
+        self.has_watches = False
         self.is_fifo = False
         """Whether the order in which a callback sends to one node matters."""
         self.states: list[State] = []
@@ -292,6 +297,7 @@ class NodeTransitions:
         effects = _EffectCollector(node, core.saved, driver.life, core.clock())
         for name, seconds in driver.timers_left():
             effects.take(SetTimer(name, seconds))
+        effects.watches = frozenset(driver.watches)
         return self._remember(effects, self._runners[node].adopt(node, core, effects.disk, driver.life))
 
     def after(self, state: int, event: Event) -> Outcome:
@@ -366,6 +372,26 @@ class NodeTransitions:
         """Return the number of the state that results when the node crashes in ``state``."""
         return self._remember(_EffectCollector.continuing(self.states[state]), -1)
 
+    def with_crash_notices(self, nodes: Sequence[int]) -> tuple[int, ...]:
+        """Return these node states after the timers of ``me.watch`` have started for the nodes that are down.
+
+        A negative number stands for a node that has yet to start.
+        """
+        down = {self.names[node] for node, number in enumerate(nodes) if number >= 0 and not self.states[number].is_up}
+        if not down:
+            return tuple(nodes)
+        return tuple(self._noticing(number, down) if number >= 0 else number for number in nodes)
+
+    def _noticing(self, number: int, down: set[str]) -> int:
+        state = self.states[number]
+        started = sorted((watch for watch in state.watches if watch.node in down), key=repr)
+        if not started:
+            return number
+        effects = _EffectCollector.continuing(state)
+        for watch in started:
+            effects.take(SetTimer(*watch))
+        return self._remember(effects, state.object_id)
+
     def later(self, number: int, seconds: float, *, timers: bool = True) -> int:
         """Return the node state after ``seconds`` on its clock. They count towards its timers if ``timers``."""
         if (number, seconds, timers) not in self._later:
@@ -391,7 +417,7 @@ class NodeTransitions:
     def surroundings(self, number: int) -> tuple[Hashable, ...]:
         """Return everything that identifies a node state besides its protocol object."""
         state = self.states[number]
-        return *self.incarnation(number), state.timers, state.bounds, state.disk
+        return *self.incarnation(number), state.timers, state.bounds, state.disk, state.watches
 
     def incarnation(self, number: int) -> tuple[int, int, float]:
         """Return the node of a state, and its incarnation number and clock as far as these are tracked."""
@@ -530,7 +556,12 @@ class NodeTransitions:
         if timers and not self._stores_clock:  # without a clock, only the bounds distinguish states
             timers = tuple((name, row[0]) for (name, _), row in zip(timers, bounds, strict=True))
         round_s = effects.round_timer_s if object_id >= 0 else None
+        watches = effects.watches if object_id >= 0 else frozenset()
+        if watches and not self.has_watches:
+            self.check_oracle()
+            self.has_watches = True
         key = (
+            watches,
             effects.node,
             object_id,
             timers,
@@ -553,6 +584,7 @@ class NodeTransitions:
                     clock_s,
                     bounds=bounds,
                     round_timer_s=round_s,
+                    watches=watches,
                 )
             )
         return number
@@ -668,7 +700,7 @@ def _with_durations(result: CallbackResult) -> list[list[Action]]:
     durations = {timer_range[0]: Duration(*timer_range) for timer_range in result.timer_ranges}
     return [
         [
-            SetTimer(one.name, durations.get(one.seconds, one.seconds)) if isinstance(one, SetTimer) else one
+            one._replace(seconds=durations.get(one.seconds, one.seconds)) if isinstance(one, SetTimer) else one
             for one in batch
         ]
         for batch in result.batches
@@ -683,6 +715,7 @@ class _EffectCollector:
         self.timers: list[tuple[Hashable, float]] = []
         self.bounds: TimerBounds = ()
         self.round_timer_s: float | None = None
+        self.watches: frozenset[WatchCrash] = frozenset()
         self.timers_set: list[tuple[Hashable, float]] = []
         self.sent: list[int] = []
         self.replies: list[tuple[int, bool, bytes]] = []
@@ -695,12 +728,14 @@ class _EffectCollector:
         """Create an accumulator for the effects of a callback that runs in the node state ``state``."""
         effects = cls(state.node, state.disk, state.life, state.clock_s)
         effects.timers, effects.bounds, effects.round_timer_s = list(state.timers), state.bounds, state.round_timer_s
+        effects.watches = state.watches
         return effects
 
     def copy(self) -> _EffectCollector:
         """Return an independent accumulator. This one must not have taken any action yet."""
         effects = _EffectCollector(self.node, self.disk, self.life, self.clock_s)
         effects.timers, effects.bounds, effects.round_timer_s = list(self.timers), self.bounds, self.round_timer_s
+        effects.watches = self.watches
         return effects
 
     def fire(self, name: Hashable) -> None:
@@ -721,7 +756,12 @@ class _EffectCollector:
         match action:
             case SetTimer(name, seconds) if name == ROUND_TIMER:
                 self.round_timer_s = seconds
+            case WatchCrash(name):
+                self.take(CancelTimer(name))
+                self.watches |= {action}
             case SetTimer(name, _) | CancelTimer(name):
+                if self.watches:
+                    self.watches = frozenset(watch for watch in self.watches if watch.name != name)
                 if name in (names := [timer for timer, _ in self.timers]):
                     del self.timers[names.index(name)]
                     self.bounds = without_timer(self.bounds, names.index(name))

@@ -333,8 +333,17 @@ class Execution:
         self.is_calm = False
         self.clients = self._rules.clients.ended(self.clients, node)
 
+    def _notice_crashes(self) -> None:
+        states = self._transitions.states
+        for node, number in enumerate(self._transitions.with_crash_notices(self.nodes)):
+            for watch in states[self.nodes[node]].watches - states[number].watches:
+                self._deadlines[node, watch.name] = self._now_s
+            self.nodes[node] = number
+
     def _apply(self, node: int, outcome: Outcome, rng: Random) -> None:
         self.nodes[node] = outcome.state
+        if self._transitions.has_watches:
+            self._notice_crashes()
         for name, seconds in outcome.timers_set:
             drawn = rng.uniform(seconds.shortest, seconds.longest) if isinstance(seconds, Duration) else seconds
             self._deadlines[node, name] = self._now_s + drawn

@@ -156,7 +156,11 @@ class SimulatedRun:
         for node, number in enumerate(self.state.nodes):
             own = self._rules.nodes.states[number]
             for name in (own.timers[index][0] for index in own.due()):
-                yield self._clocks.time_of(node, self._deadlines_s[node, name]), Step(StepKind.TIMER, node, name)
+                yield self._clocks.time_of(node, self._deadline_s(node, name)), Step(StepKind.TIMER, node, name)
+
+    def _deadline_s(self, node: int, timer: Hashable) -> float:
+        """Return when a timer expires. One of ``me.watch`` is started by no callback, and is due at once."""
+        return self._deadlines_s.get((node, timer), self._clocks.values_s[node])
 
     def _adapted(self, step: Step) -> Step | None:
         """Return what becomes of a planned step in the present state, or None if it does not happen."""
@@ -179,7 +183,7 @@ class SimulatedRun:
         if time_s <= self._clocks.now_s:
             return
         if step.kind == StepKind.TIMER:
-            self._clocks.advance_to_deadline(step.node, self._deadlines_s[step.node, step.what])
+            self._clocks.advance_to_deadline(step.node, self._deadline_s(step.node, step.what))
         else:
             self._clocks.advance(time_s)
         if self._timing is not None:

@@ -26,6 +26,7 @@ from typing import Any, Final, get_args
 
 import msgpack
 
+from gostore.core.errors import NotSupported
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.copying.frame_state import FRAME_OWNERS, values_in
 from gostore.explore.model.fixed_random import FixedRandom
@@ -39,7 +40,7 @@ from gostore.protocol.class_loading import Program
 from gostore.protocol.neighbourhood import (
     peers_from_wire,
 )
-from gostore.protocol.node import Action, CancelTimer, Core, Failed, Me, Note, Request, SetTimer
+from gostore.protocol.node import NO_ORACLE, Action, CancelTimer, Core, Failed, Me, Note, Request, SetTimer, WatchCrash
 from gostore.protocol.request_identity import RequestId, RequestNumber
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_observer import CallbackObserver, Observation
@@ -63,6 +64,8 @@ CODES: Final = {kind: code for code, kind in enumerate(get_args(Action))}
 
 _PLAIN: Final = frozenset(CODES) - {SetTimer, CancelTimer, Failed}
 """The action types whose fields are sent to the grader without conversion."""
+
+_REFUSED_WATCH: Final = Failed("me.watch", NotSupported(NO_ORACLE))
 
 _pack: Final = msgpack.Packer().pack
 
@@ -350,6 +353,7 @@ class Runner:
         return count_held_values(core.app, [*coroutines, *layers])
 
     def _packed(self, actions: list[Action]) -> list[Any]:
+        actions = [_REFUSED_WATCH if type(action) is WatchCrash else action for action in actions]
         return [
             (CODES[type(action)], *(action if type(action) in _PLAIN else self._plain(action))) for action in actions
         ]
