@@ -344,6 +344,16 @@ def limits() -> str:
     return _with_table("reference/limits.md", rows)
 
 
+def algorithms() -> str:
+    """Return the page of the library, with a table from the data of its tests."""
+    sys.path.insert(0, str(ROOT))
+    try:
+        from tests.algorithms.manual import table_rows
+    finally:
+        sys.path.pop(0)
+    return _with_table("protocols/algorithms.md", table_rows())
+
+
 def faults() -> str:
     """Return the page on fault injection, with the faults that each injector implements."""
 
@@ -420,6 +430,7 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "development/map.md": source_map,
     "reference/limits.md": limits,
     "protocols/faults.md": faults,
+    "protocols/algorithms.md": algorithms,
 }
 
 

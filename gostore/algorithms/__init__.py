@@ -14,12 +14,45 @@ from gostore.lazy import lazy
 if TYPE_CHECKING:
     # isort: off
     # Layers
+    from gostore.algorithms.perfect_links import PerfectLinks as PerfectLinks
+    from gostore.algorithms.perfect_links import DirectLinks as DirectLinks
+    from gostore.algorithms.heartbeat_detector import HeartbeatDetector as HeartbeatDetector
+    from gostore.algorithms.perfect_detector import PerfectDetector as PerfectDetector
+    from gostore.algorithms.eventual_leader import EventualLeader as EventualLeader
+    from gostore.algorithms.best_effort_broadcast import BestEffortBroadcast as BestEffortBroadcast
+    from gostore.algorithms.uniform_reliable_broadcast import UniformReliableBroadcast as UniformReliableBroadcast
+    from gostore.algorithms.fifo_broadcast import FifoBroadcast as FifoBroadcast
+    from gostore.algorithms.causal_broadcast import CausalBroadcast as CausalBroadcast
+    from gostore.algorithms.total_order_broadcast import TotalOrderBroadcast as TotalOrderBroadcast
+    from gostore.algorithms.bracha_broadcast import BrachaBroadcast as BrachaBroadcast
+    from gostore.algorithms.hybrid_logical_clock import HybridLogicalClock as HybridLogicalClock
+    from gostore.algorithms.alpha_synchronizer import AlphaSynchronizer as AlphaSynchronizer
 
     # Graphs
+    from gostore.algorithms.echo import Echo as Echo
+    from gostore.algorithms.breadth_first_search import BreadthFirstSearch as BreadthFirstSearch
+    from gostore.algorithms.bellman_ford import BellmanFord as BellmanFord
+    from gostore.algorithms.ghs import GHS as GHS
+    from gostore.algorithms.luby import Luby as Luby
+    from gostore.algorithms.cole_vishkin import ColeVishkin as ColeVishkin
+    from gostore.algorithms.link_reversal import LinkReversal as LinkReversal
+    from gostore.algorithms.chandy_lamport import ChandyLamport as ChandyLamport
+    from gostore.algorithms.safra import Safra as Safra
+    from gostore.algorithms.dijkstra_ring import DijkstraRing as DijkstraRing
 
     # Election and mutual exclusion
+    from gostore.algorithms.chang_roberts import ChangRoberts as ChangRoberts
+    from gostore.algorithms.hirschberg_sinclair import HirschbergSinclair as HirschbergSinclair
+    from gostore.algorithms.bully import Bully as Bully
+    from gostore.algorithms.ricart_agrawala import RicartAgrawala as RicartAgrawala
+    from gostore.algorithms.raymond import Raymond as Raymond
 
     # Agreement
+    from gostore.algorithms.flood_set import FloodSet as FloodSet
+    from gostore.algorithms.phase_king import PhaseKing as PhaseKing
+    from gostore.algorithms.ben_or import BenOr as BenOr
+    from gostore.algorithms.two_phase_commit import TwoPhaseCommit as TwoPhaseCommit
+    from gostore.algorithms.three_phase_commit import ThreePhaseCommit as ThreePhaseCommit
 
     # Replication
     from gostore.algorithms.paxos import Paxos as Paxos
@@ -34,15 +67,47 @@ if TYPE_CHECKING:
 
     # Overlays
 
-    pass
     # isort: on
 
 # The module of each entry. tests/algorithms/entries/ has the data with which it is tested and listed in the manual.
 MODULES: dict[str, str] = {
     # Layers
+    "PerfectLinks": "perfect_links",
+    "DirectLinks": "perfect_links",
+    "HeartbeatDetector": "heartbeat_detector",
+    "PerfectDetector": "perfect_detector",
+    "EventualLeader": "eventual_leader",
+    "BestEffortBroadcast": "best_effort_broadcast",
+    "UniformReliableBroadcast": "uniform_reliable_broadcast",
+    "FifoBroadcast": "fifo_broadcast",
+    "CausalBroadcast": "causal_broadcast",
+    "TotalOrderBroadcast": "total_order_broadcast",
+    "BrachaBroadcast": "bracha_broadcast",
+    "HybridLogicalClock": "hybrid_logical_clock",
+    "AlphaSynchronizer": "alpha_synchronizer",
     # Graphs
+    "Echo": "echo",
+    "BreadthFirstSearch": "breadth_first_search",
+    "BellmanFord": "bellman_ford",
+    "GHS": "ghs",
+    "Luby": "luby",
+    "ColeVishkin": "cole_vishkin",
+    "LinkReversal": "link_reversal",
+    "ChandyLamport": "chandy_lamport",
+    "Safra": "safra",
+    "DijkstraRing": "dijkstra_ring",
     # Election and mutual exclusion
+    "ChangRoberts": "chang_roberts",
+    "HirschbergSinclair": "hirschberg_sinclair",
+    "Bully": "bully",
+    "RicartAgrawala": "ricart_agrawala",
+    "Raymond": "raymond",
     # Agreement
+    "FloodSet": "flood_set",
+    "PhaseKing": "phase_king",
+    "BenOr": "ben_or",
+    "TwoPhaseCommit": "two_phase_commit",
+    "ThreePhaseCommit": "three_phase_commit",
     # Replication
     "Paxos": "paxos",
     "Raft": "raft",

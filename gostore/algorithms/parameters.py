@@ -1,4 +1,4 @@
-"""Checks of the parameters that the agreement and replication protocols share."""
+"""Checks of the parameters that several algorithms share."""
 
 from __future__ import annotations
 

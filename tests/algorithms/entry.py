@@ -126,6 +126,10 @@ class Trial:
             await self.cluster.sleep(step_s)
         raise AssertionError(f"no progress within {within_s:g} s")
 
+    async def graph(self) -> Any:
+        """Return ``cluster.graph()``, which on real processes must not be called from the cluster's own thread."""
+        return self.cluster.graph() if self.is_simulated else await asyncio.to_thread(self.cluster.graph)
+
     async def states(self) -> dict[str, Any]:
         """Return the objects of the running nodes, or copies of them on real processes."""
         found = {}

@@ -1,0 +1,85 @@
+"""The asynchronous Bellman-Ford algorithm for shortest paths, which distance-vector routing is built on."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import dataclass
+
+import gostore as gs
+from gostore.algorithms.rooted import is_root
+
+
+@dataclass(frozen=True)
+class Distance:
+    """The length of the shortest path from the root to the sender that the sender knows."""
+
+    length: float
+
+
+@gs.assumes(channels="reliable", topology="connected", faults="none")
+class BellmanFord:
+    """Computes the shortest paths from a root in a weighted graph.
+
+    A node that learns of a shorter path adopts it, and tells its neighbours.
+
+    Assumptions: a connected graph without negative weights; reliable channels; no crashes.
+
+    Guarantee: each node delivers every improvement of its ``distance``. When no message is left, that is the length of
+    a shortest path, and ``parent`` is the previous node on it.
+
+    Cost: at most 2m(n - 1) messages if all messages take equally long, but exponentially many in the worst schedule.
+
+    Left out: termination detection, and links that fail or become longer.
+
+    Source: Lynch, "Distributed Algorithms", 1996, section 15.4.
+
+    Args:
+        root: The name or label of the source. The default is the first node.
+        weight: The edge attribute that holds the length. An edge without it has the length 1.
+    """
+
+    def __init__(self, me: gs.Me, root: Hashable = None, weight: str = "weight") -> None:
+        self.me = me
+        self.is_root = is_root(me, root)
+        self.lengths: dict[str, float] = {peer: me.edge(peer).get(weight, 1) for peer in me.peers}
+        if any(length < 0 for length in self.lengths.values()):
+            raise ValueError(f"an edge has a negative {weight}, so no path is the shortest; use lengths of 0 or more")
+        self.parent: str | None = None
+        self.distance = math.inf
+
+    def on_start(self) -> None:
+        if self.is_root:
+            self.adopt(None, 0)
+
+    def on_message(self, sender: str, message: Distance) -> None:
+        distance = message.length + self.lengths[sender]
+        if self.is_improvement(distance):
+            self.adopt(sender, distance)
+
+    def is_improvement(self, distance: float) -> bool:
+        return distance < self.distance
+
+    def adopt(self, parent: str | None, distance: float) -> None:
+        self.parent = parent
+        self.distance = distance
+        self.me.deliver(distance)
+        for peer in self.me.peers:
+            if peer != parent:
+                self.me.send(peer, Distance(distance))
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Four nodes, between which the direct edges are longer than the detours."""
+        import networkx as nx
+
+        graph = nx.Graph()
+        graph.add_weighted_edges_from([(1, 2, 1), (2, 3, 1), (3, 4, 1), (1, 3, 5), (2, 4, 5)])
+        return gs.Specification(cls, graph, always=no_shortcut_is_left)
+
+
+def no_shortcut_is_left(nodes: Mapping[str, BellmanFord], in_flight: Sequence[object]) -> bool:
+    if in_flight:
+        return True
+    edges = [(node, nodes[peer], length) for node in nodes.values() for peer, length in node.lengths.items()]
+    return all(target.distance <= source.distance + length < math.inf for source, target, length in edges)

@@ -1,0 +1,158 @@
+"""Bracha's reliable broadcast, which tolerates Byzantine nodes without signatures."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.best_effort_broadcast import BestEffortBroadcast
+from gostore.algorithms.broadcast import Broadcast
+from gostore.algorithms.perfect_links import DirectLinks, PerfectLinks
+
+
+@dataclass(frozen=True)
+class Initial:
+    """The sender's value for its broadcast with this number."""
+
+    number: int
+    value: Any
+
+
+@dataclass(frozen=True)
+class Echoed:
+    """The first value that the sender has received from the origin."""
+
+    origin: str
+    number: int
+    value: Any
+
+
+@dataclass(frozen=True)
+class Ready:
+    """Says that no other value can be delivered for this broadcast."""
+
+    origin: str
+    number: int
+    value: Any
+
+
+@dataclass
+class Votes:
+    """The first value that each node has sent for one broadcast."""
+
+    echoes: dict[str, Any] = field(default_factory=dict)
+    readies: dict[str, Any] = field(default_factory=dict)
+    has_echoed: bool = False
+
+
+def with_vote(votes: dict[str, Any], sender: str, value: Any) -> dict[str, Any]:
+    """Add a node's first vote. Sorting forgets the order of arrival, which would multiply the states of a search."""
+    if sender in votes:
+        return votes
+    return dict(sorted([*votes.items(), (sender, value)]))
+
+
+@gs.assumes(channels="lossy", topology="complete", nodes_min=4, faults="byzantine")
+class BrachaBroadcast(Broadcast):
+    """Delivers the same value at all correct nodes or at none, even if the origin tells each something else.
+
+    A node echoes the origin's first value. It is ready for a value that more than (n + f) / 2 nodes echo, or that
+    f + 1 are ready for, and delivers one that 2f + 1 are ready for.
+
+    Assumptions: those of the links; n > 3f for f Byzantine nodes, which cannot forge their names.
+
+    Guarantee: all correct nodes deliver the same ``(origin, value)`` for a broadcast, or none does. A correct origin's
+    value is delivered.
+
+    Cost: (n - 1)(2n + 1) messages on the links.
+
+    Left out: a bound on the broadcasts that a Byzantine node can make the others remember.
+
+    Source: Bracha, "Asynchronous Byzantine agreement protocols", Information and Computation 75(2), 1987.
+
+    Args:
+        links: The class of the links. On reliable channels, ``DirectLinks`` saves the acknowledgements.
+    """
+
+    def __init__(self, me: gs.Me, links: type[DirectLinks] = PerfectLinks) -> None:
+        super().__init__(me)
+        self.below = me.use(BestEffortBroadcast, on_deliver=self.on_vote, links=links)
+        self.faulty_max = len(me.peers) // 3
+        self.count = 0
+        self.votes: dict[tuple[str, int], Votes] = {}
+        self.delivered: set[tuple[str, int]] = set()
+
+    def broadcast(self, value: Any) -> None:
+        """Send a value to all nodes."""
+        self.count += 1
+        self.below.broadcast(Initial(self.count, value))
+
+    def on_vote(self, delivery: tuple[str, object]) -> None:
+        sender, message = delivery
+        match message:  # anything else comes from a Byzantine node
+            case Initial(int(number), value) if (sender, number) not in self.delivered:
+                self.on_initial(sender, number, value)
+            case Echoed(str(origin), int(number), value) if (origin, number) not in self.delivered:
+                self.on_echo(sender, origin, number, value)
+            case Ready(str(origin), int(number), value) if (origin, number) not in self.delivered:
+                self.on_ready(sender, origin, number, value)
+
+    def on_initial(self, origin: str, number: int, value: Any) -> None:
+        votes = self.votes_for(origin, number)
+        if not votes.has_echoed:
+            votes.has_echoed = True
+            self.below.broadcast(Echoed(origin, number, value))
+
+    def on_echo(self, sender: str, origin: str, number: int, value: Any) -> None:
+        votes = self.votes_for(origin, number)
+        if self.me.name not in votes.readies:
+            votes.echoes = with_vote(votes.echoes, sender, value)
+            self.advance(origin, number, value)
+
+    def on_ready(self, sender: str, origin: str, number: int, value: Any) -> None:
+        votes = self.votes_for(origin, number)
+        votes.readies = with_vote(votes.readies, sender, value)
+        self.advance(origin, number, value)
+
+    def votes_for(self, origin: str, number: int) -> Votes:
+        return self.votes.setdefault((origin, number), Votes())
+
+    def advance(self, origin: str, number: int, value: Any) -> None:
+        votes = self.votes[origin, number]
+        echoes = list(votes.echoes.values()).count(value)
+        readies = list(votes.readies.values()).count(value)
+        if self.me.name not in votes.readies and self.may_be_ready(echoes, readies):
+            votes.echoes = {}
+            self.below.broadcast(Ready(origin, number, value))  # its own copy leads back here
+        elif readies > 2 * self.faulty_max:
+            # At least f + 1 correct nodes are ready, which makes all others ready without any further echo.
+            del self.votes[origin, number]
+            self.delivered.add((origin, number))
+            self.me.deliver((origin, value))
+
+    def may_be_ready(self, echoes: int, readies: int) -> bool:
+        """Two such sets of echoes share a correct node, and f + 1 ready nodes include one."""
+        return 2 * echoes > len(self.me.nodes()) + self.faulty_max or readies > self.faulty_max
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Four nodes. The origin is Byzantine, and tells some nodes one value and the others another."""
+        protocol = gs.role(cls, links=DirectLinks)
+        return gs.Specification(
+            protocol, 4, channels="reliable", byzantine={"n1": Equivocator}, check="byzantine-broadcast"
+        )
+
+
+class Equivocator:
+    """A Byzantine origin that backs one value at n2 and n3, and another at n4."""
+
+    def __init__(self, me: gs.Me) -> None:
+        self.me = me
+        self.below = me.use(BestEffortBroadcast, links=DirectLinks)
+
+    def on_start(self) -> None:
+        for peer, value in {"n2": "a", "n3": "a", "n4": "b"}.items():
+            self.below.links.send(peer, Initial(1, value))
+            self.below.links.send(peer, Echoed(self.me.name, 1, value))
+        self.below.links.send("n2", Ready(self.me.name, 1, "a"))

@@ -1,0 +1,79 @@
+"""Breadth-first search in synchronous rounds."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Mapping
+from dataclasses import dataclass
+
+import gostore as gs
+from gostore.algorithms.rooted import is_root
+
+
+@dataclass(frozen=True)
+class Search:
+    """Offers the sender, which is ``depth`` hops from the root, as a parent."""
+
+    depth: int
+
+
+@gs.assumes(channels="synchronous", topology="connected", faults="none")
+class BreadthFirstSearch:
+    """Builds a tree of paths with the fewest hops from a root.
+
+    A search message travels one hop in each round, so the first one that reaches a node has taken a shortest path.
+
+    Assumptions: a connected, undirected graph; synchronous rounds; no crashes.
+
+    Guarantee: each node delivers its ``depth``, the distance from the root. Its ``parent`` is one hop closer.
+
+    Cost: 2m - n + 1 messages for n nodes and m edges, in at most one round more than the greatest depth.
+
+    Left out: the convergecast that tells the root when the tree is complete.
+
+    Source: Lynch, "Distributed Algorithms", 1996, section 4.2.
+
+    Args:
+        root: The name or label of the root. The default is the first node.
+    """
+
+    def __init__(self, me: gs.Me, root: Hashable = None) -> None:
+        self.me = me
+        self.is_root = is_root(me, root)
+        self.parent: str | None = None
+        self.depth: int | None = None
+
+    def on_start(self) -> None:
+        if self.is_root:
+            self.join(None, 0)
+
+    def on_message(self, sender: str, message: Search) -> None:
+        if self.accepts(message):
+            self.join(sender, message.depth + 1)
+
+    def accepts(self, offer: Search) -> bool:
+        return self.depth is None
+
+    def join(self, parent: str | None, depth: int) -> None:
+        self.parent = parent
+        self.depth = depth
+        self.me.deliver(depth)
+        for peer in self.me.peers:
+            if peer != parent:
+                self.me.send(peer, Search(depth))
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """A cycle of five nodes."""
+        import networkx as nx
+
+        return gs.Specification(cls, nx.cycle_graph(5), always=depths_are_shortest, eventually=all_are_reached)
+
+
+def depths_are_shortest(nodes: Mapping[str, BreadthFirstSearch]) -> bool:
+    depths = {name: node.depth for name, node in nodes.items() if node.depth is not None}
+    links = [(name, peer) for name in depths for peer in nodes[name].me.peers if peer in depths]
+    return all(depths[peer] <= depths[name] + 1 for name, peer in links)
+
+
+def all_are_reached(nodes: Mapping[str, BreadthFirstSearch]) -> bool:
+    return all(node.depth is not None for node in nodes.values())

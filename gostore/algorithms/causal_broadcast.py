@@ -1,0 +1,69 @@
+"""Causal broadcast with vector clocks: no value is delivered before one that may have caused it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.broadcast import Broadcast
+from gostore.algorithms.perfect_links import DirectLinks
+from gostore.algorithms.uniform_reliable_broadcast import UniformReliableBroadcast
+
+
+@dataclass(frozen=True)
+class Stamped:
+    """A value with its causal past: the number of values of each origin that must be delivered first."""
+
+    past: dict[str, int]
+    value: Any
+
+
+@gs.assumes(channels="lossy", topology="complete", faults="crash-stop")
+class CausalBroadcast(Broadcast):
+    """Holds a value back until all that its origin had broadcast or delivered before has been delivered.
+
+    Assumptions: those of the broadcast below, which is uniform and reliable by default.
+
+    Guarantee: that of the broadcast below, and causal order. A crashed origin's values may end at a gap.
+
+    Cost: one broadcast below: n(n - 1) messages on the links, each with a vector of n numbers.
+
+    Left out: compressing the vectors.
+
+    Source: Birman, Schiper and Stephenson, "Lightweight causal and atomic group multicast", TOCS 9(3), 1991.
+
+    Args:
+        below: The class of the broadcast that this one puts in order.
+    """
+
+    def __init__(self, me: gs.Me, below: type[Broadcast] = UniformReliableBroadcast) -> None:
+        super().__init__(me)
+        self.below = me.use(below, on_deliver=self.on_stamped)
+        self.count = 0
+        self.delivered = dict.fromkeys(me.nodes(), 0)
+        self.held_back: list[tuple[str, Stamped]] = []
+
+    def broadcast(self, value: Any) -> None:
+        """Send a value to all nodes."""
+        past = self.delivered | {self.me.name: self.count}  # its own values may not be delivered yet
+        self.count += 1
+        self.below.broadcast(Stamped(past, value))
+
+    def on_stamped(self, delivery: tuple[str, Stamped]) -> None:
+        self.held_back.append(delivery)
+        while ready := next((entry for entry in self.held_back if self.is_ready(*entry)), None):
+            self.held_back.remove(ready)
+            origin, message = ready
+            self.delivered[origin] += 1
+            self.me.deliver((origin, message.value))
+
+    def is_ready(self, origin: str, message: Stamped) -> bool:
+        return all(self.delivered[node] >= count for node, count in message.past.items())
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Three nodes on channels that reorder. The second value may be an answer to the first."""
+        protocol = gs.role(cls, below=gs.role(UniformReliableBroadcast, links=DirectLinks))
+        ask = {"n1": [("broadcast", "a")], "n2": [("broadcast", "b")]}
+        return gs.Specification(protocol, 3, channels="reliable", ask=ask, check="causal")

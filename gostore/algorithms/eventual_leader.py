@@ -1,0 +1,66 @@
+"""The eventual leader detector Omega, the weakest failure detector with which consensus can be solved."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import gostore as gs
+from gostore.algorithms.failure_detector import FailureDetector
+from gostore.algorithms.heartbeat_detector import HeartbeatDetector
+
+
+@gs.assumes(channels="lossy", topology="complete", faults="crash-stop", tolerates="all but one")
+class EventualLeader:
+    """Trusts the first node that its failure detector does not suspect.
+
+    The request ``leader`` returns that node's name.
+
+    Assumptions: an eventually perfect failure detector; crashed nodes stay down, or at least stop crashing.
+
+    Guarantee: eventually, all running nodes trust the same running ``leader``. Until then, there may be several. A node
+    delivers the leader's name at its start and at each change.
+
+    Cost: no messages beyond those of the detector.
+
+    Left out: preferring the nodes that have crashed least often.
+
+    Source: Cachin, Guerraoui and Rodrigues, "Introduction to Reliable and Secure Distributed Programming", 2011,
+    section 2.6.
+
+    Args:
+        detector: The class of the failure detector.
+    """
+
+    def __init__(self, me: gs.Me, detector: type[FailureDetector] = HeartbeatDetector) -> None:
+        self.me = me
+        self.leader = me.nodes()[0]
+        self.detector = me.use(detector, on_deliver=self.on_suspicion)
+
+    def on_start(self) -> None:
+        self.me.deliver(self.leader)
+
+    def on_suspicion(self, suspected: frozenset[str]) -> None:
+        leader = self.choose(suspected)
+        if leader != self.leader:
+            self.leader = leader
+            self.me.deliver(leader)
+
+    def choose(self, suspected: frozenset[str]) -> str:
+        return next(node for node in self.me.nodes() if node not in suspected)
+
+    def on_request(self, request: gs.Request) -> None:
+        if request.kind == "leader":
+            request.reply(self.leader)
+        else:
+            request.fail("expected leader")
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Two nodes with impatient detectors, one of which may crash."""
+        protocol = gs.role(cls, detector=gs.role(HeartbeatDetector, patience=1))
+        return gs.Specification(protocol, 2, timers=3, crashes=1, eventually_always=all_trust_one_running_node)
+
+
+def all_trust_one_running_node(nodes: Mapping[str, EventualLeader]) -> bool:
+    leaders = {node.leader for node in nodes.values()}
+    return len(leaders) == 1 and leaders <= set(nodes)

@@ -1,0 +1,67 @@
+"""FIFO broadcast: the values of each origin are delivered in the order in which it has broadcast them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.broadcast import Broadcast
+from gostore.algorithms.perfect_links import DirectLinks
+from gostore.algorithms.uniform_reliable_broadcast import UniformReliableBroadcast
+
+
+@dataclass(frozen=True)
+class Numbered:
+    """A value with the number of values that its origin has broadcast before."""
+
+    number: int
+    value: Any
+
+
+@gs.assumes(channels="lossy", topology="complete", faults="crash-stop")
+class FifoBroadcast(Broadcast):
+    """Holds a value back until the earlier values of its origin have been delivered.
+
+    Assumptions: those of the broadcast below, which is uniform and reliable by default.
+
+    Guarantee: that of the broadcast below, and FIFO order. A crashed origin's values may end at a gap.
+
+    Cost: one broadcast below: n(n - 1) messages on the links.
+
+    Left out: discarding the values behind a gap that will never close.
+
+    Source: Hadzilacos and Toueg, "A modular approach to fault-tolerant broadcasts and related problems", 1994.
+
+    Args:
+        below: The class of the broadcast that this one puts in order.
+    """
+
+    def __init__(self, me: gs.Me, below: type[Broadcast] = UniformReliableBroadcast) -> None:
+        super().__init__(me)
+        self.below = me.use(below, on_deliver=self.on_numbered)
+        self.count = 0
+        self.delivered: dict[str, int] = {}
+        self.held_back: dict[tuple[str, int], Any] = {}
+
+    def broadcast(self, value: Any) -> None:
+        """Send a value to all nodes."""
+        self.count += 1
+        self.below.broadcast(Numbered(self.count - 1, value))
+
+    def on_numbered(self, delivery: tuple[str, Numbered]) -> None:
+        origin, message = delivery
+        self.held_back[origin, message.number] = message.value
+        while (key := self.next_of(origin)) in self.held_back:
+            self.delivered[origin] = self.delivered.get(origin, 0) + 1
+            self.me.deliver((origin, self.held_back.pop(key)))
+
+    def next_of(self, origin: str) -> tuple[str, int]:
+        return origin, self.delivered.get(origin, 0)
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Three nodes on channels that reorder, and two values of one origin."""
+        protocol = gs.role(cls, below=gs.role(UniformReliableBroadcast, links=DirectLinks))
+        ask = {"n1": [("broadcast", "a"), ("broadcast", "b")]}
+        return gs.Specification(protocol, 3, channels="reliable", ask=ask, check="fifo")

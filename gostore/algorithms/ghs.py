@@ -1,0 +1,241 @@
+"""The minimum spanning tree algorithm of Gallager, Humblet and Spira."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import gostore as gs
+
+Weight = tuple[float, str, str]
+"""The length of an edge and the names of its ends, which make all weights distinct."""
+
+NO_EDGE: Final[Weight] = (math.inf, "", "")
+
+
+@dataclass(frozen=True)
+class Connect:
+    """Asks to join the receiver's fragment, over the lightest edge that leaves the sender's."""
+
+    level: int
+
+
+@dataclass(frozen=True)
+class Initiate:
+    """Spreads a fragment's new level and identity, and may start the search for its lightest outgoing edge."""
+
+    level: int
+    fragment: Weight
+    is_searching: bool
+
+
+@dataclass(frozen=True)
+class Test:
+    """Asks whether the receiver is in another fragment."""
+
+    level: int
+    fragment: Weight
+
+
+@dataclass(frozen=True)
+class Accept:
+    """The tested edge leaves the fragment."""
+
+
+@dataclass(frozen=True)
+class Reject:
+    """The tested edge lies within the fragment."""
+
+
+@dataclass(frozen=True)
+class Report:
+    """The lightest edge that leaves the fragment from the sender's subtree."""
+
+    weight: Weight
+
+
+@dataclass(frozen=True)
+class ChangeRoot:
+    """Travels to the node that has the fragment's lightest outgoing edge."""
+
+
+Message = Connect | Initiate | Test | Accept | Reject | Report | ChangeRoot
+
+
+@gs.assumes(channels="fifo", topology="connected", faults="none")
+class GHS:
+    """Builds the minimum spanning tree of a weighted graph.
+
+    Each node begins as a fragment of level 0. A fragment finds its lightest outgoing edge, and connects over it. Two
+    fragments of one level that choose the same edge merge into the next level, and that edge, the core, is their new
+    identity. A fragment of a lower level is absorbed.
+
+    Assumptions: a connected, undirected graph; FIFO channels; no crashes. Equal weights are ordered by node names.
+
+    Guarantee: the two nodes of the last core deliver its level when the tree is complete. Each node's ``branches`` are
+    then its neighbours in the minimum spanning tree.
+
+    Cost: at most 5n log2(n) + 2m messages for n nodes and m edges.
+
+    Left out: sleeping nodes. All nodes wake up when they start.
+
+    Source: Gallager, Humblet and Spira, "A distributed algorithm for minimum-weight spanning trees", TOPLAS 5(1), 1983.
+
+    Args:
+        weight: The edge attribute that holds the weight. An edge without it has the weight 1.
+    """
+
+    def __init__(self, me: gs.Me, weight: str = "weight") -> None:
+        self.me = me
+        self.weights: dict[str, Weight] = {
+            peer: (me.edge(peer).get(weight, 1), min(me.name, peer), max(me.name, peer)) for peer in me.peers
+        }
+        self.branches: set[str] = set()
+        self.rejected: set[str] = set()
+        self.level = 0
+        self.fragment = NO_EDGE
+        self.is_searching = False
+        self.parent = me.name
+        """The neighbour towards the core."""
+        self.best_peer = me.name
+        self.best_weight = NO_EDGE
+        self.tested: str | None = None
+        self.reports_missing = 0
+        self.deferred: list[tuple[str, Message]] = []
+        self.is_done = False
+
+    def on_start(self) -> None:
+        if self.weights:
+            self.connect(min(self.weights, key=self.weights.__getitem__))
+        else:
+            self.finish()
+
+    def on_message(self, sender: str, message: Message) -> None:
+        self.deferred.append((sender, message))
+        while ready := [entry for entry in self.deferred if not self.must_wait(*entry)]:
+            self.deferred.remove(ready[0])
+            self.handle(*ready[0])
+
+    def must_wait(self, sender: str, message: Message) -> bool:
+        """Return whether the paper puts this message back at the end of the queue."""
+        match message:
+            case Connect(level):
+                return level >= self.level and sender not in self.branches
+            case Test(level):
+                # This node may already belong to the sender's fragment, and not know it yet.
+                return level > self.level
+            case Report():
+                return sender == self.parent and self.is_searching
+        return False
+
+    def handle(self, sender: str, message: Message) -> None:
+        match message:
+            case Connect(level) if level < self.level:
+                self.absorb(sender)
+            case Connect():
+                self.me.send(sender, Initiate(self.level + 1, self.weights[sender], is_searching=True))
+            case Initiate():
+                self.join(sender, message)
+            case Test(_, fragment):
+                self.answer_test(sender, fragment)
+            case Accept():
+                self.tested = None
+                self.consider(sender, self.weights[sender])
+            case Reject():
+                self.rejected.add(sender)
+                self.test_next_edge()
+            case Report(weight) if sender != self.parent:
+                self.reports_missing -= 1
+                self.consider(sender, weight)
+            case Report(weight) if weight > self.best_weight:
+                self.change_root()
+            case Report(weight) if weight == self.best_weight == NO_EDGE:
+                self.finish()
+            case ChangeRoot():
+                self.change_root()
+
+    def connect(self, peer: str) -> None:
+        self.branches.add(peer)
+        self.me.send(peer, Connect(self.level))
+
+    def absorb(self, peer: str) -> None:
+        self.branches.add(peer)
+        self.me.send(peer, Initiate(self.level, self.fragment, self.is_searching))
+        if self.is_searching:
+            self.reports_missing += 1
+
+    def join(self, parent: str, message: Initiate) -> None:
+        self.level = message.level
+        self.fragment = message.fragment
+        self.is_searching = message.is_searching
+        self.parent = parent
+        self.best_weight = NO_EDGE
+        children = sorted(self.branches - {parent})
+        for child in children:
+            self.me.send(child, message)
+        if self.is_searching:
+            self.reports_missing += len(children)
+            self.test_next_edge()
+
+    def test_next_edge(self) -> None:
+        untested = [peer for peer in self.weights if peer not in self.branches and peer not in self.rejected]
+        self.tested = min(untested, key=self.weights.__getitem__, default=None)
+        if self.tested is None:
+            self.report_if_complete()
+        else:
+            self.me.send(self.tested, Test(self.level, self.fragment))
+
+    def answer_test(self, sender: str, fragment: Weight) -> None:
+        if fragment != self.fragment:
+            self.me.send(sender, Accept())
+            return
+        self.rejected.add(sender)
+        if sender == self.tested:
+            self.test_next_edge()  # the two tests have crossed, and each serves as the other's rejection
+        else:
+            self.me.send(sender, Reject())
+
+    def consider(self, peer: str, weight: Weight) -> None:
+        if weight < self.best_weight:
+            self.best_peer = peer
+            self.best_weight = weight
+        self.report_if_complete()
+
+    def report_if_complete(self) -> None:
+        if self.reports_missing == 0 and self.tested is None:
+            self.is_searching = False
+            self.me.send(self.parent, Report(self.best_weight))
+
+    def change_root(self) -> None:
+        if self.best_peer in self.branches:
+            self.me.send(self.best_peer, ChangeRoot())
+        else:
+            self.connect(self.best_peer)
+
+    def finish(self) -> None:
+        self.is_done = True
+        self.me.deliver(self.level)
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Four nodes, which form two fragments before these merge."""
+        import networkx as nx
+
+        graph = nx.Graph()
+        graph.add_weighted_edges_from([(1, 2, 1), (3, 4, 2), (2, 3, 3), (1, 4, 4)])
+        return gs.Specification(cls, graph, always=ends_with_minimum_tree)
+
+
+def ends_with_minimum_tree(nodes: Mapping[str, GHS], in_flight: Sequence[object]) -> bool:
+    """Compare the branches with the tree of Prim's algorithm."""
+    reached = {min(nodes)}
+    tree = set()
+    while leaving := [edge for name in reached for peer, edge in nodes[name].weights.items() if peer not in reached]:
+        tree.add(min(leaving))
+        reached.update(min(leaving)[1:])
+    chosen = {node.weights[peer] for node in nodes.values() for peer in node.branches}
+    if in_flight:
+        return chosen <= tree
+    return chosen == tree and any(node.is_done for node in nodes.values())

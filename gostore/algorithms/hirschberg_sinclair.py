@@ -1,0 +1,111 @@
+"""Hirschberg and Sinclair's leader election on an undirected ring, with O(n log n) messages."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import gostore as gs
+
+
+@dataclass(frozen=True)
+class Probe:
+    """Carries a candidate's label outwards, for ``hops`` further hops."""
+
+    label: Any
+    hops: int
+
+
+@dataclass(frozen=True)
+class Survived:
+    """Returns to a candidate whose probe has met no larger label."""
+
+    label: Any
+
+
+@dataclass(frozen=True)
+class Elected:
+    """Announces the name of the leader."""
+
+    leader: str
+
+
+@gs.assumes(channels="reliable", topology="ring", nodes_min=3, faults="none")
+class HirschbergSinclair:
+    """Elects the node with the largest label.
+
+    In phase k, a candidate probes 2^k nodes in both directions, and stays a candidate if none has a larger label. The
+    candidate whose probe goes all the way round is the leader.
+
+    Assumptions: a ring of unknown size with comparable labels, on which the nodes need not agree on left and right;
+    reliable channels; no crashes.
+
+    Guarantee: every node delivers the name of the same ``leader``, once.
+
+    Cost: at most 8n(1 + ceil(log2 n)) messages, and n for the announcement.
+
+    Left out: nodes that do not stand for election.
+
+    Source: Hirschberg and Sinclair, "Decentralized extrema-finding in circular configurations of processors",
+    CACM 23(11), 1980.
+    """
+
+    def __init__(self, me: gs.Me) -> None:
+        self.me = me
+        self.reach = 1
+        self.replies = 0
+        self.leader: str | None = None
+
+    def on_start(self) -> None:
+        self.probe()
+
+    def probe(self) -> None:
+        for peer in self.me.peers:
+            self.me.send(peer, Probe(self.me.label, self.reach - 1))
+
+    def on_message(self, sender: str, message: Probe | Survived | Elected) -> None:
+        [onward] = [peer for peer in self.me.peers if peer != sender]
+        match message:
+            case Probe(label) if label == self.me.label:
+                self.announce(self.me.name, onward)
+            case Probe(label, 0) if self.gives_way_to(label):
+                self.me.send(sender, Survived(label))
+            case Probe(label, hops) if self.gives_way_to(label):
+                self.me.send(onward, Probe(label, hops - 1))
+            case Survived(label) if label == self.me.label:
+                self.count_reply()
+            case Survived():
+                self.me.send(onward, message)
+            case Elected(leader):
+                self.announce(leader, onward)
+
+    def gives_way_to(self, label: Any) -> bool:
+        return bool(label > self.me.label)
+
+    def count_reply(self) -> None:
+        self.replies += 1
+        if self.replies == 2:
+            self.replies = 0
+            self.reach *= 2
+            self.probe()
+
+    def announce(self, leader: str, onward: str) -> None:
+        if self.leader != leader:
+            self.leader = leader
+            self.me.deliver(leader)
+            self.me.send(onward, Elected(leader))
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """A ring of three nodes."""
+        return gs.Specification(cls, 3, always=only_largest_is_elected, eventually=all_know_leader)
+
+
+def only_largest_is_elected(nodes: Mapping[str, HirschbergSinclair]) -> bool:
+    largest = max(nodes, key=lambda name: nodes[name].me.label)
+    return all(node.leader in (None, largest) for node in nodes.values())
+
+
+def all_know_leader(nodes: Mapping[str, HirschbergSinclair]) -> bool:
+    return all(node.leader is not None for node in nodes.values())

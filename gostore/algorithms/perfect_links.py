@@ -1,0 +1,131 @@
+"""Perfect point-to-point links over channels that lose, duplicate and reorder messages."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.parameters import check_seconds
+
+
+@gs.assumes(channels="reliable", faults="crash-stop", tolerates="all but one")
+class DirectLinks:
+    """Links that leave reliability to the channels: the interface of :class:`PerfectLinks` without its messages."""
+
+    def __init__(self, me: gs.Me) -> None:
+        self.me = me
+
+    def send(self, to: str, value: Any) -> None:
+        """Send a value to the node ``to``, which delivers ``(sender, value)``."""
+        self.me.send(to, value)
+
+    def on_message(self, sender: str, message: Any) -> None:
+        self.me.deliver((sender, message))
+
+    def on_request(self, request: gs.Request) -> None:
+        match request.kind, *request.args:
+            case "send", to, value if to in self.me.peers:
+                self.send(to, value)
+                request.reply()
+            case _:
+                request.fail("expected send(peer, value)")
+
+
+@dataclass(frozen=True)
+class Data:
+    """A value with its sequence number on one link."""
+
+    number: int
+    value: Any
+
+
+@dataclass(frozen=True)
+class Ack:
+    """Acknowledges one sequence number."""
+
+    number: int
+
+
+@gs.assumes(channels="lossy")
+class PerfectLinks(DirectLinks):
+    """Delivers each message exactly once.
+
+    The sender retransmits a message until it is acknowledged, and the receiver discards duplicates. The request is
+    ``send(to, value)``.
+
+    Assumptions: fair-loss channels, on which a message that is sent often enough arrives; crashed nodes stay down.
+
+    Guarantee: if neither end crashes, the receiver delivers ``(sender, value)`` exactly once, in any order.
+
+    Cost: two messages for each value if none is lost.
+
+    Left out: flow control, and giving up. Messages to a crashed node are retransmitted for ever.
+
+    Source: Cachin, Guerraoui and Rodrigues, "Introduction to Reliable and Secure Distributed Programming", 2011,
+    section 2.4.
+
+    Args:
+        timeout_s: The time before the first retransmission. It doubles with each further one, up to eight times this.
+    """
+
+    def __init__(self, me: gs.Me, timeout_s: float = 0.25) -> None:
+        super().__init__(me)
+        self.timeout_s = check_seconds("timeout_s", timeout_s)
+        self.next_number: dict[str, int] = {}
+        self.unacknowledged: dict[tuple[str, int], Any] = {}
+        self.waits_s: dict[tuple[str, int], float] = {}
+        self.first_missing: dict[str, int] = {}
+        self.ahead: set[tuple[str, int]] = set()
+        """The delivered messages beyond a sender's first missing one."""
+
+    def send(self, to: str, value: Any) -> None:
+        """Send a value to the node ``to``, which delivers ``(sender, value)``."""
+        number = self.next_number.get(to, 0)
+        self.next_number[to] = number + 1
+        self.unacknowledged[to, number] = copy.deepcopy(value)
+        self.transmit(to, number, self.timeout_s)
+
+    def transmit(self, to: str, number: int, wait_s: float) -> None:
+        self.waits_s[to, number] = wait_s
+        self.me.timer((to, number), wait_s)
+        if to == self.me.name or to in self.me.peers:  # a link of a graph may be down
+            self.me.send(to, Data(number, self.unacknowledged[to, number]))
+
+    def on_timer(self, name: tuple[str, int]) -> None:
+        self.transmit(*name, min(2 * self.waits_s[name], 8 * self.timeout_s))
+
+    def on_message(self, sender: str, message: Data | Ack) -> None:
+        key = (sender, message.number)
+        if isinstance(message, Ack):
+            self.unacknowledged.pop(key, None)
+            self.waits_s.pop(key, None)
+            self.me.cancel(key)
+            return
+        self.me.send(sender, Ack(message.number))  # also for a duplicate: the first acknowledgement may be lost
+        if not self.is_duplicate(sender, message.number):
+            self.remember(sender, message.number)
+            self.me.deliver((sender, message.value))
+
+    def is_duplicate(self, sender: str, number: int) -> bool:
+        return number < self.first_missing.get(sender, 0) or (sender, number) in self.ahead
+
+    def remember(self, sender: str, number: int) -> None:
+        self.ahead.add((sender, number))
+        missing = self.first_missing.get(sender, 0)
+        while (sender, missing) in self.ahead:
+            self.ahead.remove((sender, missing))
+            missing += 1
+        self.first_missing[sender] = missing
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Two messages on one lossy link."""
+        ask = {"n1": [("send", "n2", "a"), ("send", "n2", "b")]}
+        return gs.Specification(cls, 2, ask=ask, timers=2, check="once", eventually=both_have_arrived)
+
+
+def both_have_arrived(nodes: Mapping[str, PerfectLinks]) -> bool:
+    return nodes["n2"].first_missing == {"n1": 2} and not nodes["n1"].unacknowledged

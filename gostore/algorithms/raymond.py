@@ -1,0 +1,101 @@
+"""Raymond's token algorithm for mutual exclusion on a tree."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from dataclasses import dataclass
+
+import gostore as gs
+from gostore.algorithms.mutual_exclusion import MutualExclusion
+from gostore.algorithms.rooted import is_root
+
+
+@dataclass(frozen=True)
+class Initialize:
+    """Tells a node that the token lies in the direction of the sender."""
+
+
+@dataclass(frozen=True)
+class Ask:
+    """Asks for the token, for the sender or a node behind it."""
+
+
+@dataclass(frozen=True)
+class Privilege:
+    """The token."""
+
+
+@gs.assumes(channels="reliable", topology="tree", faults="none")
+class Raymond(MutualExclusion):
+    """A lock that is one token, which travels along the edges of a tree.
+
+    Each node's ``holder`` is the neighbour in the direction of the token. A node queues the neighbours that want the
+    token, and asks for it once on behalf of them all. The requests are ``enter`` and ``leave``.
+
+    Assumptions: a tree; reliable channels in any order; no crashes.
+
+    Guarantee: at most one node is in the critical section, and every request to enter is granted.
+
+    Cost: without contention, 2d messages for an entry at the distance d from the token. The start takes n - 1.
+
+    Left out: the paper's recovery from a crash, and its greedy variant.
+
+    Source: Raymond, "A tree-based algorithm for distributed mutual exclusion", TOCS 7(1), 1989.
+
+    Args:
+        root: The name or label of the node that has the token at first. The default is the first node.
+    """
+
+    def __init__(self, me: gs.Me, root: Hashable = None) -> None:
+        super().__init__(me)
+        self.holder = me.name if is_root(me, root) else None
+        self.queue: list[str] = []
+        self.has_asked = False
+
+    def on_start(self) -> None:
+        if self.holder is not None:
+            self.initialize_children()
+
+    def initialize_children(self) -> None:
+        for peer in self.me.peers:
+            if peer != self.holder:
+                self.me.send(peer, Initialize())
+
+    def acquire(self) -> None:
+        self.queue.append(self.me.name)
+        self.advance()
+
+    def release(self) -> None:
+        self.advance()
+
+    def on_message(self, sender: str, message: Initialize | Ask | Privilege) -> None:
+        match message:
+            case Initialize():
+                self.holder = sender
+                self.initialize_children()
+            case Ask():
+                self.queue.append(sender)
+            case Privilege():
+                self.holder = self.me.name
+        self.advance()
+
+    def advance(self) -> None:
+        if self.holder == self.me.name and self.queue and not self.is_inside:
+            self.assign_privilege()
+        if self.holder is not None and self.holder != self.me.name and self.queue and not self.has_asked:
+            self.has_asked = True
+            self.me.send(self.holder, Ask())
+
+    def assign_privilege(self) -> None:
+        self.holder = self.queue.pop(0)
+        self.has_asked = False  # whoever still waits here needs a new request to the next holder
+        if self.holder == self.me.name:
+            self.admit()
+        else:
+            self.me.send(self.holder, Privilege())
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """A tree of four nodes, three of which compete."""
+        visit = ["enter", "leave"]
+        return gs.Specification(cls, 4, ask={"n2": visit, "n3": visit, "n4": visit}, check="lock")

@@ -1,0 +1,134 @@
+"""Safra's algorithm, which detects the termination of a distributed computation."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import gostore as gs
+
+
+@dataclass(frozen=True)
+class Work:
+    """A message of the computation. It makes its receiver active."""
+
+    value: Any
+
+
+@dataclass(frozen=True)
+class Token:
+    """The sum of the balances of the nodes that the token has visited, and whether one of them was black."""
+
+    balance: int
+    is_black: bool
+
+
+@dataclass(frozen=True)
+class Terminated:
+    """The delivery that announces termination."""
+
+
+@gs.assumes(channels="reliable", topology="complete", faults="none")
+class Safra:
+    """Detects that all nodes of a computation are passive, and that none of its messages is in flight.
+
+    Nodes start active, may :meth:`send` while they are, and become passive with :meth:`idle`; these are also the
+    requests. A token visits the passive nodes in turn, and sums their messages sent minus those received. A node that
+    receives a message turns black, which spoils the present round of the token.
+
+    Assumptions: reliable channels in any order; no crashes. Only a message makes a passive node active.
+
+    Guarantee: a node delivers ``(sender, value)`` for each message. The first node delivers :class:`Terminated` once
+    the computation has terminated, and never earlier.
+
+    Cost: n messages for each round of the token. Termination is detected within three rounds.
+
+    Left out: telling the other nodes.
+
+    Source: Dijkstra, "Shmuel Safra's version of termination detection", EWD 998, 1987.
+    """
+
+    def __init__(self, me: gs.Me) -> None:
+        self.me = me
+        self.is_initiator = me.name == me.nodes()[0]
+        self.is_active = True
+        self.is_black = False
+        self.balance = 0
+        # A black token makes the initiator start the first round.
+        self.token = Token(0, is_black=True) if self.is_initiator else None
+        self.has_detected = False
+
+    def send(self, to: str, value: Any) -> None:
+        """Send a message of the computation. Raises ``ValueError`` if this node is passive."""
+        if not self.is_active:
+            raise ValueError("a passive node may not send; call idle() only after the last send")
+        self.balance += 1
+        self.me.send(to, Work(value))
+
+    def idle(self) -> None:
+        """Become passive until the next message arrives."""
+        self.is_active = False
+        self.pass_token()
+
+    def on_request(self, request: gs.Request) -> None:
+        match request.kind, *request.args:
+            case "send", to, value if to in self.me.nodes():
+                if self.is_active:
+                    self.send(to, value)
+                request.reply(self.is_active)
+            case ("idle",):
+                self.idle()
+                request.reply()
+            case _:
+                request.fail("expected send(node, value) or idle")
+
+    def on_message(self, sender: str, message: Work | Token) -> None:
+        if isinstance(message, Token):
+            self.token = message
+            self.pass_token()
+            return
+        self.balance -= 1
+        self.is_active = True
+        self.blacken()
+        self.me.deliver((sender, message.value))
+
+    def blacken(self) -> None:
+        """The message may come from a node that the token has passed, so that the sum counts only its receipt."""
+        self.is_black = True
+
+    def pass_token(self) -> None:
+        if self.token is None or self.is_active:
+            return
+        total = Token(self.token.balance + self.balance, self.token.is_black or self.is_black)
+        self.token = None
+        self.is_black = False
+        nodes = self.me.nodes()
+        previous = nodes[nodes.index(self.me.name) - 1]
+        if not self.is_initiator:
+            self.me.send(previous, total)
+        elif total.is_black or total.balance != 0:
+            self.me.send(previous, Token(0, is_black=False))
+        else:
+            self.has_detected = True
+            self.me.deliver(Terminated())
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Three nodes, two of which can wake each other behind the token's back."""
+        ask = {
+            "n1": ["idle"],
+            "n2": [("send", "n3", "a"), "idle", "idle"],
+            "n3": ["idle", ("send", "n2", "b"), "idle"],
+        }
+        return gs.Specification(cls, 3, ask=ask, always=detection_is_right, sometimes=has_detected)
+
+
+def has_detected(nodes: Mapping[str, Safra]) -> bool:
+    return any(node.has_detected for node in nodes.values())
+
+
+def detection_is_right(nodes: Mapping[str, Safra]) -> bool:
+    in_flight = sum(node.balance for node in nodes.values())
+    has_terminated = in_flight == 0 and not any(node.is_active for node in nodes.values())
+    return has_terminated or not has_detected(nodes)

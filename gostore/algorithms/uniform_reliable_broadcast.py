@@ -1,0 +1,92 @@
+"""Uniform reliable broadcast by majority acknowledgement, which needs no failure detector."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.best_effort_broadcast import BestEffortBroadcast
+from gostore.algorithms.broadcast import Broadcast
+from gostore.algorithms.perfect_links import DirectLinks, PerfectLinks
+
+
+@dataclass(frozen=True)
+class Relay:
+    """A broadcast value. Relaying it also acknowledges it."""
+
+    origin: str
+    number: int
+    value: Any
+
+
+@gs.assumes(channels="lossy", topology="complete", faults="crash-stop")
+class UniformReliableBroadcast(Broadcast):
+    """Delivers a value at all running nodes if any node delivers it, even one that crashes right afterwards.
+
+    Every node relays each value once, and delivers it when a majority has relayed it. That majority includes a node
+    that will not crash, and whose relay therefore reaches everybody.
+
+    Assumptions: those of the links; fewer than half of the nodes crash, for ever.
+
+    Guarantee: uniform agreement, as above. A value whose origin does not crash is delivered, and none is twice.
+
+    Cost: n(n - 1) messages on the links.
+
+    Left out: forgetting a value that a crashed node never relays.
+
+    Source: Cachin, Guerraoui and Rodrigues, "Introduction to Reliable and Secure Distributed Programming", 2011,
+    section 3.4.
+
+    Args:
+        links: The class of the links. On reliable channels, ``DirectLinks`` saves the acknowledgements.
+    """
+
+    def __init__(self, me: gs.Me, links: type[DirectLinks] = PerfectLinks) -> None:
+        super().__init__(me)
+        self.below = me.use(BestEffortBroadcast, on_deliver=self.on_relay, links=links)
+        self.count = 0
+        self.relays: dict[tuple[str, int], int] = {}
+        """The number of nodes that have relayed each value, until all have."""
+
+    def broadcast(self, value: Any) -> None:
+        """Send a value to all nodes."""
+        self.count += 1
+        self.relay(Relay(self.me.name, self.count, value))
+
+    def relay(self, message: Relay) -> None:
+        self.relays[message.origin, message.number] = 0
+        self.below.broadcast(message)
+
+    def on_relay(self, delivery: tuple[str, Relay]) -> None:
+        _, message = delivery
+        key = (message.origin, message.number)
+        if key not in self.relays:
+            self.relay(message)
+        relays = self.relays.pop(key) + 1
+        if relays < len(self.me.nodes()):
+            self.relays[key] = relays
+        if relays == self.quorum():
+            self.me.deliver((message.origin, message.value))
+
+    def quorum(self) -> int:
+        return len(self.me.nodes()) // 2 + 1
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Three nodes on reliable channels, any of which may crash during one broadcast."""
+        return gs.Specification(
+            gs.role(cls, links=DirectLinks),
+            3,
+            channels="reliable",
+            ask={"n1": [("broadcast", "a")]},
+            crashes=1,
+            check="reliable-broadcast",
+            always=delivered_values_survive,
+        )
+
+
+def delivered_values_survive(nodes: Mapping[str, UniformReliableBroadcast]) -> bool:
+    """A node that has delivered a value could crash now, so it must have the relay of another one."""
+    return all(count < node.quorum() or count > 1 for node in nodes.values() for count in node.relays.values())
