@@ -60,6 +60,7 @@ def layer_classes(
     return found[1:]
 
 
+@functools.lru_cache(maxsize=64)
 def _names_of_layers(tree: ast.Module) -> list[str]:
     names = []
     for node in ast.walk(tree):
@@ -104,13 +105,19 @@ def _methods(tree: ast.Module, cls: type) -> list[str]:
     classes = {base.__name__ for base in cls.__mro__}
     return [
         method.name
-        for part in ast.walk(tree)
-        if isinstance(part, ast.ClassDef) and part.name in classes
+        for part in _class_statements(tree)
+        if part.name in classes
         for method in part.body
         if isinstance(method, ast.FunctionDef | ast.AsyncFunctionDef) and not method.decorator_list
     ]
 
 
+@functools.lru_cache(maxsize=64)
+def _class_statements(tree: ast.Module) -> list[ast.ClassDef]:
+    return [part for part in ast.walk(tree) if isinstance(part, ast.ClassDef)]
+
+
+@functools.lru_cache(maxsize=256)
 def _may_be_used(name: str, tree: ast.Module) -> bool:
     for part in ast.walk(tree):
         match part:

@@ -32,7 +32,7 @@ from gostore.protocol.layer_messages import (
     path_of_timer,
 )
 from gostore.protocol.message_labels import label_of
-from gostore.protocol.node import Core, Flood, Inbox, Me, Send, new_action
+from gostore.protocol.node import ACTIONS_MAX, Core, Flood, Inbox, Me, Send, new_action
 from gostore.protocol.roles import Role
 from gostore.protocol.storage import Storage, save_in_scope, saved_in_scope
 from gostore.protocol.value_classes import PLAIN_ONLY, ClassTable
@@ -46,6 +46,14 @@ EARLY_MESSAGES_MAX: Final = 100_000
 _IMMUTABLE_DEPTH_MAX: Final = 4
 """A delivered value with more levels than this is copied without testing whether it is immutable."""
 
+_NO_NAMES: Final = b"\x90"
+"""The empty list of msgpack, with which the header of a layer ends if no step of its address has a name."""
+
+_HEADERS_CACHED: Final = 4096
+
+_paths_by_header: Final[dict[bytes, LayerPath]] = {}
+"""The paths of such headers. A message that begins with one of them is dispatched without decoding its address."""
+
 T = TypeVar("T")
 
 Received = tuple[str, Any]
@@ -55,7 +63,7 @@ Received = tuple[str, Any]
 class LayerMe(Me):
     """The ``me`` of a layer. It never changes: a stack's state is in its objects and its :class:`LayerStack`."""
 
-    __slots__ = ("_address", "_header", "_on_deliver", "_path")
+    __slots__ = ("_address", "_header", "_label_prefix", "_on_deliver", "_path")
 
     def __init__(self, core: Core, address: LayerAddress, on_deliver: Callable[[Any], object] | None) -> None:
         super().__init__(core)
@@ -64,13 +72,20 @@ class LayerMe(Me):
         self._on_deliver = on_deliver
         # msgpack writes the items of a list one after the other, and None as one byte.
         self._header = pack(address.wrap(None))[:-1]
+        self._label_prefix = label_prefix(address.classes)
+        if not address.names and len(_paths_by_header) < _HEADERS_CACHED:
+            _paths_by_header[self._header] = self._path
 
     def send(self, to: Any, message: Any) -> None:
         core = self._core
         if to not in core.known:
             to = core.look_up(to)
-        label = label_prefix(self._address.classes) + (core.classes.labels.get(type(message)) or label_of(message))
-        core.do_later(new_action(Send, (to, label, self._header + pack(message, core.classes))))
+        label = self._label_prefix + (core.classes.labels.get(type(message)) or label_of(message))
+        action = new_action(Send, (to, label, self._header + pack(message, core.classes)))
+        if core.is_writing or core.flood or len(core.actions) >= ACTIONS_MAX:
+            core.do_later(action)
+        else:
+            core.actions.append(action)
 
     def call(self, to: Hashable, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
         return self._core.scheduler().call(to, self._address.wrap(message), timeout_s)
@@ -196,6 +211,18 @@ class LayerStack:
 
     # events
 
+    def receive_packed(self, sender: str, data: bytes) -> None:
+        """Call :meth:`receive` for a serialized message, or do the same more quickly."""
+        core = self.core
+        size = data.find(_NO_NAMES) + 1
+        layer = self.layers.get(_paths_by_header.get(data[:size], ()))
+        if layer is None or core.is_synchronous:
+            self.receive(sender, unpack(data, core.classes))
+            return
+        function = getattr(layer, "on_message", None)
+        if function is not None and (result := function(sender, unpack(data[size:], core.classes))) is not None:
+            core.continue_callback("on_message", result)
+
     def receive(self, sender: str, message: list[Any]) -> None:
         """Pass a message with a layer's address to that layer, or keep it until the layer exists."""
         path = path_of(message[1], message[2])
@@ -302,10 +329,10 @@ def _is_immutable(value: Any, classes: ClassTable, depth: int) -> bool:
     kind = type(value)
     if kind in ATOMS:
         return True
-    if kind is tuple or kind is frozenset:
-        parts = value
-    elif kind in classes.labels and kind.__dataclass_params__.frozen and (encode := classes.encoders.get(kind)):
+    if kind in classes.labels and kind.__dataclass_params__.frozen and (encode := classes.encoders.get(kind)):
         parts = encode(value)[1]
+    elif kind is tuple or kind is frozenset:
+        parts = value
     else:
         return False
     if ATOMS.issuperset(map(type, parts)):

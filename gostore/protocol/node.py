@@ -601,7 +601,7 @@ class Core:
     def message(self, sender: str, data: bytes) -> list[Action]:
         if data[0] >> 1 == _CALL_HEADERS:
             if data.startswith(LAYER_PREFIX) and (self.layers is not None or not relays_layers(self.app)):
-                return self._run("on_message", self._receive_in_layer, sender, data)
+                return self._run("on_message", self.layer_stack().receive_packed, sender, data)
             if data.startswith(PREFIXES):
                 return self._run("on_call", self.scheduler().receive, sender, data)
         if self.is_synchronous and (self._on_round() is not None or (self.tasks and self.tasks.round_waits())):
@@ -850,9 +850,6 @@ class Core:
 
     def _make(self) -> None:
         self.app = instantiate(self.cls, "me", self.me, self.parameters)
-
-    def _receive_in_layer(self, sender: str, data: bytes) -> None:
-        self.layer_stack().receive(sender, unpack(data, self.classes))
 
     def _on_round(self) -> Callable[..., object] | None:
         # With other channels, a method of this name may be a helper of a class that is older than the callback.

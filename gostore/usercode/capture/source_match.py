@@ -392,7 +392,7 @@ class _Attributes:
             for each in (constants.values, constants.untold)
         )
         added = {name: value for name, value in self._live.items() if self._is_added(name)}
-        bound = {getattr(part, "id", getattr(part, "name", "")) for part in ast.walk(self._node)} if added else ()
+        bound = _identifiers_in(self._node) if added else ()
         values |= {name: value for name, value in added.items() if name not in bound}
         # A base class name that is undefined counts against this candidate, so that a better match wins.
         unknown = sum(isinstance(text, ast.Name) and text.id not in self._scope for text in self._node.bases)
@@ -505,3 +505,8 @@ class _Attributes:
             and not any(is_part(each, self._cls) for each in functions)
             and not (functions and decorators_make(functions, self._node, self._scope))
         )
+
+
+@functools.lru_cache(maxsize=500)
+def _identifiers_in(node: ast.AST) -> frozenset[str]:
+    return frozenset(getattr(part, "id", getattr(part, "name", "")) for part in ast.walk(node))
