@@ -130,6 +130,11 @@ class LayerMe(Me):
         return f"<{self.name}, layer {self._address.classes}>"
 
 
+def arguments_of(me: LayerMe) -> tuple[LayerAddress, Callable[[Any], object] | None]:
+    """Return the address and the ``on_deliver`` with which a handle was created, for copying and comparing it."""
+    return me._address, me._on_deliver
+
+
 class LayerStack:
     """The layers of one incarnation of a node, at any depth, and the messages that wait for further ones."""
 

@@ -19,7 +19,7 @@ from typing import Any, Final, cast
 
 from gostore.core.errors import Corrupt
 from gostore.protocol.layer_messages import LayerAddress
-from gostore.protocol.layers import LayerMe
+from gostore.protocol.layers import LayerMe, arguments_of
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.request_identity import RequestNumber
 from gostore.protocol.stand_ins import StandIn
@@ -211,7 +211,8 @@ class _Packer:
         if kind is Me:
             return ["me"]
         if kind is LayerMe:
-            return ["layer", value._address.classes, self.of(value._address.names), self.of(value._on_deliver)]
+            address, on_deliver = arguments_of(value)
+            return ["layer", address.classes, self.of(address.names), self.of(on_deliver)]
         if kind is functools.partial:
             return ["partial", self.of(value.func), self._all(value.args), self.of(value.keywords)]
         if kind is Request:

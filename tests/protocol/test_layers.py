@@ -270,7 +270,9 @@ def test_a_checkpoint_has_the_layers_and_their_early_messages():
 # the model checker
 
 
-@pytest.mark.parametrize("options", [{}, {"channels": "fifo"}, {"symmetric": ["n2", "n3"]}])
+@pytest.mark.parametrize(
+    "options", [{}, pytest.param({"channels": "fifo"}, marks=pytest.mark.slow), {"symmetric": ["n2", "n3"]}]
+)
 def test_a_stack_has_the_states_of_the_flat_class(options):
     flat, stack = (gs.explore(cls, 3, ask=TWO_BROADCASTS, check="fifo", **options) for cls in (FlatFifo, Fifo))
     assert flat.outcome == stack.outcome == "holds"

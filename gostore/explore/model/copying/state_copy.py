@@ -32,7 +32,7 @@ from gostore.core.errors import PolicyError
 from gostore.explore.model.copying.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
 from gostore.explore.model.copying.set_order import WATCHED, unwatched
 from gostore.protocol.class_loading import is_node_module
-from gostore.protocol.layers import LayerMe
+from gostore.protocol.layers import LayerMe, arguments_of
 from gostore.protocol.node import Core, Me, Request
 from gostore.protocol.tasks import Wait
 from gostore.protocol.value_walk import EXACT_ATOMS
@@ -403,7 +403,8 @@ class _Keys:
         if kind is types.BuiltinMethodType and _is_bound_builtin(value):
             return "method", value.__name__, self.of(value.__self__, depth)
         if isinstance(value, LayerMe):
-            return "layer", value._address, self.of(value._on_deliver, depth)
+            address, on_deliver = arguments_of(value)
+            return "layer", address, self.of(on_deliver, depth)
         if isinstance(value, _SHARED):
             return "same", self._frames.name_of(value)
         if isinstance(value, enum.Enum):
