@@ -570,7 +570,9 @@ RUNNERS = {
         "inconclusive",
         {"sometimes": ("inconclusive", "inconclusive")},
     ),
-    "second opinion": Runner(second_opinion, ("explore/sampling/cluster_run",), "inconclusive"),
+    "second opinion": Runner(
+        second_opinion, ("explore/sampling/cluster_run",), "inconclusive", {"sometimes": ("inconclusive",) * 2}
+    ),
     "replay of a token": Runner(
         replayed_counterexample,
         tuple(f"explore/replay/{name}" for name in ("judge", "directed_nodes", "step_performer", "to_schedule")),
@@ -585,7 +587,7 @@ RUNNERS = {
     ),
     "search_faults": Runner(
         lambda spec: gs.search_faults(spec, faults=["delay"], seeds=6).outcome,
-        ("sim/fault_search", "sim/faulty_run", "sim/specified_run"),
+        ("sim/fault_trials", "sim/faulty_run", "sim/specified_run"),
         weaker={"sometimes": ("holds", "inconclusive")},
     ),
     "search_faults with a workload": Runner(
@@ -607,14 +609,23 @@ RUNNERS = {
     "game": Runner(
         lambda spec: played_token(None, spec),
         ("play/game",),
-        weaker=dict.fromkeys(PREDICATES, ("holds", "holds")),
+        weaker={"sometimes": ("holds", "holds")},  # no execution is a counterexample to play
     ),
     "lab": Runner(lambda spec: graded(None, spec), (), refused=(*_INVARIANTS, *PREDICATES)),
     "random orders of a lab": Runner(ordered_at_random, ("lab/random_orders",), refused=(*_INVARIANTS, *PREDICATES)),
 }
 
 
-@pytest.mark.parametrize(("kind", "name"), a_third_of(product(PROPERTIES, RUNNERS)))
+COSTLY = ("lab", "random orders of a lab", "second opinion", "random mode", "game")
+
+
+@pytest.mark.parametrize(
+    ("kind", "name"),
+    [
+        *a_third_of(product(PROPERTIES, [name for name in RUNNERS if name not in COSTLY])),
+        *(pytest.param(*case, marks=pytest.mark.slow) for case in product(PROPERTIES, COSTLY)),
+    ],
+)
 def test_every_runner_checks_every_kind_of_property_or_refuses_it(kind, name):
     runner = RUNNERS[name]
     if kind in runner.refused:
@@ -631,7 +642,13 @@ def test_every_runner_is_listed():
     files = (file for file in package.rglob("*.py") if "_materials" not in file.parts)
     found = {file.relative_to(package).as_posix()[:-3] for file in files if uses.search(file.read_text("utf-8"))}
     # These define the shared parts. The labs' scripted network steers messages, but takes no specification.
-    parts = {"check/predicates", "sim/property_checks", "sim/steering", "lab/scripted_network"}
+    parts = {
+        "check/predicates",
+        "sim/property_checks",
+        "sim/steering",
+        "sim/invariant_watchers",
+        "lab/scripted_network",
+    }
     assert found - parts == {module for runner in RUNNERS.values() for module in runner.modules}
     functions = {name: getattr(gs, name) for name in gs.__all__ if inspect.isfunction(getattr(gs, name))}
     with_properties = {name for name, one in functions.items() if "always" in inspect.signature(one).parameters}
