@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import warnings
 import weakref
 from collections import Counter
@@ -35,6 +36,7 @@ from gostore.launch.rounds import run_rounds, wait_quiet
 from gostore.protocol import DATAGRAM_CHANNELS, auxiliary_programs, prepare_nodes
 from gostore.protocol.attribute_values import unpack_attributes
 from gostore.protocol.class_loading import Program, Runnable
+from gostore.protocol.graph_change import GraphChange
 from gostore.protocol.neighbourhood import (
     peers_to_wire,
 )
@@ -48,6 +50,7 @@ from gostore.recordings.input_log import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording
 from gostore.system.process.signals import SIGVTALRM
 from gostore.testbed.base import STATUS_TIMEOUT_S, check_number
+from gostore.testbed.graph_cluster import SET_GRAPH, Announcement
 from gostore.testbed.protocol_cluster import ProtocolCluster, attributes_in, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.run_records import ClientRequest
@@ -99,7 +102,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         self._rounds: asyncio.Task[None] | None = None
         self._unbegun: set[str] = set()
         """The nodes whose process may be running, but whose protocol has not started."""
-        self._link_changes = asyncio.Lock()
+        self._graph_lock = asyncio.Lock()
         self._subscriptions.append(("messages", ("message",), -1.0))
         if unknown := [node for node in self._others_run if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
@@ -156,7 +159,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     # the graph
 
-    def _set_topology(self, topology: Topology | None, ends: Sequence[str] = ()) -> None:
+    def _set_topology(self, topology: Topology | None) -> None:
         known = self.topology.network_attributes() if self.topology else []
         if ignored := [key for key in (topology.network_attributes() if topology else ()) if key not in known]:
             warnings.warn(
@@ -165,20 +168,51 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
                 RuntimeWarning,
                 stacklevel=4,
             )
-        super()._set_topology(topology, ends)
+        super()._set_topology(topology)
 
-    def _check_link_ends(self, ends: Sequence[str]) -> None:
-        for name in ends:
-            if self.process_state(name) is ProcessState.PAUSED:
+    async def _change_graph(self, change: GraphChange, announcement: Announcement | None) -> None:
+        before = self._checked_topology(SET_GRAPH)
+        for name in dict.fromkeys(end for link in change.links() for end in link):
+            if name in before and self.process_state(name) is ProcessState.PAUSED:
                 raise BadRequest(f"{name} is paused, so its process cannot be told of its links; resume it first")
+        joined = await self._add_processes(change.joined(before))
+        for name in change.left:
+            await self._retire(name)
+        self._set_topology(before.changed(change))
+        if announcement is not None:
+            self._publish_fault(*announcement)
+        # Every node knows all members. A paused one is told when it resumes.
+        affected = set(self.nodes if joined or change.left else change.affected(before))
+        told = [name for name in self._begun_nodes() if name in affected and self.process_state(name).answers]
+        try:
+            await asyncio.gather(*(self._connected().call_node(name, "protocol", "hold") for name in told))
+        finally:
+            await asyncio.gather(*(self._tell(name, "meet") for name in told))
+        if self.channels == "lossy":
+            await asyncio.gather(*(self._tell(name, "connect") for name in joined if self._has_running_peers(name)))
+        await self._begin(joined)
 
-    async def _tell_link_ends(self, ends: Sequence[str]) -> None:
-        async with self._link_changes:
-            running = [name for name in self._begun_nodes() if name in ends]
-            try:
-                await asyncio.gather(*(self._connected().call_node(name, "protocol", "hold") for name in running))
-            finally:
-                await asyncio.gather(*(self._tell(name, "meet") for name in running))
+    def _has_running_peers(self, name: str) -> bool:
+        """Return whether all neighbours of a node can answer its handshake."""
+        assert self.topology is not None
+        return not self.faults.active and all(self.process_state(one).answers for one in self.topology.successors[name])
+
+    async def _add_processes(self, names: Sequence[str]) -> list[str]:
+        """Start the processes of joining nodes, without their protocol: all of them, or none if one fails."""
+        added: list[str] = []
+        try:
+            for name in names:
+                self._unbegun.add(name)
+                added.append(await super()._add_node(name, {}))
+        except GoStoreError:
+            for name in added:
+                await self._retire(name)
+            raise
+        return added
+
+    def _name_to_add(self, name: str | None, settings: Mapping[str, Any]) -> str:
+        free = (f"n{number}" for number in itertools.count(len(self._processes) + 1) if f"n{number}" not in self._known)
+        return self._new_name(name, settings, self._known) or next(free)
 
     def _begun_nodes(self) -> list[str]:
         """Return the running or paused nodes on which the protocol has started."""
@@ -334,19 +368,24 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         await self._tell(name, "meet")  # It has missed the nodes that were added meanwhile.
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
+        if self.topology is not None:
+            return await self._join_graph(name, settings)
         added = await super()._add_node(self._new_name(name, settings, self._known), {})
-        for node in self.nodes:  # others may be joining at the same time
-            self._update_graph_node(node)
         await self._meet(but=added)
         await self._begin([added])
         return added
 
     async def _remove_node(self, name: str) -> None:
+        if self.topology is not None:
+            await self._leave_graph(name)
+        else:
+            await self._retire(name)
+            await self._meet()
+
+    async def _retire(self, name: str) -> None:
         if self._processes[name].life.alive:
             await self._kill_node(name)
         self._forget(name)
-        self._update_graph_node(name)
-        await self._meet()
 
     # requests
 

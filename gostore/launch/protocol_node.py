@@ -169,7 +169,9 @@ class ProtocolService:
         """Run a phase of a synchronous round, and return whether it is complete; see :mod:`gostore.launch.rounds`."""
         current_cause.set(None)
         rounds = self._node.rounds
-        return {"close": rounds.close, "flush": rounds.flush, "turn": rounds.turn}[phase](nodes)
+        return {"close": rounds.close, "flush": rounds.flush, "accept": rounds.accept, "turn": rounds.turn}[phase](
+            nodes
+        )
 
     @remote
     async def activity(self, call: Call, timers: bool) -> dict[str, Any]:
@@ -344,13 +346,23 @@ class ProtocolNode(StoppableNode):
 
     def handle(self, message: Take) -> None:
         """Pass a message to the protocol, unless its link has failed since it was sent."""
+        if self.accepts(message):
+            self.deliver(message)
+
+    def accepts(self, message: Take) -> bool:
+        """Return whether a message's link has worked ever since it was sent. If not, record its loss."""
         assert self.driver is not None
-        sender, number, stamp, sent_s, label, data = message
+        sender, _, _, sent_s, _, data = message
         graph = on_graph(self.driver.core.given_peers)
         is_linked = graph is None or sender == self.env.name or sender in graph.predecessors
         if not is_linked or sent_s < self._works_since_s.get(sender, 0.0):
             self.env.events.publish("drop", peer=sender, reason="fault", bytes=len(data))
-            return
+            return False
+        return True
+
+    def deliver(self, message: Take) -> None:
+        assert self.driver is not None
+        sender, number, stamp, sent_s, label, data = message
         self._noted.number = number
         self.driver.on_message(sender, number, stamp, max(0.0, self.env.clock.wall_s() - sent_s), label, data)
 

@@ -7,13 +7,17 @@ phases, each of which ends when all running nodes have answered:
 2. ``flush``: it sends the closed outbox, until each receiver has acknowledged it, is down or is cut off.
 3. ``turn``: it handles what it has received, as :mod:`gostore.protocol.rounds` describes, and then what it deferred.
 
+If ``set_graph`` has a function, the next graph applies between ``flush`` and ``turn``. Before that, a phase ``accept``
+lets each node check its messages against the old graph.
+
 A paused node holds up the round, and the receivers of a node that is killed in phase 2 are a subset of its neighbours.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Collection, Hashable
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from gostore.protocol import DATAGRAM_CHANNELS
@@ -41,6 +45,8 @@ class NodeRounds:
     def __init__(self, node: ProtocolNode) -> None:
         self.outbox: list[tuple[str, Fields]] = []
         self.inbox: list[Take] = []
+        self._accepted: list[Take] = []
+        """The messages of the round that is ending whose links are known to have worked."""
         self.turns = 0
         self._node = node
         self._closed: list[tuple[str, Fields]] | None = None
@@ -50,7 +56,7 @@ class NodeRounds:
     @property
     def has_messages(self) -> bool:
         """Whether this node holds messages that only the end of a round delivers."""
-        return bool(self.outbox or self.inbox or self._closed)
+        return bool(self.outbox or self.inbox or self._accepted or self._closed)
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
         """Start a timer of the protocol, which expires between two rounds unless it is the round timer."""
@@ -92,15 +98,22 @@ class NodeRounds:
                 node.ordered.discard(to)
         return not node.ordered.receivers()
 
+    def accept(self, running: list[str]) -> bool:
+        arrived, self.inbox = self.inbox, []
+        if self._closed is not None and self._node.driver is not None:
+            self._accepted += filter(self._node.accepts, arrived)
+        return True
+
     def turn(self, nodes: list[str]) -> bool:
         driver = self._node.driver
-        inbox, self.inbox = self.inbox, []
+        self.accept(nodes)
+        inbox, self._accepted = self._accepted, []
         if self._closed is None or driver is None:  # the call is a repetition, or the node has just restarted
             return True
         self.turns += 1
         places = {name: place for place, name in enumerate(nodes)}
         for message in sorted(inbox, key=lambda message: places.get(message[0], -1)):
-            self._node.handle(message)
+            self._node.deliver(message)
         if any(name == ROUND_TIMER for name, _ in driver.timers_left()):
             driver.fire(ROUND_TIMER)
         deferred, self._deferred, self._closed = self._deferred, [], None
@@ -120,15 +133,24 @@ async def run_rounds(cluster: ProtocolProcesses) -> None:
         await _complete(cluster, "close")
         await _complete(cluster, "flush")
         cluster.note_round(has_ended=False)
-        await _complete(cluster, "turn")
+        order = list(cluster.nodes)
+        if cluster._graph_of_round is not None:
+            await _complete(cluster, "accept")
+            await cluster._enter_next_graph(partial(_complete, cluster, "turn", order=order))
+        await _complete(cluster, "turn", order=order)
         cluster.note_round(has_ended=True)
 
 
-async def _complete(cluster: ProtocolProcesses, phase: str) -> None:
-    """Repeat a phase on each node until it has completed it or is down."""
-    waiting = cluster._begun_nodes()
+async def _complete(
+    cluster: ProtocolProcesses, phase: str, only: Collection[str] | None = None, *, order: list[str] | None = None
+) -> None:
+    """Repeat a phase on each node, or ``only`` on some, until it has completed it or is down.
+
+    ``order`` has all senders of the round, for the phase ``turn``.
+    """
+    waiting = [name for name in cluster._begun_nodes() if only is None or name in only]
     while waiting:
-        names = list(cluster.nodes) if phase == "turn" else cluster._begun_nodes()
+        names = order or cluster._begun_nodes()
         results = await cluster._call_nodes(waiting, "round", phase, names)
         if waiting := [name for name in cluster._begun_nodes() if name in results and not results[name]]:
             await asyncio.sleep(ROUND_S / 5)

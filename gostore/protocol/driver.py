@@ -35,6 +35,7 @@ from gostore.protocol.node import (
     WatchCrash,
     Write,
 )
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_walk import is_plain_value
 from gostore.protocol.values import map_scalars, pack, short, unpack
@@ -118,13 +119,17 @@ class NodeCounters:
     The counters can outlive one incarnation: a simulation accumulates them across restarts.
     """
 
-    __slots__ = ("callbacks", "delivered", "messages", "recent", "requests", "saved_bytes", "saves", "sent_to")
+    __slots__ = (
+        "bytes_max", "callbacks", "delivered", "messages", "recent", "requests", "saved_bytes", "saves", "sent_to",
+    )  # fmt: skip
 
     def __init__(self) -> None:
         self.messages: defaultdict[str, list[float]] = defaultdict(_new_row)
         """Maps a message label to [messages sent, messages received, bytes sent, total delay in seconds on receipt]."""
         self.requests: dict[str, int] = {}
         self.callbacks = self.saves = self.saved_bytes = self.delivered = 0
+        self.bytes_max = 0
+        """The size of the largest message sent."""
         self.recent: list[str] = []
         self.sent_to: dict[str, int] = {}
         """The number of messages to each neighbour. They are counted only on a graph."""
@@ -137,6 +142,7 @@ class NodeCounters:
         return {
             "messages": messages,
             **{name: sum(row[name] for row in messages.values()) for name in ("sent", "received", "bytes")},
+            "bytes_max": self.bytes_max,
             "saves": self.saves,
             "saved_bytes": self.saved_bytes,
             "delivered": self.delivered,
@@ -174,6 +180,9 @@ class Driver:
     which the nodes share when many of them run in this process. ``actions_per_s_max`` replaces the default limit of
     :meth:`_check_flood`.
     """
+
+    on_save: Callable[[str], object] | None = None
+    """An observer that is called with the node's name when a write of the saved value begins."""
 
     def __init__(
         self,
@@ -284,6 +293,10 @@ class Driver:
         now = self._loop.time()
         return [(name, max(timer.when() - now, 0.0)) for name, timer in self._timers.items()]
 
+    def has_timer(self) -> bool:
+        """Return whether a timer of the protocol is pending. The end of a round is none."""
+        return len(self._timers) > (ROUND_TIMER in self._timers)
+
     def open_requests(self) -> dict[int, tuple[int, str]]:
         """Return the unanswered requests: request id -> (operation number in the client history, kind of request)."""
         return dict(self._requests)
@@ -370,6 +383,8 @@ class Driver:
                 self._deliver(data)
             case Write(data):
                 self.saves = True
+                if self.on_save is not None:
+                    self.on_save(self._env.name)
                 self._env.tasks.start(self.write(data), name="save", loop=self._loop)
             case Note(text):
                 self._note(text)
@@ -401,6 +416,7 @@ class Driver:
         row = self.figures.messages[label]
         row[0] += 1
         row[2] += len(data)
+        self.figures.bytes_max = max(self.figures.bytes_max, len(data))
         if self._is_on_graph:
             self.figures.sent_to[to] = self.figures.sent_to.get(to, 0) + 1
         stamp = self._postmark.sent(to, number, label, data)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.errors import ConfigError
@@ -53,7 +53,7 @@ def convert_graph(graph: NetworkxGraph) -> Topology:
                 f"the graph has {count} parallel edges between {source!r} and {target!r}, but two nodes have one link; "
                 f"nx.{'DiGraph' if graph.is_directed() else 'Graph'}(graph) merges them"
             )
-    names = _names_for([plain_label(label) for label in graph.nodes])
+    names = names_for([plain_label(label) for label in graph.nodes])
     # networkx's reader of GraphML keeps a file's defaults apart, and does not apply them.
     node_default, edge_default = (_defaults_of(graph, kind) for kind in ("node", "edge"))
     nodes = [(name, label, copy_attributes(graph.nodes[label], node_default)) for label, name in names.items()]
@@ -80,12 +80,15 @@ def plain_label(label: Any) -> Hashable:
     return plain
 
 
-def _names_for(labels: list[Hashable]) -> dict[Hashable, str]:
-    """Map each label to a name. The names differ in more than case, because they are also those of folders."""
+def names_for(labels: Sequence[Hashable], used: Iterable[str] = ()) -> dict[Hashable, str]:
+    """Map each label to a name that differs from the others, and from those ``used``, in more than case.
+
+    Names are also those of folders, which some systems compare without case.
+    """
     names = {label: _name_for(label) for label in labels}
     # No node may get the label of another as its name, since arguments can give either.
     wanted = {label.lower() for label in labels if isinstance(label, str)}
-    taken: set[str] = set()
+    taken = set(map(str.lower, used))
     repeats: Counter[str] = Counter()
     for label, stem in names.items():
         name = stem

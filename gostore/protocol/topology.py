@@ -10,6 +10,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
+from itertools import filterfalse
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
 from gostore.protocol.by_node import ByNode
@@ -20,6 +21,8 @@ from gostore.protocol.values import pack, unpack_foreign
 
 if TYPE_CHECKING:
     from typing import TypeGuard
+
+    from gostore.protocol.graph_change import GraphChange, GraphNode
 
 T = TypeVar("T")
 
@@ -188,70 +191,71 @@ class Topology(tuple[str, ...]):
 
     # changes
 
-    def _shallow_copy(self, names: Iterable[str]) -> Topology:
-        """Return a topology with its own tables of links, whose rows are shared and must be replaced, not changed."""
-        changed = Topology(names)
-        vars(changed).update(vars(self))
-        changed.successors, changed.failed = self.successors.copy(), self.failed.copy()
-        changed.predecessors = self.predecessors.copy() if self.is_directed else changed.successors
-        changed._failed_at = self._failed_at.copy()
-        return changed
+    def changed(self, change: GraphChange) -> Topology:
+        """Return the topology after a change. It shares the rows of unaffected nodes, and visits none of them."""
+        names = self._names
+        if change.left or change.nodes:
+            names = (*filterfalse(set(change.left).__contains__, names), *change.joined(self))
+        after = Topology(names)
+        vars(after).update(vars(self))
+        after.successors = self.successors.copy()
+        after.predecessors = self.predecessors.copy() if self.is_directed else after.successors
+        after.failed = self.failed.copy()
+        after._failed_at = self._failed_at.copy()
+        for name in (*change.affected(self), *change.left):
+            after.successors[name] = self.successors[name].copy()
+            if self.is_directed:
+                after.predecessors[name] = self.predecessors[name].copy()
+        if change.left or change.nodes:
+            after._names = names
+            after._replace_nodes(self, change.nodes, change.left)
+        for link in change.links():
+            after._remove_link(*link)
+        for (source, target), attributes in change.working.items():
+            after.successors[source][target] = after.predecessors[target][source] = attributes
+        for link, attributes in change.failed.items():
+            directions = self.directions(*link)
+            after.failed |= dict.fromkeys(directions, attributes)
+            for end in link:
+                after._failed_at[end] = after._failed_at.get(end, []) + directions
+        return after
 
-    def _copy_for_nodes(self, names: tuple[str, ...]) -> Topology:
-        changed = self._shallow_copy(names)
-        changed.labels, changed.data = self.labels.copy(), self.data.copy()
-        changed._packed_labels = self._packed_labels.copy()
-        changed._names = names
-        changed._places, changed._names_by_label = self._places.copy(), self._names_by_label.copy()
-        return changed
+    def _replace_nodes(self, before: Topology, nodes: Mapping[str, GraphNode], left: Sequence[str]) -> None:
+        """Complete the tables of a copy of ``before``, whose rows of the affected nodes are its own already."""
+        self.labels = before.labels.copy()
+        self.data = before.data.copy()
+        self.departed = departed = dict(before.departed)
+        self._places = before._places.copy()
+        self._names_by_label = before._names_by_label.copy()
+        self._packed_labels = before._packed_labels.copy()
+        for name in left:
+            links = [(name, peer) for peer in self.successors[name]]
+            links += [(peer, name) for peer in self.predecessors[name]]
+            for link in (*links, *self._failed_at.get(name, ())):
+                self._remove_link(*link)
+            departed[name] = self.labels.pop(name)
+            del self.data[name], self._places[name], self.successors[name]
+            self.predecessors.pop(name, None)
+        for place, (name, (label, attributes)) in enumerate(nodes.items(), before._places[before[-1]] + 1):
+            self.labels[name] = label
+            self.data[name] = attributes
+            self._names_by_label[label] = name
+            self._packed_labels[name] = pack(label)
+            if name not in before:
+                departed.pop(name, None)
+                self._places[name] = place
+                self.successors[name] = {}
+                self.predecessors[name] = {}
 
     def _remove_link(self, source: str, target: str) -> None:
-        for table, node, peer in ((self.successors, source, target), (self.predecessors, target, source)):
-            table[node] = table[node].copy()
-            table[node].pop(peer, None)
-        directions = self.directions(source, target)
-        for direction in directions:
-            self.failed.pop(direction, None)
-        for end in self._failed_at.keys() & {source, target}:
-            self._failed_at[end] = [link for link in self._failed_at[end] if link not in directions]
-
-    def with_link(self, source: str, target: str, attributes: Attributes, *, is_up: bool = True) -> Topology:
-        """Return this topology with a working or a failed link, which replaces any link between these nodes."""
-        changed = self._shallow_copy(self._names)
-        changed._remove_link(source, target)
-        if is_up:
-            changed.successors[source][target] = changed.predecessors[target][source] = attributes
-        else:
+        if target in self.successors[source]:
+            del self.successors[source][target], self.predecessors[target][source]
+        elif (source, target) in self.failed:
             directions = self.directions(source, target)
-            changed.failed |= dict.fromkeys(directions, attributes)
+            for direction in directions:
+                del self.failed[direction]
             for end in (source, target):
-                changed._failed_at[end] = changed._failed_at.get(end, []) + directions
-        return changed
-
-    def with_node(self, name: str) -> Topology:
-        """Return :meth:`with_nodes` for one more node, without visiting the others."""
-        changed = self._copy_for_nodes((*self._names, name))
-        changed.labels[name], changed.data[name] = name, {}
-        changed.successors[name], changed.predecessors[name] = {}, {}
-        changed._places[name] = self._places[self[-1]] + 1
-        changed._names_by_label[name] = name
-        changed._packed_labels[name] = pack(name)
-        return changed
-
-    def without_node(self, name: str) -> Topology:
-        """Return :meth:`with_nodes` for all nodes but one, visiting only its neighbours."""
-        index = self.index(name)
-        changed = self._copy_for_nodes(self[:index] + self[index + 1 :])
-        for table, peers in ((changed.successors, self.predecessors), (changed.predecessors, self.successors)):
-            for peer in peers[name]:
-                table[peer] = table[peer].copy()
-                table[peer].pop(name, None)
-        for link in self._failed_at.get(name, ()):
-            changed._remove_link(*link)
-        changed._names_by_label.pop(changed.labels.pop(name), None)
-        del changed.data[name], changed._places[name], changed.successors[name]
-        changed.predecessors.pop(name, None)
-        return changed
+                self._failed_at[end] = [link for link in self._failed_at[end] if link not in directions]
 
     def with_nodes(self, names: Iterable[str]) -> Topology:
         """Return the topology of the nodes ``names``. A new node has no links, and its name is its label."""

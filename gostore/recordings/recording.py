@@ -7,6 +7,9 @@ in a file is ever executed as code.
 
 Version 2 is written for a run on a graph or in rounds. Its header may have a ``graph``, and its logs hold each node's
 peers as a :class:`~gostore.protocol.neighbourhood.Neighbourhood`.
+
+Version 3 is written if the graph changes by more than a link. A fault ``set_graph`` then holds each change
+(:mod:`gostore.protocol.graph_change`).
 """
 
 from __future__ import annotations
@@ -34,7 +37,7 @@ from gostore.recordings.recorder import COPY, DID, timer_of
 from gostore.system.files.output_files import FileKind, open_output
 
 MAGIC: Final = b"GSRECORD"
-FORMAT_VERSION: Final = 2
+FORMAT_VERSION: Final = 3
 SUFFIX: Final = ".gsrec"
 
 NOTES_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -220,14 +223,20 @@ class Recording:
         )
 
 
+def _lowest_version(facts: Mapping[str, Any]) -> int:
+    """Return the first version that can hold a recording, so that as many releases as possible open it."""
+    if "graph" in facts and any(data.get("fault") == "set_graph" for *_, data in facts["happened"]):
+        return 3
+    return 2 if "graph" in facts or facts.get("channels") == SYNCHRONOUS else 1
+
+
 class RecordingWriter(RecordFileWriter):
     """Writes the logged inputs of a run's nodes to a recording file, as compressed, checksummed records."""
 
     magic = MAGIC
 
     def __init__(self, file: BinaryIO, facts: dict[str, Any]) -> None:
-        # Earlier releases can open every recording that does not need version 2.
-        self.version = FORMAT_VERSION if "graph" in facts or facts.get("channels") == SYNCHRONOUS else 1
+        self.version = _lowest_version(facts)
         super().__init__(file, facts)
 
     def write(self, notes: Iterable[InputLogFile]) -> None:
@@ -240,7 +249,7 @@ class RecordingReader(RecordFileReader):
     """Reads and verifies the recording file of a run: its metadata, then the logged inputs of each node."""
 
     magic, version, kind = MAGIC, FORMAT_VERSION, "recording"
-    older_versions = (1,)
+    older_versions = (1, 2)
     other_version = "open it with the release that made it, or with a later one"
     damaged = "Copy it again, or save the recording once more"
 

@@ -30,6 +30,7 @@ from gostore.protocol import open_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer
 from gostore.protocol.durable_state import state_after
+from gostore.protocol.graph_change import GraphChange, GraphNode, change_of_link
 from gostore.protocol.message_labels import label_of, text_of
 from gostore.protocol.neighbourhood import (
     peers_from_wire,
@@ -63,7 +64,7 @@ from gostore.sim.loop import Processor
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_process import NodeWire, ProtocolNodeRecord
 from gostore.sim.world import SimNode
-from gostore.testbed.graph_cluster import LINK_CHANGES, changed_topology
+from gostore.testbed.graph_cluster import LINK_CHANGES, SET_GRAPH
 from gostore.testbed.protocol_cluster import PRINTED_MAX
 from gostore.testbed.state_history import StateHistory
 from gostore.usercode.runtime.virtual_time import Clock
@@ -368,13 +369,31 @@ class RecordedCluster(SimProtocolCluster):
             self._add_place(step.node, self._outside.pop(step.node))
             self._update_graph_node(step.node)
         for name in self.membership.follow(step, self.taken):
-            self._leave(name)
+            if name in self._places:  # otherwise a change of the graph has removed it
+                self._leave(name)
 
     def _leave(self, name: str) -> None:
         self._terminate(name, ProcessState.KILLED)
         self._outside[name] = self._places.pop(name).program
         self.nodes.remove(name)
         self._update_graph_node(name)
+
+    def _update_graph_node(self, name: str) -> None:
+        """Add a node that has joined to the graph, if there is one, or remove a node that has left."""
+        if (graph := self.topology) is not None and (name in graph) != (name in self.nodes):
+            joins = GraphChange({name: GraphNode(graph.label_of(name), {})})
+            self._set_topology(graph.changed(GraphChange(left=(name,)) if name in graph else joins))
+
+    def _replay_graph_change(self, kind: str, arguments: Mapping[str, Any]) -> None:
+        assert self.topology is not None
+        if kind in LINK_CHANGES:
+            change = change_of_link(self.topology, kind, **arguments)
+        else:
+            change = GraphChange.from_wire(arguments["change"])
+            for name in change.left:
+                if name in self._places:  # otherwise a step at the same instant has revealed its departure
+                    self._leave(name)
+        self._set_topology(self.topology.changed(replace(change, left=())))
 
     # inputs of the nodes
 
@@ -629,8 +648,8 @@ class RecordedCluster(SimProtocolCluster):
             if self.is_within_round:
                 self.round_starts.append(self.taken)
             return
-        if event.kind == "fault" and data["fault"] in LINK_CHANGES and self.topology is not None:
-            self._set_topology(changed_topology(self.topology, data["fault"], **data["arguments"]))
+        if event.kind == "fault" and data["fault"] in (*LINK_CHANGES, SET_GRAPH) and self.topology is not None:
+            self._replay_graph_change(data["fault"], data["arguments"])
         if event.kind == "fault":
             self._publish_fault(data["fault"], data["arguments"])
             start_step = self.begun.get(data["arguments"].get("node"))

@@ -215,8 +215,8 @@ class SimulatedCluster(Cluster):
     perform_sync = sync_twin(perform)
 
     def _publish_fault(self, kind: str, arguments: Mapping[str, object]) -> None:
-        # The argument ``of`` of a heal only selects the cause of its event.
-        traced = {name: value for name, value in arguments.items() if name != "of"}
+        # The argument ``of`` of a heal only selects the cause of its event, and only a recording needs a ``change``.
+        traced = {name: value for name, value in arguments.items() if name not in ("of", "change")}
         self.sim.trace.add(self.sim.now, f"fault {kind} {traced}")
         super()._publish_fault(kind, arguments)
 

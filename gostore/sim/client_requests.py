@@ -109,6 +109,11 @@ class ClientRequests:
         arrivals = sorted(entry for entry in self._world.scheduler.heap if entry[2] == self._arrive)
         return [(arrives_s, self.pending[number]) for arrives_s, _, _, number in arrivals if number in self.pending]
 
+    def is_under_way(self) -> bool:
+        """Return whether any request is on its way to its node, or any reply to its client."""
+        arriving = (entry[3] for entry in self._world.scheduler.heap if entry[2] == self._arrive)
+        return bool(self._replies) or any(number in self.pending for number in arriving)
+
     def replies_in_flight(self) -> list[tuple[str, Reply]]:
         """Return (node, reply) for each reply that is on its way to a waiting client."""
         return [reply for number, reply in self._replies.items() if number in self.pending]

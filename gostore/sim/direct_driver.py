@@ -22,6 +22,7 @@ from gostore.sim.handles import PlainTimer, SimTimer
 from gostore.sim.links import Link
 from gostore.sim.net import Host, Network
 from gostore.sim.protocol_packets import PORT, Parts, pack_parts, packet_of
+from gostore.sim.scheduler import Entry
 from gostore.sim.trace import message_mark
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ class DirectDriver(Driver):
     _postmark: _Events
     _program: RecordingProtocol
 
-    def _do(self, actions: list[Action], is_stamped: bool = False) -> None:
+    def _do(self, actions: list[Action], is_stamped: bool = False) -> None:  # noqa: PLR0912  # inlined for speed
         """Perform the actions. ``is_stamped`` says that the logical clock already has the present time."""
         figures, wire = self.figures, self._wire
         scheduler = wire._scheduler
@@ -56,6 +57,8 @@ class DirectDriver(Driver):
                 row = figures.messages[label]
                 row[0] += 1
                 row[2] += size
+                if size > figures.bytes_max:  # noqa: PLR1730  # max() is slower
+                    figures.bytes_max = size
                 if self._is_on_graph:
                     figures.sent_to[to] = figures.sent_to.get(to, 0) + 1
                 bus, now = self._postmark, scheduler.now
@@ -138,7 +141,7 @@ def _arrive(message: _InFlight) -> None:
     net, wire = target.net, target.direct
     links = net.links
     link = links.default if links.is_uniform else links.get(source.name, target.name)
-    if wire is None or link.cut or wire.queued_bytes or wire._mail.works_since_s:
+    if wire is None or link.cut or wire.queued_bytes or wire._mail.link_history is not None:
         net._arrive(_datagram(message))
         return
     scheduler = net.scheduler
@@ -157,6 +160,19 @@ _receive = DirectDriver._receive
 def _datagram(message: _InFlight) -> Any:
     source, target, link, _, parts = message
     return source, target, link, (source.address, PORT), (target.address, PORT), packet_of(parts)
+
+
+def is_direct_message(entry: Entry) -> bool:
+    """Return whether an entry of the scheduler's heap is the arrival of a message on the fast path."""
+    return entry[2] is _arrive
+
+
+def owner_of_direct_timer(entry: Entry) -> str | None:
+    """Return the name of the node whose pending timer on the fast path an entry of the heap is, or None."""
+    if entry[2] is not _fire or entry[3].cancelled():
+        return None
+    driver: DirectDriver = entry[3].call[1]
+    return driver._wire._host.name
 
 
 def expose_datagrams(net: Network) -> None:

@@ -1,42 +1,60 @@
-"""Converts the attributes ``latency_s``, ``loss`` and ``bandwidth`` of a graph's edges to simulated links."""
+"""Applies a graph's attributes to the simulated network: ``latency_s``, ``loss``, ``bandwidth`` and ``region``."""
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from gostore.core.durations import LabelOf, sampler_of
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.link_fault import check_probability
 from gostore.protocol.graph_attributes import Attributes
-from gostore.protocol.topology import Topology
+from gostore.protocol.graph_change import Ends, GraphNode
+from gostore.protocol.topology import Edge, Topology
 from gostore.sim.latency import ARGUMENTS
-from gostore.sim.links import Link, Links
+from gostore.sim.links import Link
+from gostore.sim.net import Network
 from gostore.sim.placement import checked_bandwidth
 
 _EXPECTED: Final = "expected seconds, a list of measured seconds, a distribution of scipy.stats, or a function"
 
 
-def set_edge_links(links: Links, topology: Topology, label_of: LabelOf, ends: Sequence[str] = ()) -> None:
-    """Describe the link between two ``ends``, or every link, by the attributes of its edge.
+def links_of_edges(net: Network, edges: Iterable[Edge]) -> dict[Ends, Link]:
+    """Return the link of each edge that differs from the network's default link.
 
     Each direction of an undirected edge has the whole bandwidth. Raises :class:`ConfigError` for an invalid attribute.
     """
-    edges = topology.edges()
-    if ends:
-        source, target = ends
-        if target not in topology.successors[source]:
-            return
-        edges = iter([(source, target, topology.successors[source][target])])
+    links: dict[Ends, Link] = {}
     for source, target, attributes in edges:
-        if attributes or ends:
-            link = _link_of(links.default, attributes, f"of the edge from {source} to {target}", label_of)
-            for direction in topology.directions(source, target):
-                links.set_edge(*direction, link)
+        if attributes and (changes := _changes(attributes, source, target, net.placement.label_of)):
+            links[source, target] = dataclasses.replace(net.links.default, **changes)
+    return links
 
 
-def _link_of(default: Link, attributes: Attributes, edge: str, label_of: LabelOf) -> Link | None:
+def set_edge_links(net: Network, topology: Topology, changed: Iterable[Ends], links: Mapping[Ends, Link]) -> None:
+    """Give the ``changed`` edges their ``links``. An edge without an entry gets the default link."""
+    if links or net.links.edges:
+        for ends in changed:
+            for direction in topology.directions(*ends):
+                net.links.set_edge(*direction, links.get(ends))
+
+
+def move_nodes(net: Network, nodes: Mapping[str, GraphNode]) -> None:
+    """Give nodes the region and the bandwidth of their attributes. Raises :class:`ConfigError`, and then moves none."""
+    net.placement.labels.update({name: node.label for name, node in nodes.items()})
+    sites = {
+        name: net.placement.find_site(name, node.attributes.get("region"), node.attributes.get("bandwidth"))
+        for name, node in nodes.items()
+    }
+    net.placement.move(sites)
+    for name, site in sites.items():
+        if name in net.hosts:
+            net.hosts[name].bandwidth = site.bandwidth or net.config.bandwidth_bytes_per_s
+
+
+def _changes(attributes: Attributes, source: str, target: str, label_of: LabelOf) -> dict[str, Any]:
+    edge = f"of the edge from {source} to {target}"
     changes: dict[str, Any] = {}
     try:
         if (latency := attributes.get("latency_s")) is not None:
@@ -47,4 +65,4 @@ def _link_of(default: Link, attributes: Attributes, edge: str, label_of: LabelOf
             changes["bandwidth"] = checked_bandwidth(bandwidth, f"bandwidth {edge}")
     except (BadRequest, ConfigError) as error:
         raise ConfigError(f"{error.message}; convert this attribute, or rename it if it means something else") from None
-    return dataclasses.replace(default, **changes) if changes else None
+    return changes

@@ -82,6 +82,10 @@ class ReliableChannels:
         """Return (source, target, data) for each message in flight, in sending order within each channel."""
         return [(queue.source, queue.target, data) for queue in self._queues for _, data in queue.messages]
 
+    def busy_until_s(self) -> float | None:
+        """Return a time before which some message stays in flight, or None if there is no message."""
+        return next((queue.messages[-1][0] for queue in reversed(self._queues) if queue.messages), None)
+
     def sender_died(self, source: Host) -> None:
         """Lose the messages that were still in the memory of the process on ``source``.
 

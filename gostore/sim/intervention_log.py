@@ -11,6 +11,8 @@ from gostore.sim.scheduler import Scheduler
 INTERVENTIONS_MAX: Final = 10_000
 NODES_MAX: Final = 2_000
 """A larger cluster keeps no log, because counting its steps takes time for each node."""
+GRAPH_SIZE_MAX: Final = 500_000
+"""The most nodes and links of all graphs that a log keeps for ``set_graph``. Each takes about 100 bytes."""
 
 
 class Intervention(NamedTuple):
@@ -32,11 +34,14 @@ class InterventionLog:
         self.entries: list[Intervention] = []
         self.counters: dict[str, NodeCounters] = {}
         """The counters of all nodes, including removed ones."""
+        self.graph_size = 0
+        """The number of nodes and links in the graphs among the entries."""
         self._scheduler = scheduler
 
     @property
     def is_complete(self) -> bool:
-        return len(self.entries) < INTERVENTIONS_MAX and len(self.counters) <= NODES_MAX
+        is_short = len(self.entries) < INTERVENTIONS_MAX and self.graph_size <= GRAPH_SIZE_MAX
+        return is_short and len(self.counters) <= NODES_MAX
 
     def count_steps(self) -> int:
         """Return the number of callbacks that the nodes have run."""

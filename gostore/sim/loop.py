@@ -234,6 +234,12 @@ class SimLoop(asyncio.AbstractEventLoop):
             self._ready.append(handle)
             self._arm()
 
+    def post_at_once(self, handle: SimHandle) -> None:
+        """Like :meth:`post`, but the callback waits only for queued ones, not for the CPU time of the previous one."""
+        if not self._armed:
+            self._free_at = min(self._free_at, self.scheduler.now)
+        self.post(handle)
+
     def run_if_idle(self, context: Context, method: Callable[[Any, Any], None], owner: Any, argument: Any) -> bool:
         """Call ``method(owner, argument)`` and return True if the CPU is free. Only an entry of the heap may call this.
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Hashable, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
@@ -38,6 +38,13 @@ def checked_bandwidth(value: Any, where: str) -> float:
     if isinstance(value, bool) or not isinstance(value, int | float) or not value > 0:
         raise ConfigError(f"{where} = {value!r:.80}: expected bytes per second above 0, such as 2.5e6 for 20 Mbit/s")
     return float(value)
+
+
+class Site(NamedTuple):
+    """A node's region, or None without a table, and its bytes per second, or None for the network's default."""
+
+    region: str | None
+    bandwidth: float | None
 
 
 class NodeSetting:
@@ -127,24 +134,37 @@ class NodePlacement:
 
     def place(self, node: str, region: Any = None, bandwidth: Any = None) -> None:
         """Record a node's region and bandwidth, unless it has been placed. The arguments are its own attributes."""
-        if node in self.regions or node in self.bandwidths:
-            return
-        if (bandwidth := self._given_bandwidths.of(node, bandwidth)) is not None:
-            self.bandwidths[node] = checked_bandwidth(bandwidth, f"the bandwidth of {node}")
-        if (region := self._given_regions.of(node, region)) is not None and self._table:
-            self.regions[node] = self.checked_region(region, f"the region of {node}")
-        elif self._table:
-            self.regions[node] = self._default_region(node)
+        if node not in self.regions and node not in self.bandwidths:
+            self.move({node: self.find_site(node, region, bandwidth)})
 
-    def place_new(self, node: str, region: Any, bandwidth: Any) -> None:
-        """Place a node that joins. The arguments of ``add_node``, unless None, override those of the cluster."""
+    def find_site(self, node: str, region: Any, bandwidth: Any) -> Site:
+        """Return where a node with these attributes belongs. Without a region of its own, it keeps its present one."""
+        if (bandwidth := self._given_bandwidths.of(node, bandwidth)) is not None:
+            bandwidth = checked_bandwidth(bandwidth, f"the bandwidth of {node}")
+        if not self._table:
+            return Site(None, bandwidth)
+        if (region := self._given_regions.of(node, region)) is not None:
+            return Site(self.checked_region(region, f"the region of {node}"), bandwidth)
+        return Site(self.regions.get(node) or self._default_region(node), bandwidth)
+
+    def move(self, sites: Mapping[str, Site]) -> None:
+        """Record the results of :meth:`find_site`."""
+        for node, site in sites.items():
+            if site.region is not None:
+                self.regions[node] = site.region
+            if site.bandwidth is None:
+                self.bandwidths.pop(node, None)
+            else:
+                self.bandwidths[node] = site.bandwidth
+
+    def override(self, node: str, region: Any, bandwidth: Any) -> None:
+        """Let the arguments of ``add_node``, unless None, take precedence over those of the cluster."""
         if bandwidth is not None:
             checked_bandwidth(bandwidth, "bandwidth")
         if region is not None:
             self._given_regions.values[node] = self.checked_region(region, "region")
         if bandwidth is not None:
             self._given_bandwidths.values[node] = bandwidth
-        self.place(node)
 
     def _default_region(self, node: str) -> str:
         label = self.label_of(node)

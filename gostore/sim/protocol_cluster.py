@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
 import warnings
 from collections import Counter
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -31,6 +30,8 @@ from gostore.protocol import LOSSY_FIFO, auxiliary_programs, names_of, open_prog
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.driver import Driver, NodeCounters
+from gostore.protocol.graph_attributes import Attributes
+from gostore.protocol.graph_change import Ends, GraphChange, GraphNode
 from gostore.protocol.layer_messages import without_address
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.neighbourhood import on_graph
@@ -40,7 +41,7 @@ from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.roles import role_of
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import GraphNodes
-from gostore.protocol.topology import Topology, peers_for, topology_in
+from gostore.protocol.topology import NetworkxGraph, Topology, peers_for, topology_in
 from gostore.protocol.value_classes import table_of
 from gostore.protocol.values import pack, unpack
 from gostore.recordings.memory_input_log import MemoryInputLog
@@ -51,13 +52,14 @@ from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
 from gostore.sim.client_requests import ClientRequests, InFlightSimRequest
 from gostore.sim.client_runner import SimRunner, _run_by_hand
 from gostore.sim.direct_driver import expose_datagrams
-from gostore.sim.edge_links import set_edge_links
+from gostore.sim.edge_links import links_of_edges, move_nodes, set_edge_links
 from gostore.sim.faults import ProtocolFaults
 from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.handles import SimHandle
 from gostore.sim.idle_attributes import warn_of_idle_attributes
 from gostore.sim.intervention_log import InterventionLog
 from gostore.sim.invariant_watchers import InvariantWatchers
+from gostore.sim.link_history import LinkHistory, SendPosition
 from gostore.sim.net import NetConfig
 from gostore.sim.protocol_machine import ProtocolWorld
 from gostore.sim.protocol_packets import PORT, Parts, SimProtocolMessage
@@ -71,9 +73,11 @@ from gostore.sim.quiescence import wait_quiet
 from gostore.sim.rounds import SynchronousChannels
 from gostore.sim.running_instances import RunningInstances
 from gostore.sim.service_time import ServiceTimes, ServingWire
+from gostore.sim.unready_nodes import UnreadyNodes
 from gostore.sim.world import SimNode, World
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import READY_TIMEOUT_S
+from gostore.testbed.graph_cluster import SET_GRAPH, Announcement
 from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.run_records import ClientRequest
@@ -86,8 +90,6 @@ from gostore.usercode.runtime.resource_limits import ResourceLimits
 NODES_MAX: Final = 100_000
 OUTSIDE_CLIENT: Final = "the caller"
 """The name of the machine that runs the user's calls if a node is called ``client``."""
-LINK_NOTICE_S: Final = 1e-4
-"""The time that the change of a link takes, in which its ends run ``on_link`` unless they are busy or paused."""
 NOTED_MAX: Final = 100_000
 """A simulation stops logging inputs for a recording after this many callbacks. Each takes about 200 bytes."""
 NOTED_NODES_MAX: Final = 100
@@ -190,7 +192,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._program = program
         self._places: dict[str, ProtocolNodeRecord] = {}
         self._removed: dict[str, Runnable] = {}
-        self._removed_counters: list[NodeCounters] = []
+        self._removed_counters: dict[str, NodeCounters] = {}
+        self._unready = UnreadyNodes(self._places)
+        self._shared_labels: dict[str, bytes] = {}
+        """The serialized labels of all nodes, once the nodes share the membership."""
         self._requests = ClientRequests(world, self._places)
         given = options.service_time
         label_of = world.net.placement.label_of
@@ -206,10 +211,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self.invariants: list[Invariant] = []
         """The functions that were passed to :meth:`always`."""
         self.faults = ProtocolFaults(cast(Any, self))
-        self._connect_nodes(topology)
-        if topology is not None:
-            sources = [one.source.source for one in (program, *others.values(), *(roles.programs if roles else ()))]
-            warn_of_idle_attributes(topology, world.net, sources)
+        self._connect_nodes(topology, (program, *others.values(), *(roles.programs if roles else ())))
         for name in names:
             self._add_place(name, others.get(name, program))
         # A program's services run on separate machines. They do not count as nodes, so no faults are injected into
@@ -221,7 +223,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         if unknown := [node for node in others if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
 
-    def _connect_nodes(self, topology: Topology | None) -> None:
+    def _connect_nodes(self, topology: Topology | None, programs: Sequence[Runnable]) -> None:
         """Create the channels between the nodes."""
         rounds = SynchronousChannels(self) if self.channels == SYNCHRONOUS else None
         if rounds is not None and self._service_times is not None:
@@ -235,6 +237,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._set_topology(topology)
         self._crash_watchers: dict[str, None] = {}
         """The nodes that have called ``me.watch``."""
+        if topology is not None:
+            self.mail.link_history = LinkHistory(topology) if topology.failed else None
+            links = links_of_edges(self.sim.net, topology.edges())
+            set_edge_links(self.sim.net, topology, links, links)
+            warn_of_idle_attributes(topology, self.sim.net, [program.source.source for program in programs])
 
     def _of(self, name: str) -> ProtocolNodeRecord:
         return self._places[name]
@@ -253,6 +260,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def _add_place(self, name: str, program: Runnable) -> ProtocolNodeRecord:
         record = self._places[name] = ProtocolNodeRecord(name, program)
+        record.figures = self._removed_counters.pop(name, record.figures)  # a node of a graph may return
         self.interventions.counters[name] = record.figures
         self.nodes.add(NodeHandle(self, self._runner, name))
         if self._roles is not None:
@@ -275,6 +283,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         record.life = ProcessState.STARTING
         record.driver = None
         record.has_started = False
+        self._unready.add(record.name)
         if record.name in self.sim.nodes:
             self.sim.restart(record.name)
         else:
@@ -311,20 +320,23 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     # nodes
 
-    def _meet(self, changed: str) -> None:
-        """Tell the nodes that ``changed`` has joined or left. In a large cluster, they read the shared table."""
+    def _choose_membership_mode(self) -> bool:
+        """Decide whether the nodes are told of a join or departure, or read the shared table, as in a large cluster.
+
+        Return whether they do the latter and have done so before, so that nobody needs to be told.
+        """
         was_pulled = self._peers_are_pulled
         is_large = len(self._places) > NOTED_NODES_MAX and not self._noting
         # An input log, a sandbox and an external program must be told of each change.
         self._peers_are_pulled = is_large and (
             was_pulled or all(isinstance(program, Program) for program in self.programs().values())
         )
-        stays_pulled = was_pulled and is_large
-        if (before := self.topology) is not None:
-            neighbours = before.neighbours(changed) if changed in before else []
-            self._update_graph_node(changed)
-            self._post_neighbourhoods(neighbours if stays_pulled else self._places)
-        elif not stays_pulled:
+        return was_pulled and is_large
+
+    def _meet(self) -> None:
+        """Tell the nodes of a cluster without a graph that one has joined or left."""
+        was_pulled = self._peers_are_pulled
+        if not self._choose_membership_mode():
             self._announce_membership(was_pulled=was_pulled)
 
     def _announce_membership(self, *, was_pulled: bool) -> None:
@@ -348,33 +360,68 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         others = () if self.topology else self._table.besides(name)
         peers = peers_for(name, others, self.topology, self.channels, departed)
         if self._peers_are_pulled and (graph := on_graph(peers)) is not None:
-            return cast(tuple[str, ...], replace(graph, nodes=self._table))
+            return cast(tuple[str, ...], replace(graph, nodes=self._table, labels=self._shared_labels))
         return peers
 
-    def _post_neighbourhoods(self, names: Iterable[str]) -> None:
-        for name in names:
+    # changes of the graph
+
+    async def _change_graph(self, change: GraphChange, announcement: Announcement | None) -> None:
+        before = self._checked_topology(SET_GRAPH)
+        after = before.changed(change)
+        if len(after) > NODES_MAX:
+            raise BadRequest(f"there are {NODES_MAX} nodes already")
+        links = links_of_edges(self.sim.net, ((*ends, data) for ends, data in change.working.items()))
+        move_nodes(self.sim.net, change.nodes)
+        # Everything is valid. Nothing below lets a node run or time pass, until the nodes are told.
+        for name in change.left:
+            self._retire(name)
+        self._set_topology(after)
+        set_edge_links(self.sim.net, after, change.links(), links)
+        if change.left or change.failed or change.removed:
+            self.mail.link_history = self.mail.link_history or LinkHistory(before)
+        if self.mail.link_history is not None:
+            self.mail.link_history.follow(change, before, after, self._send_position_of)
+        if announcement is not None:
+            self._publish_fault(*announcement)
+        joined = [await self._admit(name) for name in change.joined(before)]
+        told: Iterable[str] = change.affected(before)
+        if (joined or change.left) and not self._share_membership(change):
+            told = self._places
+        for name in told:
             if (driver := self._places[name].driver) is not None:
-                self._post(name, driver.meet, self._peers_of(name))
+                self.sim.node(name).loop.post_at_once(SimHandle((driver.meet, self._peers_of(name)), Context()))
+        await asyncio.sleep(0)  # the callbacks that were just posted come first, at this same instant
+        await self._wait_started(joined)
 
-    def _set_topology(self, topology: Topology | None, ends: Sequence[str] = ()) -> None:
-        before, works_since_s = self.topology, self.mail.works_since_s
-        if topology is not None and (ends or before is None):
-            set_edge_links(self.sim.net.links, topology, self.sim.net.placement.label_of, ends)
-            for link in topology.directions(*ends) if ends else topology.failed:
-                if link in topology.failed:
-                    works_since_s[link] = math.inf
-                elif works_since_s.get(link) == math.inf:
-                    works_since_s[link] = self.sim.now
-        super()._set_topology(topology, ends)
+    def _share_membership(self, change: GraphChange) -> bool:
+        """Return the result of :meth:`_choose_membership_mode`, and update the labels that the nodes then share."""
+        was_shared = self._choose_membership_mode()
+        if self._peers_are_pulled:
+            labels = self.sim.net.placement.labels
+            self._shared_labels.update({name: pack(labels[name]) for name in (change.nodes if was_shared else labels)})
+        return was_shared
 
-    def _update_graph_node(self, name: str) -> None:
-        if self.topology is not None and name in self.topology and name not in self.nodes:
-            self.mail.works_since_s |= {(name, peer): math.inf for peer in self.topology.successors[name]}
-        super()._update_graph_node(name)
+    def _send_position_of(self, name: str) -> SendPosition:
+        driver = self._places[name].driver if name in self._places else None
+        return SendPosition(self.sim.now, 0 if driver is None else driver.sent)
 
-    async def _tell_link_ends(self, ends: Sequence[str]) -> None:
-        self._post_neighbourhoods(ends)
-        await asyncio.sleep(LINK_NOTICE_S)
+    def _new_names(self, nodes: Sequence[GraphNode], used: list[str]) -> dict[Hashable, str]:
+        return super()._new_names(nodes, [*used, self.sim.net.client])
+
+    def _note_graph(self, graph: Topology | Callable[[int], NetworkxGraph | None]) -> None:
+        if isinstance(graph, Topology):
+            self.interventions.graph_size += len(graph) + sum(map(len, graph.successors.values()))
+        self.interventions.add(SET_GRAPH, {"graph": graph})
+
+    def _site_of(self, name: str) -> dict[str, Any]:
+        placement = self.sim.net.placement
+        return {"region": placement.regions.get(name), "bandwidth": placement.bandwidths.get(name)}
+
+    def _is_recorded(self) -> bool:
+        return self._noting
+
+    def _fail_run(self, error: Exception) -> None:
+        self.sim.scheduler.fail(error)
 
     async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> list[str]:
         return await wait_quiet(self, timeout_s, timers=timers)
@@ -382,37 +429,69 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def _graph_state(self) -> tuple[Mapping[str, Any], Mapping[str, Mapping[str, int]]]:
         return self.running_instances(), {name: record.figures.sent_to for name, record in self._places.items()}
 
+    # joins and departures
+
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
-        settings = dict(settings)
-        region, bandwidth = settings.pop("region", None), settings.pop("bandwidth", None)
-        name = self._new_name(name, settings, self._highest_of_role.values() if name is None else self._table.known)
+        if self.topology is not None:
+            return await self._join_graph(name, settings)
+        name = self._name_to_add(name, settings)
         if len(self._places) >= NODES_MAX:
             raise BadRequest(f"there are {NODES_MAX} nodes already")
-        if name is None or name in self.sim.nodes:
-            name = self._table.free_name()
-        self.sim.net.placement.place_new(name, region, bandwidth)
-        self.interventions.add("add_node", {"node": name, "region": region, "bandwidth": bandwidth, **settings})
-        record = self._add_place(name, self._roles.program_of(name) if self._roles else self._program)
-        await cover_new_nodes(self.faults, name)
-        self._table.join(name)
-        self._power_on(record)
-        self._meet(name)
+        self.sim.net.placement.override(name, settings.get("region"), settings.get("bandwidth"))
+        self.sim.net.placement.place(name)
+        self.interventions.add("add_node", {"node": name, **settings})
+        record = await self._admit(name)
+        self._meet()
         await self._wait_started([record])
         return name
 
+    def _name_to_add(self, name: str | None, settings: Mapping[str, Any]) -> str:
+        settings = {key: value for key, value in settings.items() if key not in ("region", "bandwidth")}
+        name = self._new_name(name, settings, self._highest_of_role.values() if name is None else self._table.known)
+        returns_to_graph = self.topology is not None and name in self.topology.departed
+        return self._table.free_name() if name is None or (name in self.sim.nodes and not returns_to_graph) else name
+
+    async def _join_with(
+        self, name: str, node: GraphNode, links: Mapping[Ends, Attributes], settings: Mapping[str, Any]
+    ) -> None:
+        self.sim.net.placement.override(name, settings.get("region"), settings.get("bandwidth"))
+        self.interventions.add("join", {"name": name, "node": node, "links": links, "settings": settings})
+        await super()._join_with(name, node, links, settings)
+
+    async def _admit(self, name: str) -> ProtocolNodeRecord:
+        """Make a node a member, and power it on."""
+        program = self._removed.pop(name, None) or (self._roles.program_of(name) if self._roles else self._program)
+        record = self._add_place(name, program)
+        await cover_new_nodes(self.faults, name)
+        self._table.join(name)
+        self._power_on(record)
+        return record
+
     def _publish_fault(self, kind: str, arguments: Mapping[str, object]) -> None:
-        self.interventions.add(kind, arguments)
+        if kind != SET_GRAPH:  # the call that has caused this change is logged instead
+            self.interventions.add(kind, arguments)
         super()._publish_fault(kind, arguments)
 
     async def _remove_node(self, name: str) -> None:
         self.interventions.add("remove_node", {"node": name})
+        if self.topology is not None:
+            await self._leave_graph(name)
+        else:
+            self._retire(name)
+            self._meet()
+
+    def _retire(self, name: str) -> None:
+        """Kill a node, and end its membership."""
         if self._places[name].life.alive:
             self._kill_node(name)
-        self._removed_counters.append(self._places[name].figures)
+        self._removed_counters[name] = self._places[name].figures
         self._removed[name] = self._places.pop(name).program
         self.nodes.remove(name)
         self._table.leave(name)
-        self._meet(name)
+
+    def _pause_node(self, name: str) -> None:
+        self._unready.add(name)
+        super()._pause_node(name)
 
     def _kill_node(self, name: str, *, power: bool = False) -> None:
         driver = self._places[name].driver
@@ -634,9 +713,13 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """Return (sender, receiver, label, packed value) for each message between nodes that has not been handled yet.
 
         The messages in the receive buffer of a paused or busy node precede those in the network. The copies of a
-        duplicated message count as one.
+        duplicated message count as one. A message whose link has failed is left out, unless its round is ending.
         """
-        return [(sender, to, label, data) for sender, to, (*_, label, data) in dict.fromkeys(self._copies_under_way())]
+        return [
+            (sender, to, label, data)
+            for sender, to, (number, _, sent_s, label, data) in dict.fromkeys(self._copies_under_way())
+            if not self.mail.is_lost(sender, to, sent_s, number) or self.is_within_round
+        ]
 
     def _copies_under_way(self) -> list[tuple[str, str, Parts]]:
         expose_datagrams(self.sim.net)
@@ -656,7 +739,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         dropped["down"] += dropped.pop("no such port", 0)
         in_flight = self._in_flight_at_end if self._sim_runner.over else len(self._copies_under_way())
         network = {"duplicated": net.duplicated, "in_flight": in_flight, "dropped": dict(sorted((+dropped).items()))}
-        return [*(counters.statistics() for counters in self._removed_counters), network]
+        return [*(counters.statistics() for counters in self._removed_counters.values()), network]
 
     def sent_messages(self) -> list[tuple[str, str, str, bytes]]:
         """Return the messages of :meth:`under_way`, followed by those that leave as soon as a save is on disk."""

@@ -120,8 +120,8 @@ class ProtocolControl:
             if (rounds := self.cluster.mail.rounds) is not None:
                 found += [_message(a.name, b.name, data, rounds.ends_s) for a, b, data in rounds.waiting()]
             # A message on a link that has failed is lost, although it is discarded only when it arrives.
-            works_since_s = self.cluster.mail.works_since_s
-            found = [one for one in found if one.sent_s >= works_since_s.get((one.sender, one.receiver), 0.0)]
+            is_lost = self.cluster.mail.is_lost
+            found = [one for one in found if not is_lost(one.sender, one.receiver, one.sent_s, one.number)]
             for arrives_s, request in self.cluster._requests.in_flight():
                 sent_s = min(arrives_s - self._net.links.default.latency_s, self.now_s)
                 found.append(InFlight("", request.node, 0, request.kind, request.args, sent_s, arrives_s))

@@ -27,6 +27,7 @@ from gostore.sim.deferred import deferred
 from gostore.sim.direct_driver import DirectDriver
 from gostore.sim.errors import DeterminismError
 from gostore.sim.handles import PlainHandle, PlainTimer
+from gostore.sim.link_history import LinkHistory
 from gostore.sim.net import DATAGRAM_OVERHEAD_BYTES, Host
 from gostore.sim.protocol_machine import ProtocolMachine
 from gostore.sim.protocol_packets import PORT, Parts, SimProtocolMessage, packet_of
@@ -87,8 +88,12 @@ class MessageRouting:
     carrier: MessageCarrier | None
     rounds: SynchronousChannels | None = None
     """The carrier that also ends the rounds, if the channels are synchronous."""
-    works_since_s: dict[tuple[str, str], float] = field(default_factory=dict)
-    """For each (sender, receiver) whose link has ever failed, the time of its return. Earlier messages are lost."""
+    link_history: LinkHistory | None = None
+    """None as long as no link of a graph has failed or been removed."""
+
+    def is_lost(self, sender: str, receiver: str, sent_s: float, number: int) -> bool:
+        """Return whether a message is lost because its link in the graph has not worked ever since it was sent."""
+        return self.link_history is not None and self.link_history.is_lost(sender, receiver, sent_s, number)
 
 
 class _Events(Events, MessageStamper):
@@ -155,6 +160,7 @@ class NodeWire:
         node.env.events = self._postmark = _Events(node.env, scheduler, cluster.events, cluster._model_bus)
         self._driver = self._new_driver(Clock(self._node.since_start_s, self._node.steady_s))
         self._noted.driver = self._driver
+        self._driver.on_save = cluster._unready.add
         self.watch()
 
     def _new_driver(self, clock: Clock) -> Driver:
@@ -196,6 +202,8 @@ class NodeWire:
         self._place.driver, self._place.wire = self._driver, self
         self._place.failed_app = self._place.raised = None
         self._cluster._instances.note_start(self._place)
+        if self._mail.link_history is not None:
+            self._mail.link_history.note_start(self._place.name, self._scheduler.now)
         self._driver.start(self._node.draw_seed()[0], has_disk=self._node.has_disk)
         if self._place.driver is not None and self._cluster._peers_are_pulled and self._cluster.topology is None:
             self._driver.core.update_peers = self.update_peers
@@ -293,22 +301,22 @@ class NodeWire:
         """Return the kind of each client request that has arrived, but that the node has not handled yet."""
         return [kind for _, _, kind, _, _ in self._waiting_for("take_request")]
 
-    def take_now(self, source: Host, data: bytes) -> None:
+    def take_now(self, sender: str, parts: Parts) -> None:
         """Handle a message within the running callback of the node's loop."""
         if self._loop.dead:
             self._net.discarded["down"] += 1
-        else:
-            self._take(cast(SimProtocolMessage, data).parts, (source.address, PORT), 0)
+            return
+        number, stamp, sent_s, label, value = parts
+        self._noted.number = number
+        self._driver.on_message(sender, number, stamp, self._scheduler.now - sent_s, label, value)
 
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
         self.queued_bytes -= size
-        number, stamp, sent_s, label, value = parts
-        sender = self._net.by_address[source[0]].name
-        if self._mail.works_since_s and sent_s < self._mail.works_since_s.get((sender, self._host.name), 0.0):
-            self._net.dropped("cut", self._net.hosts[sender].index, self._host.index, packet_of(parts))
-            return
-        self._noted.number = number
-        self._driver.on_message(sender, number, stamp, self._scheduler.now - sent_s, label, value)
+        sender = self._net.by_address[source[0]]
+        if self._mail.link_history is not None and self._mail.is_lost(sender.name, self._host.name, parts[2], parts[0]):
+            self._net.dropped("cut", sender.index, self._host.index, packet_of(parts))
+        else:
+            self.take_now(sender.name, parts)
 
     def _on_error(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         if (error := context.get("exception")) is None:

@@ -135,6 +135,10 @@ async def _perform(cluster: SimProtocolCluster, kind: str, arguments: dict[str, 
             await cluster.ask(arguments.pop("node"), arguments.pop("kind"), *args, **arguments)
         elif kind in _CLUSTER_METHODS:
             await getattr(cluster, kind)(arguments.pop("node"), **arguments)
+        elif kind == "set_graph":
+            await cluster.set_graph(arguments["graph"])
+        elif kind == "join":
+            await cluster._join_with(**arguments)
         elif kind in _LINK_METHODS:
             await getattr(cluster, kind)(arguments["source"], arguments["target"], **arguments.get("attributes", {}))
         elif kind == "heal" and arguments:

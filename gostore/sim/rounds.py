@@ -6,18 +6,23 @@ drop messages, and nothing is duplicated.
 
 from __future__ import annotations
 
+import asyncio
 import weakref
 from collections import defaultdict
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterable, Sequence
+from contextvars import Context
+from operator import attrgetter
+from typing import TYPE_CHECKING, Final, cast
 
-from gostore.client.nodes import ProcessState
 from gostore.protocol.rounds import NEEDED_S, ROUND_S, ROUND_TIMER, HeldTimer
+from gostore.sim.handles import SimHandle
 from gostore.sim.net import Host
+from gostore.sim.protocol_packets import SimProtocolMessage
 
 if TYPE_CHECKING:
     from gostore.sim.protocol_cluster import SimProtocolCluster
 
-_NOT_READY: Final = (ProcessState.PAUSED, ProcessState.STARTING)
+_index_of: Final = attrgetter("index")
 
 
 class SynchronousChannels:
@@ -35,13 +40,16 @@ class SynchronousChannels:
         """The nodes that have yet to take their turn, with the sender and the data of each of their messages."""
         self._last_arrival_s = self._earliest_end_s = 0.0
         self._is_scheduled = False
+        self._is_ending = False
+        """Whether the round's messages have arrived, and not all turns are over."""
+        self._is_changing_graph = False
         self.last_receivers: dict[str, set[str]] = {}
         """The nodes that a crashing node still reaches, if a check chooses them instead of the seed."""
 
     @property
     def is_busy(self) -> bool:
         """Whether a round is ending, or another one is needed."""
-        return bool(self._turns or self._outboxes) or NEEDED_S in self._timers.values()
+        return bool(self._is_ending or self._outboxes) or NEEDED_S in self._timers.values()
 
     @property
     def ends_s(self) -> float:
@@ -107,39 +115,78 @@ class SynchronousChannels:
 
     def _begin_turns(self, _: None) -> None:
         cluster, scheduler = self._cluster, self._net.scheduler
-        records = cluster._places
-        if self._turns or any(one.life in _NOT_READY or (one.driver and one.driver.saves) for one in records.values()):
+        if self._is_ending or cluster._unready.has():
             scheduler.after(ROUND_S, self._begin_turns)
             return
         self._is_scheduled = False
         if not self.is_busy:
             return
+        self._turns = self._deliver()
+        if not self._turns:
+            return
+        self._is_ending = True
+        cluster.note_round(has_ended=False)
+        if cluster._graph_of_round is None:
+            self._post_turns(self._turns)
+        else:
+            self._is_changing_graph = True
+            cluster.sim.client().spawn(self._change_graph_and_post_turns(), name="set_graph")
+
+    def _deliver(self) -> dict[Host, list[tuple[Host, bytes]]]:
+        """Empty the outboxes, and return the inbox of each node that takes a turn."""
+        scheduler, mail = self._net.scheduler, self._cluster.mail
         inboxes: dict[Host, list[tuple[Host, bytes]]] = {host: [] for host in self._timers}
-        for source in sorted(self._outboxes, key=lambda host: host.index):
+        for source in sorted(self._outboxes, key=_index_of):
             for target, data in self._outboxes.pop(source):
                 scheduler.trace.message(scheduler.now, b"O", source.index, target.index, data)
-                if self._is_running(target):
-                    inboxes.setdefault(target, []).append((source, data))
-                else:
+                number, _, sent_s, _, _ = cast(SimProtocolMessage, data).parts
+                if not self._is_running(target):
                     self._net.dropped("down", source.index, target.index, data)
-        self._turns = inboxes
-        if inboxes:
-            cluster.note_round(has_ended=False)
-        for host in sorted(inboxes, key=lambda host: host.index):
-            cluster._post(host.name, self._take_turn, host)
+                    continue
+                inbox = inboxes.setdefault(target, [])
+                if mail.is_lost(source.name, target.name, sent_s, number):
+                    self._net.dropped("cut", source.index, target.index, data)
+                else:
+                    inbox.append((source, data))
+        return inboxes
+
+    async def _change_graph_and_post_turns(self) -> None:
+        await self._cluster._enter_next_graph(self._take_turns_of)
+        self._is_changing_graph = False
+        self._post_turns(self._turns)
+        self._end_round_if_done()
+
+    async def _take_turns_of(self, names: Sequence[str]) -> None:
+        """Give the nodes that leave the graph their turn, at this same instant."""
+        hosts = [self._net.hosts[name] for name in names]
+        for host in hosts:
+            self._cluster.sim.node(host.name).loop.post_at_once(SimHandle((self._take_turn, host), Context()))
+        if hosts:
+            await asyncio.sleep(0)
+
+    def _post_turns(self, hosts: Iterable[Host]) -> None:
+        for host in sorted(hosts, key=_index_of):
+            self._cluster._post(host.name, self._take_turn, host)
 
     def _take_turn(self, host: Host) -> None:
+        if host not in self._turns:
+            return
         record = self._cluster._places[host.name]
         assert record.wire is not None, "a node that is down runs no callback"
         inbox, self._turns[host] = self._turns[host], []
         for source, data in inbox:
-            record.wire.take_now(source, data)
+            record.wire.take_now(source.name, cast(SimProtocolMessage, data).parts)
         if self._timers.pop(host, None) is not None and record.driver is not None:
             record.driver.fire(ROUND_TIMER)
         self._end_turn(host)
 
     def _end_turn(self, host: Host) -> None:
-        if self._turns.pop(host, None) is not None and not self._turns:
+        if self._turns.pop(host, None) is not None:
+            self._end_round_if_done()
+
+    def _end_round_if_done(self) -> None:
+        if self._is_ending and not self._turns and not self._is_changing_graph:
+            self._is_ending = False
             self._cluster.note_round(has_ended=True)
             if self._cluster.has_invariants:
                 self._cluster.check_invariants()

@@ -8,7 +8,6 @@ specification is refused.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import fields
@@ -29,6 +28,7 @@ from gostore.check.predicates import (
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError, GoStoreError, Timeout
 from gostore.protocol.activities import activities_of
+from gostore.sim.link_history import LinkHistory
 from gostore.sim.property_checks import ExecutionEnd, PropertyChecks
 from gostore.sim.protocol_cluster import SimProtocolCluster
 
@@ -119,8 +119,10 @@ class SpecifiedRun:
 
     def cut_partition(self) -> None:
         """Cut the links between the sides of ``partition``. Unlike a fault, this is never healed."""
+        mail = self.cluster.mail
         for senders, receivers in permutations(self.spec.sides, 2):
-            self.cluster.mail.works_since_s |= dict.fromkeys(product(senders, receivers), math.inf)
+            mail.link_history = mail.link_history or LinkHistory(self.cluster.topology)
+            mail.link_history.severed.update(product(senders, receivers))
 
     async def send_requests(self, requests: Sequence[PlannedRequest], timeout_s: float) -> None:
         """Send the requests of one client in order. The history records their outcomes."""

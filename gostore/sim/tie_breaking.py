@@ -38,6 +38,10 @@ class TieBreaker:
         else:
             self._arrive(messages.pop(self._rng.randrange(len(messages))))
 
+    def latest_moment(self) -> float | None:
+        """Return the most recently added moment that still has a message, or None if no message is waiting."""
+        return next(reversed(self._moments), None)
+
     def waiting(self) -> list[Any]:
         """Return the messages that have not been delivered yet, ordered by the time at which they are due."""
         return [message for moment in sorted(self._moments) for message in self._moments[moment]]

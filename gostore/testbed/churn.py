@@ -9,18 +9,20 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from random import Random
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.client.nodes import ProcessState
 from gostore.core.durations import waiting_time_of
 from gostore.core.errors import ConfigError, NotSupported
 from gostore.core.sync_wrappers import SyncTwins, sync_twin
+from gostore.testbed.node_positions import NodePositions
 from gostore.testbed.sampling import import_pandas
 
 if TYPE_CHECKING:
     import pandas as pd
 
     from gostore.testbed.base import Cluster
+    from gostore.testbed.graph_cluster import GraphCluster
 
 FAULTS: Final = ("kill", "power_cut", "lose_disk", "pause", "replace")
 
@@ -31,8 +33,8 @@ class Churn(SyncTwins):
     def __init__(self, cluster: Cluster, names: Sequence[str], session_s: Any, downtime_s: Any, fault: str) -> None:
         if fault not in FAULTS:
             raise ConfigError(f"fault = {fault!r:.60}: expected one of {', '.join(FAULTS)}")
-        if fault == "replace" and (cluster.nodes.topology is not None or not hasattr(cluster, "protocol")):
-            raise NotSupported("churn replaces only the nodes of a protocol without a graph; use fault='lose_disk'")
+        if fault == "replace" and not hasattr(cluster, "protocol"):
+            raise NotSupported("churn replaces only the nodes of a protocol; use fault='lose_disk'")
         if fault == "power_cut" and cluster.backend != "simulation":
             raise NotSupported(f"churn with {fault} needs a simulation; use fault='kill'")
         if isinstance(session_s, int | float) and session_s <= 0:
@@ -45,6 +47,8 @@ class Churn(SyncTwins):
         self._changes: list[tuple[float, str, str, int]] = []
         self._sleepers: dict[asyncio.Future[None], None] = {}
         self._kept: set[str] = set()
+        topology = cluster.nodes.topology
+        self._positions = NodePositions(topology) if fault == "replace" and topology is not None else None
         self._is_stopping = False
         self._error: Exception | None = None
         # The first sessions are drawn here, so that an invalid function fails in the caller.
@@ -93,6 +97,8 @@ class Churn(SyncTwins):
 
     async def _leave(self, name: str) -> None:
         self._record(name, "leave", -1)
+        if self._positions is not None and (topology := self._cluster.nodes.topology) is not None:
+            self._positions.vacate(topology, name)
         if self._fault != "replace":
             await getattr(self._cluster.faults, self._fault)(name)
         elif len(self._cluster.nodes) > 1:
@@ -104,12 +110,11 @@ class Churn(SyncTwins):
     async def _join(self, name: str) -> str:
         cluster = self._cluster
         if self._fault == "replace":
-            role = cluster._role_of(name)
-            successor = await (cluster.add_node() if role is None else cluster.add_node(role=role))
+            successor = await self._add_successor(name)
             if name in self._kept:
                 self._kept.remove(name)
                 await cluster.remove_node(name)
-            name = successor.name
+            name = successor
         elif name not in cluster.nodes:
             return name
         elif cluster.process_state(name) is ProcessState.PAUSED:
@@ -118,6 +123,13 @@ class Churn(SyncTwins):
             await cluster.faults.restart(name)
         self._record(name, "join", 1)
         return name
+
+    async def _add_successor(self, name: str) -> str:
+        role = self._cluster._role_of(name)
+        settings: dict[str, Any] = {} if role is None else {"role": role}
+        if self._positions is None:
+            return (await self._cluster.add_node(**settings)).name
+        return await cast("GraphCluster", self._cluster)._succeed(name, self._positions, settings)
 
     def _record(self, name: str, change: str, difference: int) -> None:
         self._up += difference

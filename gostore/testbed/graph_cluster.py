@@ -5,29 +5,43 @@ from __future__ import annotations
 import asyncio
 import warnings
 from abc import abstractmethod
-from collections.abc import Hashable, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext
+from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout
 from gostore.core.sync_wrappers import sync_twin
 from gostore.lazy_views import load_view
-from gostore.protocol.graph_attributes import copy_attributes, warn_of_unsendable
+from gostore.protocol.graph_attributes import Attributes, copy_attributes, warn_of_unsendable
+from gostore.protocol.graph_change import Ends, GraphChange, GraphNode, change_of_link, difference
+from gostore.protocol.graph_conversion import names_for, plain_label
 from gostore.protocol.layer_views import HiddenLayers, Hide
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.object_attributes import uncopied_attributes
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import EdgeSelector, plain_graph, pointer_graph, shown_state, state_graph
-from gostore.protocol.topology import Topology
+from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import Cluster, check_number
+from gostore.testbed.node_positions import NodePositions
 
 SETTLED_TIMEOUT_S: Final = 60.0
 
 LINK_CHANGES: Final = ("fail_link", "restore_link", "add_link")
 """The names under which the journal records the changes of links, as events of the kind ``fault``."""
 
+SET_GRAPH: Final = "set_graph"
+"""The name under which the journal records any other change of the graph."""
+
 SHOWN_MAX: Final = 5
 """The number of activities that the error of :meth:`GraphCluster.wait_settled` lists."""
+
+
+class Announcement(NamedTuple):
+    """The kind and the arguments of the ``fault`` event that records a change of the graph."""
+
+    kind: str
+    arguments: Mapping[str, Any]
 
 
 @hidden_members("first_topology", "is_within_round", "note_round")
@@ -42,13 +56,119 @@ class GraphCluster(Cluster):
     first_topology: Topology | None = None
     """The graph on which the cluster has started."""
     _round_ended: asyncio.Event | None = None
+    _graph_of_round: Callable[[int], NetworkxGraph | None] | None = None
+    _graph_lock: AbstractAsyncContextManager[Any] = nullcontext()
+    """Held from planning a change until it is made, where making it takes time."""
 
     @property
     def topology(self) -> Topology | None:
         """The present graph, or None if all nodes are connected. It has ``labels[name]`` and ``name_of(label)``."""
         return self.nodes.topology
 
-    # links
+    # changes of the graph
+
+    async def set_graph(self, graph: NetworkxGraph | Callable[[int], NetworkxGraph | None]) -> None:
+        """Change the nodes, links and attributes to those of ``graph`` at one instant, which takes no virtual time.
+
+        Nodes are matched by label. A missing one leaves, a new one starts, and one that returns restarts with what it
+        has saved. The messages on a removed link are lost. The ends of each changed link run ``on_link``, and already
+        see the whole new graph.
+
+        Args:
+            graph: A networkx graph. With synchronous channels, it may be a function that returns the graph of a round,
+                or None to keep the graph. It applies before the nodes send that round's messages. Rounds count from 1,
+                and the messages of round ``cluster.rounds + 1`` have been sent, so it starts with the round after that.
+
+        Raises:
+            BadRequest: The graph is directed and the cluster's is not, or the reverse, or a node changes its role.
+            ConfigError: The graph or one of its attributes is invalid. The cluster is then unchanged.
+            NotSupported: The cluster has no graph, or a function is given without synchronous channels.
+
+        Example::
+
+            await cluster.set_graph(lambda round: nx.random_regular_graph(4, 100, seed=round))
+        """
+        self._checked_topology(SET_GRAPH)
+        if not is_graph(graph) and callable(graph):
+            if self.channels != SYNCHRONOUS:
+                raise NotSupported(f"set_graph: a function needs channels={SYNCHRONOUS!r}; otherwise pass each graph")
+            self._note_graph(graph)
+            self._graph_of_round = graph
+            return
+        wanted = _topology_of(graph)
+        async with self._graph_lock:
+            change = self._difference_to(wanted)
+            self._note_graph(wanted)
+            self._graph_of_round = None
+            await self._change_graph(change, self._announce(change))
+
+    set_graph_sync = sync_twin(set_graph)
+
+    async def _enter_next_graph(self, take_turns: Callable[[Sequence[str]], Awaitable[None]]) -> None:
+        """Apply the graph of the next round. The present round's messages have arrived, and no node has seen them.
+
+        The nodes that leave must still receive theirs, so ``take_turns`` first gives them their turn.
+        """
+        number = self.rounds + 2
+        try:
+            if self._graph_of_round is not None and (graph := self._graph_of_round(number)) is not None:
+                wanted = _topology_of(graph)
+                async with self._graph_lock:
+                    change = self._difference_to(wanted)
+                    await take_turns(change.left)
+                    await self._change_graph(change, self._announce(change))
+        except Exception as error:
+            error.add_note(f"The function of set_graph was asked for round {number}, and will not be called again.")
+            self._graph_of_round = None
+            self._fail_run(error)
+
+    def _fail_run(self, error: Exception) -> None:
+        """Report an error of the function of :meth:`set_graph`, which has no caller."""
+        self._report_exception("the function of set_graph", error)
+
+    def _note_graph(self, graph: Topology | Callable[[int], NetworkxGraph | None]) -> None:
+        """Remember the argument of :meth:`set_graph`, if the run can be repeated."""
+
+    def _difference_to(self, wanted: Topology) -> GraphChange:
+        before = self._checked_topology(SET_GRAPH)
+        if wanted.is_directed != before.is_directed:
+            remedy = "graph.to_directed()" if before.is_directed else "graph.to_undirected()"
+            raise BadRequest(f"set_graph: a cluster stays directed or undirected, as it has started; pass {remedy}")
+        nodes = {name: GraphNode(wanted.labels[name], wanted.data[name]) for name in wanted}
+        names = dict(zip(nodes, self._names_of(before, list(nodes.values())), strict=True))
+        return difference(before, wanted, names)
+
+    def _names_of(self, topology: Topology, nodes: Sequence[GraphNode]) -> list[str]:
+        """Return the name of each node: the one that it has or had, or else a new one. Raises :class:`BadRequest`."""
+        names: dict[Hashable, str] = {}
+        new = []
+        for node in nodes:
+            name = topology.name_of(node.label)
+            if name not in topology and name not in topology.departed:
+                new.append(node)
+                continue
+            role = self._role_of(name)
+            if role is not None and node.attributes.get("role", role) != role:
+                raise BadRequest(f"the node {node.label!r} cannot change its role, {role!r}; use a new label instead")
+            names[node.label] = name
+        if len(set(names.values())) < len(names):
+            raise BadRequest("the graph has a node twice, under its label and under its name; relabel one of them")
+        if new:
+            names |= self._new_names(new, [*topology, *topology.departed])
+        return [names[node.label] for node in nodes]
+
+    def _new_names(self, nodes: Sequence[GraphNode], used: list[str]) -> dict[Hashable, str]:
+        """Map the labels of joining nodes to names that differ from those ``used``."""
+        return names_for([node.label for node in nodes], used)
+
+    def _announce(self, change: GraphChange) -> Announcement:
+        joined = change.joined(self._checked_topology(SET_GRAPH))
+        counts = {"joined": len(joined), "left": len(change.left), "links": sum(1 for _ in change.links())}
+        return Announcement(SET_GRAPH, counts | ({"change": change.to_wire()} if self._is_recorded() else {}))
+
+    def _is_recorded(self) -> bool:
+        """Return whether the run has a recording, which needs every change of the graph in full."""
+        return True
 
     async def fail_link(self, source: Hashable, target: Hashable) -> None:
         """Let a link of the graph fail. Its messages are lost, including those in flight.
@@ -76,42 +196,104 @@ class GraphCluster(Cluster):
 
     add_link_sync = sync_twin(add_link)
 
-    async def _change_link(self, change: str, source: Hashable, target: Hashable, **more: Any) -> None:
+    async def _change_link(self, kind: str, source: Hashable, target: Hashable, **more: Any) -> None:
+        async with self._graph_lock:
+            topology = self._checked_topology(kind)
+            arguments = {"source": self.nodes[source].name, "target": self.nodes[target].name, **more}
+            await self._change_graph(change_of_link(topology, kind, **arguments), Announcement(kind, arguments))
+
+    async def _join_graph(self, name: str | None, settings: Mapping[str, Any]) -> str:
+        """Add a node to the graph, with the ``label``, ``attributes`` and ``links`` among ``settings``."""
+        settings = dict(settings)
+        label = settings.pop("label", None)
+        given_links = settings.pop("links", ())
+        attributes = settings.pop("attributes", {})
+        if not isinstance(attributes, Mapping):
+            raise BadRequest(f"attributes = {attributes!r:.60}: expected a dictionary")
+        async with self._graph_lock:
+            name, node = self._joining_node(name, label, copy_attributes(attributes), settings)
+            links = {(name, self.nodes[peer].name): data for peer, data in _links_in(given_links).items()}
+            warn_of_unsendable([node.attributes, *links.values()])
+            await self._join_with(name, node, links, settings)
+        return name
+
+    def _joining_node(
+        self, name: str | None, label: Hashable, attributes: Attributes, settings: Mapping[str, Any]
+    ) -> tuple[str, GraphNode]:
+        """Return the name of a node that joins, which follows from its label if it has one, and the node."""
+        topology = self._checked_topology("add_node")
+        if label is None:
+            name = self._name_to_add(name, settings)
+            return name, GraphNode(topology.label_of(name), attributes)
+        if name is not None:
+            raise BadRequest(f"add_node: the label {label!r} determines the node's name; leave out {name!r}")
+        if label in self.nodes:
+            raise BadRequest(f"there is a node {label!r} already")
+        self._name_to_add(None, {"role": attributes["role"], **settings} if self._has_role(attributes) else settings)
+        node = GraphNode(plain_label(label), attributes)
+        role = {"role": settings["role"]} if "role" in settings else {}
+        [name] = self._names_of(topology, [node._replace(attributes={**attributes, **role})])
+        return name, node
+
+    def _has_role(self, attributes: Attributes) -> bool:
+        """Return whether a node's attribute ``role`` selects its class."""
+        return "role" in attributes and self._role_of(next(iter(self.nodes))) is not None
+
+    async def _join_with(
+        self, name: str, node: GraphNode, links: Mapping[Ends, Attributes], settings: Mapping[str, Any]
+    ) -> None:
+        change = GraphChange({name: node}, working=links)
+        is_bare = node.label == name and not node.attributes and not links  # a replay learns of it from the nodes
+        await self._change_graph(change, None if is_bare else self._announce(change))
+
+    async def _succeed(self, name: str, positions: NodePositions, settings: Mapping[str, Any]) -> str:
+        """Add a new node in the position that the node ``name`` has left, and return its name."""
+        async with self._graph_lock:
+            topology = self._checked_topology("churn")
+            label = positions.next_label(topology)
+            successor, node = self._joining_node(None, label, positions.attributes_of(name), settings)
+            links = positions.fill(topology, name, successor)
+            await self._join_with(successor, node, links, {**settings, **self._site_of(name)})
+        await self._wait_added(successor)
+        return successor
+
+    def _site_of(self, name: str) -> dict[str, Any]:
+        """Return the settings of ``add_node`` that put a node where the node ``name`` was in the network."""
+        return {}
+
+    async def _leave_graph(self, name: str) -> None:
+        async with self._graph_lock:
+            await self._change_graph(GraphChange(left=(name,)), None)
+
+    def _checked_topology(self, call: str) -> Topology:
         self._check_running()
         if self.topology is None:
-            raise NotSupported(f"{change}: this cluster has no graph; start it on one, such as nx.complete_graph(5)")
-        ends = self.nodes[source].name, self.nodes[target].name
-        self._check_link_ends(ends)
-        self._set_topology(changed_topology(self.topology, change, *ends, **more), ends)
-        self._publish_fault(change, {"source": ends[0], "target": ends[1], **more})
-        await self._tell_link_ends(ends)
+            raise NotSupported(f"{call}: this cluster has no graph; start it on one, such as nx.complete_graph(5)")
+        return self.topology
 
-    def _check_link_ends(self, ends: Sequence[str]) -> None:
-        """Raise :class:`BadRequest` if these nodes cannot be told of a change of their link just now."""
-
-    def _set_topology(self, topology: Topology | None, ends: Sequence[str] = ()) -> None:
-        """Replace the graph. ``ends`` are those of the link that has changed, if any."""
+    def _set_topology(self, topology: Topology | None) -> None:
         self.first_topology = self.first_topology or topology
         self.nodes.topology = topology
         if topology is not None:
             self.faults.name_of = self.events.name_of = topology.name_of
 
-    def _update_graph_node(self, name: str) -> None:
-        """Add a node that has joined to the graph, if there is one, or remove a node that has left."""
-        if (graph := self.topology) is not None and (name in graph) != (name in self.nodes):
-            self._set_topology(graph.without_node(name) if name in graph else graph.with_node(name))
+    @abstractmethod
+    def _name_to_add(self, name: str | None, settings: Mapping[str, Any]) -> str:
+        """Validate the settings of ``add_node``, and return ``name`` or the next free one."""
 
     @abstractmethod
-    async def _tell_link_ends(self, ends: Sequence[str]) -> None:
-        """Give the two ends of a link their new neighbourhoods."""
+    async def _change_graph(self, change: GraphChange, announcement: Announcement | None) -> None:
+        """Stop the nodes that leave, replace the topology, publish the event, and start and tell the other nodes."""
 
     # waiting
 
     async def wait_settled(self, timeout_s: float = SETTLED_TIMEOUT_S, *, timers: bool = True) -> None:
         """Wait until the protocol is quiescent: no message is in flight, and no save, round or timer is pending.
 
-        With ``timers=False``, pending timers do not count. A simulation notices quiescence after at most another 5 % of
-        the time waited, or a millisecond. Raises a :class:`Timeout` that says what keeps the nodes busy.
+        With ``timers=False``, pending timers do not count. A simulation stops its clock at the last event, so that
+        ``cluster.sim.now`` is the exact time that the protocol has taken.
+
+        Raises a :class:`Timeout` that says what keeps the nodes busy.
         """
         check_number("timeout_s", timeout_s)
         self._check_running()
@@ -245,17 +427,18 @@ def _warn_of_gaps(objects: Mapping[str, Any], own_keys: Mapping[str, Mapping[str
         warnings.warn(f"graph: {gap}", RuntimeWarning, stacklevel=3)
 
 
-def changed_topology(
-    topology: Topology, change: str, source: str, target: str, attributes: Mapping[str, Any] | None = None
-) -> Topology:
-    """Return ``topology`` after one of the :data:`LINK_CHANGES`. Raises :class:`BadRequest` if it does not apply."""
-    working, failed = topology.successors[source].get(target), topology.failed.get((source, target))
-    if source == target:
-        raise BadRequest(f"{change}: both ends are {source}; a node needs no link to send to itself")
-    if change == "fail_link" and working is None:
-        peers = ", ".join(topology.successors[source]) or "none"
-        raise BadRequest(f"{change}: there is no working link from {source} to {target}; its peers are {peers:.1000}")
-    if change == "restore_link" and failed is None:
-        raise BadRequest(f"{change}: no link from {source} to {target} has failed; use add_link for a new one")
-    merged = {**(working or failed or {}), **(attributes or {})}
-    return topology.with_link(source, target, merged, is_up=change != "fail_link")
+def _topology_of(graph: object) -> Topology:
+    if isinstance(graph, Topology):
+        return graph
+    if not is_graph(graph):
+        raise BadRequest(f"set_graph: got {graph!r:.60}; expected a networkx graph, such as nx.Graph(edges)")
+    return Topology.of(graph)
+
+
+def _links_in(links: Any) -> dict[Hashable, Attributes]:
+    """Return the argument ``links`` of ``add_node`` as the attributes of the link to each neighbour."""
+    if isinstance(links, Mapping) and all(isinstance(data, Mapping) for data in links.values()):
+        return {peer: copy_attributes(data) for peer, data in links.items()}
+    if isinstance(links, str | Mapping) or not isinstance(links, Iterable):
+        raise BadRequest(f"links = {links!r:.60}: expected a list of nodes, or a dictionary of attributes by node")
+    return {peer: {} for peer in links}

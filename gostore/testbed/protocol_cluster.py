@@ -37,6 +37,7 @@ from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
 from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.class_loading import Runnable
+from gostore.protocol.graph_change import GraphNode
 from gostore.protocol.layer_views import HiddenLayers, Hide, class_names_in
 from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.roles import role_of
@@ -175,6 +176,8 @@ class ProtocolCluster(GraphCluster):
 
         ``used`` has the names of all nodes that the cluster has had. Raises :class:`ConfigError`.
         """
+        if graph_only := [key for key in settings if key in ("label", "links", "attributes")]:
+            raise ConfigError(f"{graph_only[0]}: this cluster has no graph; start it on one, such as nx.path_graph(5)")
         if unknown := [key for key in settings if key != "role"]:
             raise ConfigError(f"{unknown[0]}: a node of a protocol cluster has no settings")
         if self._roles is not None:
@@ -182,6 +185,21 @@ class ProtocolCluster(GraphCluster):
         if settings:
             raise ConfigError("role is not allowed: this cluster was started without roles, so all nodes are alike")
         return name
+
+    def _new_names(self, nodes: Sequence[GraphNode], used: list[str]) -> dict[Hashable, str]:
+        if self._roles is None:
+            return super()._new_names(nodes, used)
+        # Every engine derives a node's class from its name, so the name follows the role, not the label.
+        names: dict[Hashable, str] = {}
+        has_role_name = {node.label for node in nodes if isinstance(node.label, str) and self._role_of(node.label)}
+        for label, attributes in sorted(nodes, key=lambda node: node.label not in has_role_name):
+            role = attributes.get("role")
+            if role is None and label not in has_role_name and len(self._roles.roles) > 1:
+                raise ConfigError(f"the new node {label!r} needs the attribute 'role': {', '.join(self._roles.roles)}")
+            name = self._roles.new_node(str(label) if label in has_role_name else None, role, used)
+            names[label] = name
+            used.append(name)
+        return names
 
     # requests
 
@@ -398,7 +416,8 @@ class ProtocolCluster(GraphCluster):
     async def totals(self, *, hide: Hide = None) -> dict[str, Any]:
         """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`.
 
-        With synchronous channels, ``rounds`` is the number of rounds that have ended.
+        ``bytes_max`` is the size of the largest message. With synchronous channels, ``rounds`` is the number of rounds
+        that have ended.
 
         A simulation includes the removed nodes, and accounts for every message: ``sent + duplicated`` equals
         ``received + in_flight + sum(dropped.values())``. The reasons in ``dropped`` are ``loss``, ``cut`` (a partition
@@ -681,11 +700,13 @@ def messages_of(statuses: Any) -> list[dict[str, Any]]:
 
 
 def sum_statistics(figures: Any) -> dict[str, Any]:
-    """Sum the nested statistics dictionaries of several nodes, counter by counter."""
+    """Sum the nested statistics dictionaries of several nodes, counter by counter. ``bytes_max`` is their maximum."""
     total: dict[str, Any] = {"messages": {}, "requests": {}}
+    bytes_max = 0
     for node_statistics in figures:
         _add(total, node_statistics)
-    return total
+        bytes_max = max(bytes_max, node_statistics.get("bytes_max", 0))
+    return total | {"bytes_max": bytes_max}
 
 
 def _add(total: dict[str, Any], more: Mapping[str, Any]) -> None:

@@ -1,4 +1,4 @@
-"""Version 2 of recordings, and tokens with a graph. Running this module wrote the samples."""
+"""Versions 2 and 3 of recordings, and tokens with a graph. The functions at the end wrote the samples."""
 
 from pathlib import Path
 
@@ -8,6 +8,7 @@ import gostore as gs
 from gostore.core.policy_slots import PolicySource
 
 FOLDER = Path(__file__).with_name("graphs_v2")
+CHANGES = Path(__file__).with_name("graphs_v3") / "run.gsrec"
 SOURCE = PolicySource(
     "Nearest",
     """
@@ -38,7 +39,22 @@ def test_a_token_with_a_graph_replays():
     assert list(replay.cluster.graph()) == [7, (0, 1), "a b"]
 
 
-if __name__ == "__main__":
+def test_a_recording_of_version_3_replays():
+    replay = gs.replay(CHANGES, SOURCE)
+    assert replay.reproduced
+    assert list(replay.cluster.graph().edges(data="weight")) == [(7, (0, 1), 2), (7, "c", 4)]
+
+
+def write_version_3():
+    CHANGES.parent.mkdir()
+    with gs.simulate(SOURCE, nx.Graph([(7, (0, 1), {"weight": 2})]), channels="synchronous") as cluster:
+        cluster.wait_settled_sync()
+        cluster.set_graph_sync(nx.Graph([(7, (0, 1), {"weight": 2}), (7, "c", {"weight": 4})]))
+        cluster.wait_settled_sync()
+        cluster.recording_sync().save(CHANGES)
+
+
+def write_version_2():
     FOLDER.mkdir()
     graph = nx.Graph([(7, (0, 1), {"weight": 2}), ((0, 1), "a b", {"weight": 3})])
     spec = gs.Specification(SOURCE, graph, channels="synchronous", check="consensus")

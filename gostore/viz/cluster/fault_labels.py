@@ -109,6 +109,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "fail_link": "the link from {source} to {target} fails".format_map,
     "restore_link": "the link from {source} to {target} works again".format_map,
     "add_link": _add_link,
+    "set_graph": "the graph changes (nodes: +{joined}, -{left}; links: {links})".format_map,
     "isolate": _isolate,
     "heal": _heal,
     "delay": _delay,
