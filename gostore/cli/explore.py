@@ -26,9 +26,15 @@ from gostore.system.extras import how_to_install
     "--graph",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The network, in place of --nodes: .gml, .graphml or an edge list. The node 7 is named n7.",
+    help="The network, in place of --nodes: an edge list or CSV table, .adjlist, .gml, .graphml, .gexf, Pajek or "
+    "node-link JSON, or a networkx graph as FILE.py:NAME. The node 7 is named n7.",
 )
 @click.option("--directed", is_flag=True, help="Read the edge list as a directed graph.")
+@click.option(
+    "--header/--no-header", default=None,
+    help="Whether the first row of the edge list is a header. It is needed only if that row could be an edge too.",
+)  # fmt: skip
+@click.option("--ends", metavar="A,B", help="The two columns of the edge list that hold the nodes, by name or number.")
 @click.option(
     "--ask", multiple=True, metavar="NODE:REQUEST,...",
     help="The requests that a node's client sends, in order: --ask n1:enter,leave. Write arguments as in add(5). "
@@ -147,6 +153,8 @@ def explore(
     nodes: int,
     graph: Path | None,
     directed: bool,
+    header: bool | None,
+    ends: str | None,
     ask: tuple[str, ...],
     check: str | None,
     consistency: str | None,
@@ -200,8 +208,9 @@ def explore(
     }
     functions["prune"] = None if prune is None else _function(where, module, "prune", prune)
     requests = _requests(ask, vars(module))
+    network = _network(nodes, graph, is_directed=directed, has_header=header, ends=ends)
     spec = Specification(
-        protocol, _network(nodes, graph, is_directed=directed), channels=channels or ASSUMED,
+        protocol, network, channels=channels or ASSUMED,
         ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
         consistency=consistency, clock_drift=clock_drift, clock_resolution_s=clock_resolution_s,
         clock_ticks=clock_ticks, max_delay_s=ASSUMED if max_delay_s is None else max_delay_s,
@@ -242,7 +251,7 @@ def load_class(where: str) -> tuple[Any, Any]:
     return load_reference(where, "class", context=where)
 
 
-def _network(nodes: int, graph: Path | None, *, is_directed: bool) -> Any:
+def _network(nodes: int, graph: Path | None, *, is_directed: bool, has_header: bool | None, ends: str | None) -> Any:
     """Return the number of nodes, or the graph in the file of ``--graph``. Raises :class:`BadRequest`."""
     from gostore.protocol.assumptions import ASSUMED
 
@@ -250,6 +259,8 @@ def _network(nodes: int, graph: Path | None, *, is_directed: bool) -> Any:
     if graph is None:
         if is_directed:
             raise BadRequest("--directed needs an edge list: add --graph FILE")
+        if has_header is not None or ends is not None:
+            raise BadRequest("--header, --no-header and --ends need an edge list: add --graph FILE")
         return nodes if is_count_given else ASSUMED
     if is_count_given:
         raise BadRequest("--graph already gives the nodes; leave out --nodes")
@@ -257,7 +268,8 @@ def _network(nodes: int, graph: Path | None, *, is_directed: bool) -> Any:
         raise BadRequest(f"--graph needs networkx; {how_to_install('notebook')}")
     from gostore.cli.graph_files import read_graph
 
-    return read_graph(graph, is_directed=is_directed)
+    columns = () if ends is None else [column.strip() for column in ends.split(",")]
+    return read_graph(graph, is_directed=is_directed, has_header=has_header, ends=columns)
 
 
 def _function(where: str, module: Any, option: str, name: str) -> Any:

@@ -1,85 +1,129 @@
-"""Reads the graph of ``--graph`` with networkx's readers, and allows for the habits of published topologies."""
+"""Reads the graph of ``--graph`` from a file in any supported format or from Python, and prints what it has read."""
 
 from __future__ import annotations
 
+import csv
 import re
+from collections.abc import Iterable, Sequence
+from itertools import islice
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 from xml.etree.ElementTree import ParseError
 
 import click
 import networkx as nx
 
+from gostore.cli.graph_formats.edge_lists import parse_edge_list
+from gostore.cli.graph_formats.file_text import read_text
+from gostore.cli.graph_formats.labels import labels_of
+from gostore.cli.graph_formats.library_formats import find_format
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
+from gostore.usercode.reference_loading import load_reference
 
-SIZE_BYTES_MAX: Final = 4 << 20
-"""The limit on a file's size. The model checker takes only small graphs, and networkx reads about 1 MB in a second."""
+SHOWN_MAX: Final = 8
+"""The number of labels and attributes that the summary of a graph lists."""
+
+_REMEDY: Final = "Or read the file with networkx or pandas in a Python file, and pass --graph FILE.py:NAME"
 
 _MALFORMED: Final = (
     nx.NetworkXException,
     ParseError,
+    csv.Error,
     ValueError,
     TypeError,
     LookupError,
     AttributeError,
     RecursionError,
+    StopIteration,
 )
 
 
-def read_graph(path: Path, *, is_directed: bool = False) -> nx.Graph:
-    """Read a ``.gml`` or ``.graphml`` file, or else an edge list, of which only the last needs ``is_directed``.
+def read_graph(
+    path: Path, *, is_directed: bool = False, has_header: bool | None = None, ends: Sequence[str] = ()
+) -> nx.Graph:
+    """Return the graph in a file, or the one that ``FILE.py:NAME`` names, and describe it on the standard error.
 
-    Nodes are called by their attribute ``label`` if these are distinct. Raises :class:`BadRequest`.
+    Args:
+        path: An edge list or adjacency list, or a file of GML, GraphML, GEXF, Pajek or node-link JSON. It may be
+            compressed. Nodes are called by their attribute ``label`` if these are distinct.
+        is_directed: Whether a file that does not say so has directed edges.
+        has_header: Whether the first row of an edge list is no edge. By default, the content decides.
+        ends: The names or numbers of the two columns of an edge list that hold the nodes.
+
+    Raises:
+        BadRequest: The file cannot be read, or could be read in two ways.
     """
-    try:
-        with path.open("rb") as file:
-            data = file.read(SIZE_BYTES_MAX + 1)
-    except OSError as error:
-        raise BadRequest(f"--graph {path}: cannot be read: {error.strerror}") from None
-    if len(data) > SIZE_BYTES_MAX:
-        raise BadRequest(f"--graph {path}: the file exceeds {SIZE_BYTES_MAX >> 20} MiB; simulate this graph in Python")
-    try:
-        multigraph = _parse(data, path.suffix.lower(), is_directed=is_directed)
-    except _MALFORMED as error:
-        raise BadRequest(f"--graph {path}: expected .gml, .graphml or an edge list: {error!s:.200}") from None
-    if is_directed and not multigraph.is_directed():
+    notes: list[str] = []
+    if re.search(r"\.py:\w+$", str(path)):
+        kind, graph = "Python", _load_graph(str(path))
+    else:
+        try:
+            kind, graph = _parse_file(path, notes, is_directed=is_directed, has_header=has_header, ends=ends)
+        except OSError as error:
+            raise BadRequest(f"--graph {path}: cannot be read: {error.strerror}") from None
+        except _MALFORMED as error:
+            cause = str(error) if type(error) is ValueError else f"it is malformed ({type(error).__name__}: {error})"
+            raise BadRequest(f"--graph {path}: {cause:.400}. {_REMEDY}") from None
+    if kind != "an edge list" and (has_header is not None or ends):
+        raise BadRequest(f"--header, --no-header and --ends are for edge lists, but {path} is {kind}; leave them out")
+    if is_directed and not graph.is_directed():
         raise BadRequest(f"--directed: {path} declares an undirected graph; leave out the option")
-    graph = nx.DiGraph(multigraph) if multigraph.is_directed() else nx.Graph(multigraph)
-    if merged := len(multigraph.edges) - len(graph.edges):
-        click.echo(f"Merged {plural(merged, 'parallel edge')}; the attributes of the last one apply.", err=True)
-    labels = {node: label for node, label in graph.nodes(data="label") if isinstance(label, str | int)}
-    return nx.relabel_nodes(graph, labels) if len(set(labels.values())) == len(graph) else graph
+    click.echo(f"Read {path} as {', '.join([kind, *notes])}: {_describe(graph)}", err=True)
+    return graph
 
 
-def _parse(data: bytes, suffix: str, *, is_directed: bool) -> nx.Graph:
-    if suffix in (".graphml", ".xml"):
-        return nx.parse_graphml(data)
+def _load_graph(reference: str) -> nx.Graph:
+    context = f"--graph {reference}"
+    _, graph = load_reference(reference, "graph", context=context)
     try:
-        text = data.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        text = data.decode("latin-1")  # the encoding of the GML standard
-    if suffix == ".gml":
-        # The Internet Topology Zoo has parallel edges without this declaration, and repeats labels.
-        text = re.sub(r"^\s*graph\s*\[", r"\g<0> multigraph 1 ", text, count=1, flags=re.MULTILINE)
-        return nx.parse_gml(text.encode("ascii", "xmlcharrefreplace").decode(), label="id")
-    return _parse_edge_list(text, is_directed=is_directed)
+        graph = graph() if callable(graph) else graph
+    except Exception as error:  # the user's code may raise anything
+        raise BadRequest(f"{context}: the function has raised {type(error).__name__}: {error}") from None
+    if not isinstance(graph, nx.Graph):
+        raise BadRequest(f"{context}: got {graph!r:.60}; expected a networkx graph, or a function that returns one")
+    return graph
 
 
-def _parse_edge_list(text: str, *, is_directed: bool) -> nx.Graph:
-    """Parse lines of two nodes and a weight or a dictionary. A header such as ``source,target,cost`` names numbers."""
-    lines = [line for raw in text.splitlines() if (line := raw.partition("#")[0].strip()) and line[0] != "%"]
-    delimiter = next((mark for mark in "\t," if all(mark in line.partition("{")[0] for line in lines)), None)
-    rows = [line.split(delimiter) for line in lines]
-    if incomplete := [row for row in rows if len(row) < 2]:  # networkx would skip these lines
-        raise ValueError(f"the line {incomplete[0][0]!r} does not name two nodes")
-    columns = ["weight"]
-    if rows and [end.strip().lower() for end in rows[0][:2]] in (["source", "target"], ["from", "to"]):
-        columns, lines = rows.pop(0)[2:], lines[1:]
-    return nx.parse_edgelist(
-        lines,
-        delimiter=delimiter,
-        create_using=nx.MultiDiGraph if is_directed else nx.MultiGraph,
-        nodetype=int if all(end.strip().isdecimal() for row in rows for end in row[:2]) else str.strip,
-        data=any("{" in line for line in lines) or [(column.strip(), float) for column in columns],
-    )
+def _parse_file(path: Path, notes: list[str], *, is_directed: bool, **options: Any) -> tuple[str, nx.Graph]:
+    text, suffix, assumptions = read_text(path)
+    notes += assumptions
+    if suffix == ".py":
+        raise ValueError("it is a Python file, but no variable in it is named")
+    if (found := find_format(text, suffix)) is None:
+        kind, parsed = "an edge list", parse_edge_list(text, notes, is_directed=is_directed, **options)
+    else:
+        kind, parsed = found.name, found.parse(text, is_directed)
+    if not parsed:
+        raise ValueError("it has no nodes")
+    labels = labels_of(parsed)
+    given = {node: label for node, label in parsed.nodes(data="label") if isinstance(label, str | int)}
+    of_given = labels_of(given.values())
+    if len(set(of_given.values())) == len(parsed):
+        labels = {node: of_given[label] for node, label in given.items()}
+    nodes = list(parsed)
+    # An edge list gives its nodes no order, so they get the one that they would have in the other formats.
+    if found is None and all(type(label) is int for label in labels.values()):
+        nodes.sort(key=lambda node: int(str(labels[node])))
+    graph = nx.DiGraph() if parsed.is_directed() else nx.Graph()
+    graph.graph.update(parsed.graph)
+    node_default, edge_default = (parsed.graph.get(f"{part}_default") or {} for part in ("node", "edge"))
+    graph.add_nodes_from((labels[node], node_default | parsed.nodes[node]) for node in nodes)
+    graph.add_edges_from((labels[a], labels[b], edge_default | data) for a, b, data in parsed.edges(data=True))
+    if merged := len(parsed.edges) - len(graph.edges):
+        click.echo(f"Merged {plural(merged, 'parallel edge')}; the attributes of the last one apply.", err=True)
+    return kind, graph
+
+
+def _describe(graph: nx.Graph) -> str:
+    edges = plural(len(graph.edges), "directed edge" if graph.is_directed() else "undirected edge")
+    sentences = [f"{plural(len(graph), 'node')}, {edges}", f"Labels: {_listed(graph)}"]
+    for part, attributes in (("Node", graph.nodes.values()), ("Edge", graph.edges.values())):
+        if keys := dict.fromkeys(key for data in attributes for key in data):
+            sentences.append(f"{part} attributes: {_listed(keys)}")
+    return "".join(f"{sentence}. " for sentence in sentences).rstrip()
+
+
+def _listed(values: Iterable[object]) -> str:
+    texts = [f"{value!r:.40}" for value in islice(values, SHOWN_MAX + 1)]
+    return ", ".join(texts[:SHOWN_MAX]) + (" and more" if len(texts) > SHOWN_MAX else "")

@@ -1,0 +1,98 @@
+"""Builds a graph from an edge list: a table with two nodes in each row, as people and programs save it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any, Final
+
+import networkx as nx
+
+from gostore.cli.graph_formats.table_layout import MISSING, Layout, find_layout, is_numeric
+from gostore.cli.graph_formats.table_rows import SEPARATORS, split_table
+from gostore.protocol.graph_attributes import EDGE_ATTRIBUTES
+
+_BOOLEANS: Final = {"true": True, "false": False}
+_THOUSANDS: Final = re.compile(r"[+-]?[1-9]\d{0,2}(,\d{3})+")
+_EXACT_INTEGERS: Final = range(-(1 << 53), 1 << 53)
+"""The integers that a float holds exactly."""
+
+
+def parse_edge_list(
+    text: str, notes: list[str], *, is_directed: bool, has_header: bool | None, ends: Sequence[str]
+) -> nx.Graph:
+    """Return the multigraph in an edge list, and add how it was read to ``notes``. Raises ``ValueError``."""
+    table = split_table(text)
+    layout = find_layout(table, has_header, ends)
+    notes.append(f"separated by {SEPARATORS[table.separator]}")
+    notes += [f"no edge in {row}" for row in layout.skipped]
+    if layout.ends != (0, 1):
+        notes.append(f"nodes in the columns {layout.ends[0] + 1} and {layout.ends[1] + 1}")
+    columns = _attribute_columns(layout, table.separator)
+    graph = nx.MultiDiGraph() if _is_directed(columns, is_directed) else nx.MultiGraph()
+    for number, row in enumerate(layout.rows):
+        nodes = [row.cells[column] if column < len(row.cells) else "" for column in layout.ends]
+        if not all(nodes):
+            raise ValueError(f"{row} does not name two nodes")
+        attributes = {name: values[number] for name, values in columns.items() if values[number] is not None}
+        graph.add_edges_from([(*nodes, attributes | (row.attributes or {}))])
+    return graph
+
+
+def _attribute_columns(layout: Layout, separator: str) -> dict[str, list[Any]]:
+    """Return the values of each further column. Without a header, a first column of numbers is the weight."""
+    columns: dict[str, list[Any]] = {}
+    for column in range(max(len(row.cells) for row in layout.rows)):
+        name = layout.names[column] if layout.names else ""
+        if column in layout.ends or column in layout.index_columns:
+            continue
+        cells = [row.cells[column] if column < len(row.cells) else "" for row in layout.rows]
+        if not name or name.isdecimal():
+            name = "weight" if is_numeric(cells) and not columns else f"column_{column + 1}"
+        if name in columns:
+            raise ValueError(f"two columns are called {name}")
+        columns[name] = _values_of(name, cells, separator)
+    for name in list(columns):
+        if name.lower() in ("weight", *EDGE_ATTRIBUTES):  # Gephi and spreadsheets capitalize their headers
+            columns.setdefault(name.lower(), columns[name])
+    return columns
+
+
+def _values_of(name: str, cells: list[str], separator: str) -> list[Any]:
+    if is_numeric(cells):
+        has_decimal_commas = _has_decimal_commas(name, cells, separator)
+        return [None if cell in MISSING else _number_in(name, cell, has_decimal_commas) for cell in cells]
+    if all(cell.lower() in _BOOLEANS for cell in cells if cell):
+        return [_BOOLEANS.get(cell.lower()) for cell in cells]
+    return [cell or None for cell in cells]
+
+
+def _has_decimal_commas(name: str, cells: list[str], separator: str) -> bool:
+    with_commas = [cell for cell in cells if "," in cell]
+    if any(cell.rfind(".") > cell.rfind(",") or cell.count(",") > 1 for cell in with_commas):
+        return False
+    if with_commas and separator != ";" and all(map(_THOUSANDS.fullmatch, with_commas)):
+        raise ValueError(f"the comma in the {name} {with_commas[0]} may be decimal or group thousands; use a point")
+    return bool(with_commas)
+
+
+def _number_in(name: str, cell: str, has_decimal_commas: bool) -> Any:
+    text = cell.replace(",", "")
+    if has_decimal_commas and re.fullmatch(r"[+-]?\d{1,3}(\.\d{3})*(,\d+)?|[^.]*", cell):
+        text = cell.replace(".", "").replace(",", ".")
+    elif has_decimal_commas:
+        raise ValueError(f"the column {name} has both decimal commas and decimal points, as in {cell}")
+    if re.fullmatch(r"[+-]?\d{1,400}", text) and int(text) not in _EXACT_INTEGERS:
+        return int(text)
+    try:
+        return float(text)
+    except ValueError:  # a date or an address, such as 10.0.0.1
+        return cell
+
+
+def _is_directed(columns: dict[str, list[Any]], is_directed: bool) -> bool:
+    """Return whether the edges are directed, by the option or by Gephi's column ``Type``."""
+    kinds = {str(kind).lower() for kind in columns.get("Type") or columns.get("type") or ()}
+    if kinds == {"directed", "undirected"}:
+        raise ValueError("its column Type has both directed and undirected edges; list the latter in both directions")
+    return kinds == {"directed"} or (is_directed and kinds != {"undirected"})

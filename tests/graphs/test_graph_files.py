@@ -1,0 +1,226 @@
+"""A graph's file gives the same graph however it was saved, or is refused with the cause."""
+
+import bz2
+import gzip
+import io
+import json
+import lzma
+import random
+import zipfile
+
+import networkx as nx
+import numpy as np
+import pandas as pd
+import pytest
+
+import gostore as gs
+from gostore.cli.graph_files import read_graph
+from gostore.core.errors import BadRequest
+
+NUMBERS = [(0, 1, 0.5), (1, 2, 1.25), (2, 3, 2.0), (3, 0, 1000.5), (0, 2, 3.0)]
+CITIES = ["Portland, OR", "Zürich", 'The "Hub"', "C#"]
+WORDS = [(CITIES[a], CITIES[b], weight) for a, b, weight in NUMBERS]
+
+
+def read(tmp_path, data, name="edges.csv", **options):
+    (tmp_path / name).write_bytes(data.encode() if isinstance(data, str) else data)
+    return read_graph(tmp_path / name, **options)
+
+
+def weights(edges):
+    return {frozenset(edge[:2]): edge[2] for edge in edges}
+
+
+def zipped(data):
+    with zipfile.ZipFile(file := io.BytesIO(), "w") as archive:
+        archive.writestr("edges.csv", data)
+    return file.getvalue()
+
+
+SAVED_AS = {
+    "pandas": lambda table: table.to_csv(),
+    "twice": lambda table: pd.read_csv(io.StringIO(table.to_csv())).to_csv(),
+    "no index": lambda table: table.to_csv(index=False),
+    "no header": lambda table: table.to_csv(index=False, header=False),
+    "numbered columns": lambda table: table.set_axis(range(3), axis=1).to_csv(),
+    "other names": lambda table: table.set_axis(["Router", "Peer", "weight"], axis=1).to_csv(index=False),
+    "other order": lambda table: table[["weight", "target", "source"]].to_csv(index=False),
+    "Gephi": lambda table: table.assign(Type="Undirected", Label="").rename(columns=str.title).to_csv(index=False),
+    "German Excel": lambda table: table.to_csv(sep=";", decimal=",", lineterminator="\r\n").encode("cp1252"),
+    "quoted decimal commas": lambda table: table.to_csv(decimal=",", index=False),
+    "Excel's text": lambda table: table.to_csv(sep="\t", index=False).encode("utf-16"),
+    "titles": lambda table: "\ufeffOur network,,\nMeasured in May,by us,\n,,\n" + table.to_csv(index=False) + ",,\n",
+    "declared": lambda table: "sep=|\n" + table.to_csv(sep="|", index=False, lineterminator="\r"),
+    "all quoted": lambda table: table.to_csv(quoting=1),
+    "R": lambda table: table.set_axis(range(1, 6)).to_csv(sep=" ", quoting=2, index_label=False),
+    "commented header": lambda table: "# made by us\n# " + table.to_csv(sep="\t", index=False),
+    "gzip": lambda table: gzip.compress(table.to_csv().encode()),
+    "bzip2": lambda table: bz2.compress(table.to_csv().encode(), 1),
+    "xz": lambda table: lzma.compress(table.to_csv().encode()),
+    "zip": lambda table: zipped(table.to_csv()),
+}
+
+
+@pytest.mark.parametrize("edges", [NUMBERS, WORDS], ids=["numbers", "words"])
+@pytest.mark.parametrize("style", SAVED_AS)
+def test_a_table_gives_the_graph_of_a_clean_file(tmp_path, style, edges):
+    graph = read(tmp_path, SAVED_AS[style](pd.DataFrame(edges, columns=["source", "target", "weight"])))
+    assert weights(graph.edges(data="weight")) == weights(edges)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "src,dst\n0,1\n1,2\n",
+        "node_1,node_2\n0,1\n1,2\n",
+        "My small network\nleft right\n0 1\n1 2\n",
+        "3\n0 1\n1 2\n",
+        "3 2\n0 1 0,5\n1 2 1\n",
+        "0.0,1\n1.0,2\n",
+        "0.000000e+00 1.000000e+00\n1.000000e+00 2.000000e+00\n",
+        "  0   1  # the first\n\n1\t2\n",
+        ",,0,1\n,,1,2\n",
+        "0 1 {'weight': np.float64(2.0)}\n1 2 {}\n",
+        "id,a,b\n7,0,1\n8,1,2\n",
+        "2,1;\n1,0;\n",
+    ],
+)
+def test_a_path_is_read_with_its_nodes_in_order(tmp_path, text):
+    graph = read(tmp_path, text)
+    assert (list(graph), graph.edges) == ([0, 1, 2], nx.path_graph(3).edges)
+
+
+@pytest.mark.parametrize(
+    ("text", "labels"),
+    [
+        ("01 1\n1 2\n", ["01", "1", "2"]),
+        ("#a,#b\n#b,#c\n", ["#a", "#b", "#c"]),
+        ("node1,node2\nnode3,node4\n", ["node1", "node2", "node3", "node4"]),
+        ("city_a,city_b\nRome,Oslo\n", ["Rome", "Oslo"]),
+        ("hub 1\nhub 2\n", ["hub", "1", "2"]),
+        ("0,a,b\n1,b,c\n", ["a", "b", "c"]),
+        ("10.0.0.1 10.0.0.2\n10.0.0.2 10.0.0.3\n", ["10.0.0.1", "10.0.0.2", "10.0.0.3"]),
+    ],
+)
+def test_labels_that_resemble_something_else_stay_labels(tmp_path, text, labels):
+    assert list(read(tmp_path, text)) == labels
+
+
+@pytest.mark.parametrize(
+    ("text", "option", "options", "edges"),
+    [
+        ("Stadt,Nachbar\nRome,Oslo\nOslo,Bern\n", "--header", {"has_header": True}, 2),
+        ("Lima,Quito\nRome,Oslo\nOslo,Bern\n", "--no-header", {"has_header": False}, 3),
+        ("source,target\nsource,a\na,target\n", "--no-header", {"has_header": False}, 3),
+        ("4 3\n1 2\n2 3\n1 4\n", "--header", {"has_header": True}, 3),
+        ("Table 1\n0 1\n1 2\n", "--header", {"has_header": True}, 2),
+        ("0,0,1\n1,1,2\n2,2,3\n3,3,0\n", "--ends", {"ends": ["2", "3"]}, 4),
+        ("kind,x,y\nfibre,a,b\nfibre,b,c\n", "--header", {"ends": ["x", "y"]}, 2),
+    ],
+)
+def test_an_ambiguous_file_names_the_option_that_decides(tmp_path, text, option, options, edges):
+    with pytest.raises(BadRequest, match=option if "kind" not in text else "--header|--ends"):
+        read(tmp_path, text)
+    assert len(read(tmp_path, text, **options).edges) == edges
+
+
+@pytest.mark.parametrize(
+    ("name", "data", "cause"),
+    [
+        ("a.csv", ",a,b\na,0,1\nb,1,0\n", "matrix"),
+        ("a.txt", "0 1 1\n1 0 0\n1 0 0\n", "matrix"),
+        ("a.txt", "%%MatrixMarket matrix\n3 3 1\n1 2\n", "Matrix Market"),
+        ("a.txt", "graph G {\na -- b\n}", "DOT"),
+        ("a.txt", "0 1 2 3\n1 2\n", "adjacency list"),
+        ("a.txt", "New York Rome {}\n", "quotes"),
+        ("a.csv", 'a,b\n"b,c\nc,d\n', "quotation"),
+        ("a.csv", 'a,b,"1,234"\nb,c,5\n', "thousands"),
+        ("a.txt", np.arange(9).tobytes(), "binary"),
+        ("a.gz", gzip.compress(b"0 1\n" * 2_000_000, 1), "exceeds"),
+        ("a.gz", gzip.compress(b"0 1\n")[:-9], "decompressed"),
+        ("a.net", "*Vertices 2\n1 a\n2 b\n*Arcs\n1 2\n*Edges\n2 1\n", "sections"),
+        ("a.json", '{"nodes": [{"id": "a"}, {"id": "b"}], "links": [{"source": 0, "target": 1}]}', "ends"),
+        ("a.graphml", "<graphml><graph/><graph/></graphml>", "2 graphs"),
+    ],
+    ids=lambda value: value if isinstance(value, str) and len(value) < 16 else "",
+)
+def test_another_format_is_refused_with_the_cause_and_a_remedy(tmp_path, name, data, cause):
+    with pytest.raises(BadRequest, match=f"{cause}.*FILE.py:NAME"):
+        read(tmp_path, data, name)
+
+
+def test_graphml_needs_no_namespace_and_its_defaults_apply(tmp_path, capsys):
+    text = """<?xml version="1.0" encoding="UTF-8"?><graphml id="x">
+        <key id="latency_s" attr.type="double"><default>0.05</default></key>
+        <graph edgedefault="undirected"><node id="0"/><node id="1"/><edge source="0" target="1"/></graph></graphml>"""
+    assert list(read(tmp_path, text.encode("utf-16"), "a.txt").edges(data="latency_s")) == [(0, 1, 0.05)]
+    assert "as GraphML: 2 nodes, 1 undirected edge. Labels: 0, 1." in capsys.readouterr().err
+
+
+def test_python_gives_any_other_graph(tmp_path):
+    (tmp_path / "my_networks.py").write_text("from networkx import *\nRING = cycle_graph('012')\nSIZE = 3\n")
+    assert list(read_graph(tmp_path / "my_networks.py:RING")) == ["0", "1", "2"]
+    assert len(read_graph(tmp_path / "my_networks.py:petersen_graph")) == 10
+    with pytest.raises(BadRequest, match="expected a networkx graph"):
+        read_graph(tmp_path / "my_networks.py:SIZE")
+
+
+WRITERS = {
+    "edgelist": lambda graph, path: nx.write_edgelist(graph, path, delimiter="\t"),
+    "csv.gz": lambda graph, path: nx.to_pandas_edgelist(graph).to_csv(path),
+    "adjlist": lambda graph, path: nx.write_adjlist(graph, path, delimiter="\t"),
+    "gml": lambda graph, path: nx.write_gml(graph, path, stringizer=str),
+    "graphml": nx.write_graphml,
+    "gexf": nx.write_gexf,
+    "net": lambda graph, path: nx.write_pajek(nx.relabel_nodes(graph, str), path),
+    "json": lambda graph, path: path.write_text(json.dumps(nx.node_link_data(graph, edges="links"))),
+}
+RELABELLINGS = {
+    "from 0": lambda rng, count: list(range(count)),
+    "shuffled": lambda rng, count: rng.sample(range(2 * count), count),
+    "spaces": lambda rng, count: [f"city {rng.choice('ABC')} {number}" for number in range(count)],
+    "tuples": lambda rng, count: [divmod(number, 2) for number in rng.sample(range(count), count)],
+}
+
+
+class Wave:
+    def __init__(self, me, root):
+        self.me, self.is_root, self.copies = me, me.label == root, 0
+
+    def on_start(self):
+        if self.is_root:
+            self.on_message(None, "wave")
+
+    def on_message(self, sender, message):
+        self.copies += 1
+        if self.copies == 1:
+            self.reached_s = self.me.now()
+            for peer in self.me.peers:
+                if peer != sender:
+                    self.me.send(self.me.label_of(peer), message)
+
+
+def has_one_copy(nodes):
+    return all(node.copies <= 1 for node in nodes.values())
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6))])
+@pytest.mark.parametrize("relabelling", RELABELLINGS)
+def test_labels_and_formats_change_no_verdict_and_no_time(tmp_path, relabelling, seed):
+    rng = random.Random(seed)
+    graph = nx.random_labeled_tree(4, seed=seed)
+    graph.add_edges_from(rng.sample(sorted(nx.non_edges(graph)), (seed + 1) % 2))
+    nx.set_edge_attributes(graph, {edge: rng.randint(1, 9) / 10 for edge in graph.edges}, "weight")
+    labels = RELABELLINGS[relabelling](rng, len(graph))
+    graph = nx.relabel_nodes(graph, dict(enumerate(labels)))
+    latency = {a: {b: data["weight"] for b, data in graph[a].items()} for a in graph}
+    expected_s = nx.single_source_dijkstra_path_length(graph, labels[0])
+    protocol = gs.role(Wave, root=labels[0])
+    for suffix, write in WRITERS.items():
+        write(graph, tmp_path / f"graph.{suffix}")
+        copy = read_graph(tmp_path / f"graph.{suffix}")
+        with gs.simulate(protocol, copy, latency=latency) as cluster:
+            cluster.wait_settled_sync()
+            assert dict(cluster.graph().nodes(data="reached_s")) == pytest.approx(expected_s, abs=1e-4), suffix
+        found = gs.explore(protocol, copy, channels="reliable", always=has_one_copy, simulations=0)
+        assert found.outcome == ("holds" if nx.is_tree(graph) else "violated"), suffix
