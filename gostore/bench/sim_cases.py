@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import json
+import math
 import random
 import sys
 import time
@@ -23,6 +24,7 @@ from gostore.system.process.usage import memory_bytes, peak_memory_bytes
 MESSAGES: Final = 60_000
 DEGREE: Final = 6
 GOSSIP_CYCLES: Final = 5
+ROUNDS: Final = 10
 SHARE: Final = 0.01
 """The share of the messages that are lost, and of the nodes that are replaced in each cycle, under churn."""
 
@@ -90,6 +92,25 @@ class _Echo:
             self.me.send(self.parent, "echo")
 
 
+class _RoundAverage:
+    """Averaging in synchronous rounds: a node takes the mean of its own value and those of its neighbours."""
+
+    def __init__(self, me: Any) -> None:
+        self.me = me
+        self.value = float(me.label)
+        self.rounds_left = ROUNDS
+
+    def on_start(self) -> None:
+        for peer in self.me.peers:
+            self.me.send(peer, self.value)
+
+    def on_round(self, inbox: list[tuple[Any, float]]) -> None:
+        self.value = (self.value + sum(value for _, value in inbox)) / (1 + len(inbox))
+        self.rounds_left -= 1
+        if self.rounds_left:
+            self.on_start()
+
+
 def _start_gostore(count: int) -> Started:
     cluster = simulate(_Average, count, seed=1)
     cluster.start_sync()
@@ -151,6 +172,66 @@ def _measure_echo(count: int) -> dict[str, float]:
     return {"cpu_s": time.process_time() - began_s, "peak_mb": peak_memory_bytes() / 1e6}
 
 
+def _run_plain_rounds(graph: Any) -> float:
+    """Drive the class by a loop that copies and records nothing. Return the last value of node 0."""
+    inboxes: dict[int, list[tuple[int, float]]] = {label: [] for label in graph}
+
+    class Handle:
+        def __init__(self, label: int) -> None:
+            self.label = label
+            self.peers = tuple(graph[label])
+
+        def send(self, to: int, message: float) -> None:
+            inboxes[to].append((self.label, message))
+
+    nodes = {label: _RoundAverage(Handle(label)) for label in graph}
+    for node in nodes.values():
+        node.on_start()
+    for _ in range(ROUNDS):
+        arrived = dict(inboxes)
+        inboxes.update({label: [] for label in graph})
+        for label, node in nodes.items():
+            node.on_round(arrived[label])
+    return nodes[0].value
+
+
+def _run_simulated_rounds(graph: Any) -> float:
+    with simulate(_RoundAverage, graph, channels="synchronous", seed=1) as cluster:
+        cluster.wait_settled_sync()
+        return float(cluster.instances()["n0"].value)
+
+
+def _measure_rounds(count: int) -> dict[str, float]:
+    """Measure both ways of running rounds, the start of the nodes included."""
+    import networkx as nx
+
+    _run_simulated_rounds(nx.path_graph(2))  # imports and caches do not count
+    graph = nx.random_regular_graph(DEGREE, count, seed=1)
+    figures, values = {}, []
+    for name, run in (("plain_s", _run_plain_rounds), ("simulated_s", _run_simulated_rounds)):
+        gc.collect()
+        began_s = time.process_time()
+        values.append(run(graph))
+        figures[name] = time.process_time() - began_s
+    _require(math.isclose(*values), f"the plain loop and the simulation disagree: {values}")
+    return figures
+
+
+def _measure_dynamic_rounds(count: int) -> dict[str, float]:
+    """Measure the same rounds with a new graph in each."""
+    import networkx as nx
+
+    _run_simulated_rounds(nx.path_graph(2))
+    graphs = [nx.random_regular_graph(DEGREE, count, seed=number) for number in range(ROUNDS)]
+    began_s = time.process_time()
+    with simulate(_RoundAverage, graphs[0], channels="synchronous", seed=1) as cluster:
+        cluster.set_graph_sync(lambda number: graphs[number - 1] if number <= ROUNDS else None)
+        cluster.wait_settled_sync()
+        received = cluster.totals_sync()["received"]
+    _require(received == ROUNDS * DEGREE * count, f"{received:,} messages have arrived, not two for each edge")
+    return {"cpu_s": time.process_time() - began_s}
+
+
 def _measure_gossip(count: int, *, has_churn: bool) -> dict[str, float]:
     with simulate(_Average, count, seed=1) as cluster:
         began_s = time.process_time()
@@ -191,6 +272,8 @@ if __name__ == "__main__":
         "gostore": partial(_measure_messages, _start_gostore),
         "simpy": partial(_measure_messages, _start_simpy),
         "echo": _measure_echo,
+        "rounds": _measure_rounds,
+        "dynamic": _measure_dynamic_rounds,
         "gossip": partial(_measure_gossip, has_churn=False),
         "churn": partial(_measure_gossip, has_churn=True),
     }

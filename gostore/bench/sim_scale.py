@@ -16,10 +16,14 @@ from gostore.core.errors import NotSupported, Unavailable
 SIMPY_NODES: Final = (10, 1_000, 10_000)
 ECHO_NODES: Final = (10_000, 100_000)
 GOSSIP_NODES: Final = 10_000
+ROUND_NODES: Final = 4_000
+DYNAMIC_NODES: Final = (1_000, 10_000)
 
 ECHO_MB_MAX: Final = 4_000.0
 ECHO_GROWTH_MAX: Final = 15.0
 CHURN_FACTOR_MAX: Final = 2.0
+ROUNDS_FACTOR_MAX: Final = 12.0
+DYNAMIC_GROWTH_MAX: Final = 15.0
 
 TIMEOUT_S: Final = 1_800.0
 
@@ -38,7 +42,7 @@ def simpy_cases(rounds: int, progress: Callable[[str], None]) -> list[Case]:
 
 
 def scale_cases(progress: Callable[[str], None]) -> list[Case]:
-    """Measure echo on two sizes of a graph, and gossip with and without loss, churn and ``eventually``."""
+    """Measure echo on two sizes of a graph, gossip with and without loss, churn and ``eventually``, and rounds."""
     few, many = ECHO_NODES
     small, large = (_measure("echo", nodes, progress) for nodes in ECHO_NODES)
     plain, churn = (_measure(name, GOSSIP_NODES, progress)["cycle_s"] for name in ("gossip", "churn"))
@@ -48,6 +52,21 @@ def scale_cases(progress: Callable[[str], None]) -> list[Case]:
         _cost(f"echo, {many:,} nodes, peak memory", "MB", large["peak_mb"], ECHO_MB_MAX, "target"),
         _cost(f"gossip cycle, {GOSSIP_NODES:,} nodes", "core s", plain),
         _cost("gossip cycle with loss, churn and eventually", "core s", churn, CHURN_FACTOR_MAX * plain, "target"),
+        *round_cases(progress),
+    ]
+
+
+def round_cases(progress: Callable[[str], None]) -> list[Case]:
+    """Measure synchronous rounds beside a plain loop over the same class, and with a new graph in every round."""
+    [static] = _least(("rounds",), ROUND_NODES, 3, progress)
+    few, many = DYNAMIC_NODES
+    small_s, large_s = (_measure("dynamic", nodes, progress)["cpu_s"] for nodes in DYNAMIC_NODES)
+    factor = static["simulated_s"] / static["plain_s"]
+    return [
+        _cost(f"10 rounds, {ROUND_NODES:,} nodes", "core s", static["simulated_s"]),
+        _cost("the same, relative to a plain loop", "times", factor, ROUNDS_FACTOR_MAX, "target"),
+        _cost(f"10 rounds on 10 graphs, {few:,} nodes", "core s", small_s),
+        _cost(f"10 rounds on 10 graphs, {many:,} nodes", "core s", large_s, DYNAMIC_GROWTH_MAX * small_s, "target"),
     ]
 
 

@@ -54,7 +54,7 @@ from gostore.protocol.storage import Storage
 from gostore.protocol.tasks import AWAITABLE_TYPES, EXPECTED_SECONDS, Tasks, is_duration, relays_layers
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.value_walk import ATOMS
-from gostore.protocol.values import pack, short, unpack
+from gostore.protocol.values import pack, short, unpack, unpack_pairs
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop
 from gostore.usercode.runtime.class_contract import instantiate
 from gostore.usercode.runtime.error_reports import raised_at
@@ -178,6 +178,13 @@ Action = Send | Reply | Deliver | SetTimer | CancelTimer | Write | Note | Failed
 
 ABSENT: Final = object()
 """Stands for an argument that a callback does not take."""
+
+_latest_atom: Final[list[tuple[object, str, bytes]]] = [(ABSENT, "", b"")]
+"""Holds the number or string that was sent last, with its label and bytes. A node often sends one to each neighbour,
+and it cannot have changed in between.
+"""
+
+_TAKES_PART: Final = SetTimer(ROUND_TIMER, OPTIONAL_S)
 
 _IGNORED: Final = cast(list[Action], deque(maxlen=0))
 """Discards the actions that are issued outside any callback."""
@@ -310,13 +317,20 @@ class Me(Handle):
             to = core.look_up(to)
         # Fast paths: most messages are dataclasses, or dictionaries whose type is a short identifier.
         kind, classes = type(message), core.classes
-        if kind is dict:
+        if (label := classes.labels.get(kind)) is not None:
+            data = pack(message, classes)
+        elif kind is dict:
             label = message.get("type")
             if type(label) is not str or len(label) > LABEL_CHARACTERS or not label.isidentifier():
                 label = label_of(message)
-        elif (label := classes.labels.get(kind)) is None:
-            label = label_of(message)
-        action = new_action(Send, (to, label, pack(message, classes)))
+            data = pack(message, classes)
+        else:
+            latest, label, data = _latest_atom[0]
+            if message is not latest:
+                label, data = label_of(message), pack(message, classes)
+                if kind in ATOMS:
+                    _latest_atom[0] = message, label, data
+        action = new_action(Send, (to, label, data))
         if core.is_writing or core.flood or len(core.actions) >= ACTIONS_MAX:
             core.do_later(action)
         else:
@@ -574,7 +588,7 @@ class Core:
         """The suspended callbacks, or None until the protocol uses any; see :meth:`scheduler`."""
         self.layers: LayerStack | None = None
         """The layers, or None until the protocol uses any; see :meth:`layer_stack`."""
-        self.known = {name}
+        self.known = {name, *self.peers} if on_graph(peers) is not None else {name}
         """Destinations known to be valid. This cache avoids a linear search of the peers, which is slow if there are
         many.
         """
@@ -614,6 +628,19 @@ class Core:
         except (TypeError, ValueError) as error:  # a typed value does not fit the class that this node has
             return self._run("on_message", _raise, _at(function, error))
         return self._run("on_message", function, sender, message)
+
+    def collect(self, messages: list[tuple[str, bytes]]) -> bool:
+        """Add all messages of a round to the inbox and return True, if none of them runs a callback or is a call.
+
+        Otherwise return False, and each must be passed to :meth:`message`. A subclass must see each, too.
+        """
+        if type(self) is not Core or self.failed or self._on_round() is None or hasattr(self.app, "on_message"):
+            return False
+        for _, data in messages:
+            if data[0] >> 1 == _CALL_HEADERS and data.startswith((LAYER_PREFIX, *PREFIXES)):
+                return False
+        self.inbox += tuple(messages)
+        return True
 
     def timer(self, name: Hashable) -> list[Action]:
         if self.is_synchronous and name == ROUND_TIMER:
@@ -857,13 +884,18 @@ class Core:
 
     def _end_round(self) -> None:
         """Pass a copy of its messages to each ``on_round``, and to each callback that awaits ``me.round()``."""
+        if self.layers is None and self.tasks is None and (function := self._on_round()) is not None:
+            packed, self.inbox = self.inbox, ()  # the most frequent case, without the tables below
+            self.do(_TAKES_PART)
+            self._finish_round(function(unpack_pairs(packed, self.classes)))
+            return
         inboxes: dict[LayerPath, Inbox] = (
             {(): self.inbox} if self.layers is None else self.layers.sort_inbox(self.inbox)
         )
         self.inbox = ()
 
         def inbox(layer: LayerPath) -> list[tuple[str, Any]]:
-            messages = [(sender, unpack(data, self.classes)) for sender, data in inboxes.get(layer, ())]
+            messages = unpack_pairs(inboxes.get(layer, ()), self.classes)
             return [(sender, message[-1]) for sender, message in messages] if layer else messages
 
         if self.tasks is not None:
@@ -872,12 +904,16 @@ class Core:
         if (function := self._on_round()) is not None:
             functions[()] = function
         if functions:
-            self.do(SetTimer(ROUND_TIMER, OPTIONAL_S))
+            self.do(_TAKES_PART)
         for layer, function in functions.items():
-            if isinstance(result := function(inbox(layer)), AWAITABLE_TYPES):
-                self.scheduler().spawn("on_round", result, None)
-            else:
-                self.ask_for_round(result)
+            self._finish_round(function(inbox(layer)))
+
+    def _finish_round(self, result: object) -> None:
+        """Handle what ``on_round`` has returned."""
+        if result is not None and isinstance(result, AWAITABLE_TYPES):
+            self.scheduler().spawn("on_round", result, None)
+        elif result:
+            self.ask_for_round()
 
     def ask_for_round(self, is_needed: object = True) -> None:
         """If ``is_needed``, let another round take place even if no node sends a message."""

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import chain, islice
 from typing import Any, Final
@@ -153,6 +153,15 @@ def unpack(data: bytes, classes: ClassTable = NO_CLASSES) -> Any:
     if (hook := classes.hook) is None:
         hook = classes.hook = partial(_extension, classes, 0)
     return msgpack.unpackb(data, ext_hook=hook, strict_map_key=False)
+
+
+def unpack_pairs(pairs: Sequence[tuple[str, bytes]], classes: ClassTable) -> list[tuple[str, Any]]:
+    """Deserialize the second part of each pair. This is several times faster than :func:`unpack` for each."""
+    if not pairs:
+        return []
+    keys, parts = zip(*pairs, strict=True)
+    values = unpack(b"\xdd" + len(parts).to_bytes(4, "big") + b"".join(parts), classes)  # the head of an array
+    return list(zip(keys, values, strict=True))
 
 
 def unpack_foreign(data: bytes, depth: int = 0) -> Any:

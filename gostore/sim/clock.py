@@ -77,6 +77,10 @@ class SimStamps(NodeHybridClock):
         self.last = last = physical if physical > self.last else self.last + 1
         return last
 
+    def first_ignored(self) -> int:
+        """Return the lowest timestamp that is too far ahead of the wall clock to be merged."""
+        return (floor(self._clock.wall_s() * 1000.0) << LOGICAL_BITS) + _AHEAD
+
     def received(self, remote: int) -> int:
         clock, last = self._clock, self.last
         physical = floor((clock._base + (clock._scheduler.now - clock._since) * clock._rate) * 1000.0) << LOGICAL_BITS

@@ -70,7 +70,10 @@ class _ListedTrace(Trace):
         scheduler = determinism_guard.current_scheduler()
         hosts = scheduler.loops[0].host.net.in_order if scheduler is not None else []
         sender, receiver = (hosts[index - 1].name if 0 < index <= len(hosts) else "?" for index in (source, target))
-        self._list(time_s, f"{_PACKETS.get(kind, 'a message')} from {sender} to {receiver}", data)
+        if kind == b"R":
+            self._list(time_s, f"the messages of {sender} in this round", data)
+        else:
+            self._list(time_s, f"{_PACKETS.get(kind, 'a message')} from {sender} to {receiver}", data)
 
     def add(self, time_s: float, text: str) -> None:
         super().add(time_s, text)

@@ -22,7 +22,7 @@ from contextvars import copy_context
 from dataclasses import dataclass, field
 from heapq import heappush
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.sim.handles import SimHandle
@@ -31,6 +31,7 @@ from gostore.sim.placement import NodePlacement, checked_bandwidth
 from gostore.sim.scheduler import Scheduler
 from gostore.sim.sockets import SimSocket, SocketAddress
 from gostore.sim.tie_breaking import TieBreaker
+from gostore.sim.unused_generator import UnusedGenerator
 
 if TYPE_CHECKING:
     from gostore.core.durations import Draw
@@ -107,7 +108,7 @@ class Host:
         """The wire of the protocol node that runs here, if :mod:`gostore.sim.direct_driver` can deliver to it."""
         self.bandwidth = net.placement.bandwidths.get(name, net.config.bandwidth_bytes_per_s)
         self.nic_free_at = 0.0
-        self.rng = self.new_rng()
+        self.rng = cast(Random, UnusedGenerator(self)) if net.defers_generators else self.new_rng()
         self.sockets: dict[tuple[int, str, int], Any] = {}  # (kind, address, port) -> endpoint or listener
         self.streams: dict[Any, None] = {}  # open connections, used as an ordered set
         self._next_port = EPHEMERAL_PORT_MIN
@@ -190,6 +191,8 @@ class Network:
         """Decodes a packet to its message value for :attr:`latency`. It is None in a cluster that runs the store."""
         self.ties: TieBreaker | None = None
         """Randomizes the order of datagrams that are due at the same time. If None, they arrive in sending order."""
+        self.defers_generators = False
+        """Whether a host's generator is seeded only on first use. Synchronous rounds seldom use it."""
         self.streams = TcpConnector(self)
 
     def shuffle_ties(self) -> None:

@@ -97,7 +97,8 @@ class ProtocolMachine(SimNode):
     def __init__(self, world: ProtocolWorld, name: str, host: Host, processor: Processor, main: Main | None) -> None:
         super().__init__(world, name, host, processor, main)
         self._start_node = world.start_node
-        if host.index > COMPACT_FROM and host.net.latency is None:  # a latency function gets a real generator
+        # A latency function gets a real generator.
+        if host.index > COMPACT_FROM and host.net.latency is None and not host.net.defers_generators:
             host.rng = cast(Random, _FirstDraws(host))
 
     def _new_log(self) -> logging.Logger:

@@ -31,7 +31,8 @@ from gostore.sim.link_history import LinkHistory
 from gostore.sim.net import DATAGRAM_OVERHEAD_BYTES, Host
 from gostore.sim.protocol_machine import ProtocolMachine
 from gostore.sim.protocol_packets import PORT, Parts, SimProtocolMessage, packet_of
-from gostore.sim.rounds import SynchronousChannels
+from gostore.sim.round_driver import RoundDriver
+from gostore.sim.rounds import Letter, SynchronousChannels
 from gostore.sim.scheduler import Scheduler
 from gostore.sim.sockets import SocketAddress
 from gostore.sim.trace import Trace
@@ -167,8 +168,13 @@ class NodeWire:
         cluster = self._cluster
         trace = self._scheduler.trace
         is_observed = trace.sink is not None or type(trace) is not Trace
-        is_direct = self._mail.carrier is None and self._net.latency is None and not is_observed
-        return (DirectDriver if is_direct and type(self) is NodeWire else Driver)(
+        driver_class: type[Driver] = Driver
+        if type(self) is NodeWire and not is_observed:
+            if self._mail.rounds is not None:
+                driver_class = RoundDriver
+            elif self._mail.carrier is None and self._net.latency is None:
+                driver_class = DirectDriver
+        return driver_class(
             self._node.env,
             self._noted,
             self,
@@ -300,6 +306,13 @@ class NodeWire:
     def unread_requests(self) -> list[str]:
         """Return the kind of each client request that has arrived, but that the node has not handled yet."""
         return [kind for _, _, kind, _, _ in self._waiting_for("take_request")]
+
+    def take_round(self, letters: list[Letter]) -> None:
+        """Handle the messages of a synchronous round within the running callback of the node's loop."""
+        driver = self._driver
+        if not (type(driver) is RoundDriver and not self._noted.is_active and driver.take_all(letters)):
+            for letter in letters:
+                self.take_now(letter[0], letter[2:])
 
     def take_now(self, sender: str, parts: Parts) -> None:
         """Handle a message within the running callback of the node's loop."""

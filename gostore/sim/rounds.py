@@ -11,18 +11,31 @@ import weakref
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextvars import Context
+from itertools import chain
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final, cast
 
 from gostore.protocol.rounds import NEEDED_S, ROUND_S, ROUND_TIMER, HeldTimer
-from gostore.sim.handles import SimHandle
+from gostore.sim.handles import PlainHandle, SimHandle
 from gostore.sim.net import Host
-from gostore.sim.protocol_packets import SimProtocolMessage
+from gostore.sim.protocol_packets import SimProtocolMessage, pack_parts, packet_of
+from gostore.sim.unused_generator import skip_draws
 
 if TYPE_CHECKING:
     from gostore.sim.protocol_cluster import SimProtocolCluster
 
+Letter = tuple[str, str, int, int, float, str, bytes]
+"""A message: the names of its sender and its receiver, followed by its :data:`~gostore.sim.protocol_packets.Parts`."""
+
+BATCH_MAX: Final = 1_000
+BATCH_S_MAX: Final = 0.001
+"""The most small messages in a batch, and the time in which so many leave a node at the default bandwidth."""
+
 _index_of: Final = attrgetter("index")
+
+
+def _packet_of(letter: Letter) -> SimProtocolMessage:
+    return packet_of(letter[2:])
 
 
 class SynchronousChannels:
@@ -33,11 +46,13 @@ class SynchronousChannels:
     def __init__(self, cluster: SimProtocolCluster) -> None:
         self._cluster: SimProtocolCluster = weakref.proxy(cluster)
         self._net = cluster.sim.net
-        self._outboxes: dict[Host, list[tuple[Host, bytes]]] = defaultdict(list)
+        # A latency function gets a real generator.
+        self._net.defers_generators = self._net.latency is None
+        self._outboxes: dict[Host, list[Letter]] = defaultdict(list)
         self._timers: dict[Host, float] = {}
         """The duration of the round timer of each node that has set it."""
-        self._turns: dict[Host, list[tuple[Host, bytes]]] = {}
-        """The nodes that have yet to take their turn, with the sender and the data of each of their messages."""
+        self._turns: dict[Host, list[Letter]] = {}
+        """The nodes that have yet to take their turn, with their messages."""
         self._last_arrival_s = self._earliest_end_s = 0.0
         self._is_scheduled = False
         self._is_ending = False
@@ -62,10 +77,27 @@ class SynchronousChannels:
         if link.cut or net.loses(link, source, target, data):
             net.dropped("cut" if link.cut else "loss", source.index, target.index, data)
         else:
-            self._outboxes[source].append((target, data))
+            self._outboxes[source].append((source.name, target.name, *cast(SimProtocolMessage, data).parts))
             if target is not source:
                 departs, latency_s = net.transit(link, source, target, data)
                 self._last_arrival_s = max(self._last_arrival_s, departs + latency_s)
+        self._schedule()
+
+    def arrives_in_time(self, source: Host, count: int) -> bool:
+        """Return whether ``count`` small messages that leave ``source`` now all arrive before the round can end."""
+        net, now = self._net, self._net.scheduler.now
+        link = net.links.default
+        if not net.links.is_uniform or net.latency is not None or link.loss or link.jitter_s or link.cut:
+            return False
+        if count > BATCH_MAX or net.is_limited(link, source) or link.latency is not None or source.nic_free_at > now:
+            return False
+        end_s = self._earliest_end_s if self._is_scheduled else now + ROUND_S
+        return now + BATCH_S_MAX + link.latency_s * link.quantiles[-1] + link.delay_s <= end_s
+
+    def send_in_time(self, source: Host, letters: list[Letter]) -> None:
+        """Send messages for which :meth:`arrives_in_time` is true."""
+        self._outboxes[source] += letters
+        skip_draws(source.rng, len(letters))  # later losses and crashes must be those of the general path
         self._schedule()
 
     def set_timer(self, host: Host, seconds: float) -> HeldTimer:
@@ -77,26 +109,32 @@ class SynchronousChannels:
 
     def waiting(self) -> list[tuple[Host, Host, bytes]]:
         """Return (source, target, data) for each message in flight."""
-        arriving = [(source, target, data) for target, inbox in self._turns.items() for source, data in inbox]
-        return arriving + [(source, *sent) for source, outbox in self._outboxes.items() for sent in outbox]
+        hosts = self._net.hosts
+        letters = chain(*self._turns.values(), *self._outboxes.values())
+        return [(hosts[letter[0]], hosts[letter[1]], _packet_of(letter)) for letter in letters]
 
     def sender_died(self, source: Host) -> None:
         """Lose a random suffix of the messages that the node on ``source`` has sent to each receiver in this round."""
         self._timers.pop(source, None)
         missed: set[Host] = set()
         chosen = self.last_receivers.get(source.name)
-        for target, data in self._outboxes.pop(source, ()):
+        for letter in self._outboxes.pop(source, ()):
+            target = self._net.hosts[letter[1]]
             is_unsent = source.rng.random() < 0.5 if chosen is None else target.name not in chosen
             # As in the model checker, a message to a node that is down still lets the next round take place.
             if (target in missed or is_unsent) and self._is_running(target):
                 missed.add(target)
-                self._net.dropped("sender crashed", source.index, target.index, data)
+                self._drop("sender crashed", letter)
             else:
-                self._outboxes[source].append((target, data))
+                self._outboxes[source].append(letter)
         if source in self._turns:  # the cluster has yet to record the node's end, which invariants must see
             self._net.discarded["down"] += len(self._turns[source])
             self._turns[source] = []
             self._net.scheduler.after(0.0, self._end_turn, source)
+
+    def _drop(self, reason: str, letter: Letter) -> None:
+        hosts = self._net.hosts
+        self._net.dropped(reason, hosts[letter[0]].index, hosts[letter[1]].index, _packet_of(letter))
 
     def _is_running(self, host: Host) -> bool:
         record = self._cluster._places.get(host.name)
@@ -132,23 +170,32 @@ class SynchronousChannels:
             self._is_changing_graph = True
             cluster.sim.client().spawn(self._change_graph_and_post_turns(), name="set_graph")
 
-    def _deliver(self) -> dict[Host, list[tuple[Host, bytes]]]:
+    def _deliver(self) -> dict[Host, list[Letter]]:
         """Empty the outboxes, and return the inbox of each node that takes a turn."""
-        scheduler, mail = self._net.scheduler, self._cluster.mail
-        inboxes: dict[Host, list[tuple[Host, bytes]]] = {host: [] for host in self._timers}
+        hosts, history = self._net.hosts, self._cluster.mail.link_history
+        inboxes: dict[str, list[Letter]] = {host.name: [] for host in self._timers}
         for source in sorted(self._outboxes, key=_index_of):
-            for target, data in self._outboxes.pop(source):
-                scheduler.trace.message(scheduler.now, b"O", source.index, target.index, data)
-                number, _, sent_s, _, _ = cast(SimProtocolMessage, data).parts
-                if not self._is_running(target):
-                    self._net.dropped("down", source.index, target.index, data)
-                    continue
-                inbox = inboxes.setdefault(target, [])
-                if mail.is_lost(source.name, target.name, sent_s, number):
-                    self._net.dropped("cut", source.index, target.index, data)
+            outbox = self._outboxes.pop(source)
+            self._trace(source, outbox)
+            for letter in outbox:
+                inbox = inboxes.get(letter[1])
+                if inbox is None:
+                    if not self._is_running(hosts[letter[1]]):
+                        self._drop("down", letter)
+                        continue
+                    inbox = inboxes[letter[1]] = []
+                if history is not None and history.is_lost(letter[0], letter[1], letter[4], letter[2]):
+                    self._drop("cut", letter)
                 else:
-                    inbox.append((source, data))
-        return inboxes
+                    inbox.append(letter)
+        return {hosts[name]: inbox for name, inbox in inboxes.items()}
+
+    def _trace(self, source: Host, outbox: list[Letter]) -> None:
+        """Add a node's messages to the trace as one entry, which is several times faster than one for each."""
+        scheduler = self._net.scheduler
+        data = pack_parts(outbox) if scheduler.trace.is_read else b""
+        scheduler.trace.message(scheduler.now, b"R", source.index, 0, data)
+        scheduler.trace.messages += len(outbox) - 1
 
     async def _change_graph_and_post_turns(self) -> None:
         await self._cluster._enter_next_graph(self._take_turns_of)
@@ -165,8 +212,9 @@ class SynchronousChannels:
             await asyncio.sleep(0)
 
     def _post_turns(self, hosts: Iterable[Host]) -> None:
+        machines, take_turn = self._cluster.sim.nodes, self._take_turn
         for host in sorted(hosts, key=_index_of):
-            self._cluster._post(host.name, self._take_turn, host)
+            machines[host.name].loop.post(PlainHandle((take_turn, host), Context()))
 
     def _take_turn(self, host: Host) -> None:
         if host not in self._turns:
@@ -174,8 +222,8 @@ class SynchronousChannels:
         record = self._cluster._places[host.name]
         assert record.wire is not None, "a node that is down runs no callback"
         inbox, self._turns[host] = self._turns[host], []
-        for source, data in inbox:
-            record.wire.take_now(source.name, cast(SimProtocolMessage, data).parts)
+        if inbox:
+            record.wire.take_round(inbox)
         if self._timers.pop(host, None) is not None and record.driver is not None:
             record.driver.fire(ROUND_TIMER)
         self._end_turn(host)

@@ -39,8 +39,10 @@ def test_a_benchmark_without_a_longer_form_refuses_full() -> None:
 
 @pytest.mark.slow
 def test_the_cases_with_many_nodes_and_simpy_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name, value in {"SIMPY_NODES": (2_000,), "ECHO_NODES": (20, 200), "GOSSIP_NODES": 600}.items():
+    sizes = {"SIMPY_NODES": (2_000,), "ECHO_NODES": (20, 200), "GOSSIP_NODES": 600}
+    for name, value in (sizes | {"ROUND_NODES": 500, "DYNAMIC_NODES": (20, 200)}).items():
         monkeypatch.setattr(sim_scale, name, value)
     cases = sim_scale.scale_cases(print) + sim_scale.simpy_cases(1, print)
-    assert [case["peer_name"] for case in cases] == [None, "target", "target", None, "target", "simpy", "simpy"]
+    peers = [None, "target", "target", None, "target", None, "target", None, "target", "simpy", "simpy"]
+    assert [case["peer_name"] for case in cases] == peers
     assert all(case["ours"] > 0 for case in cases)

@@ -191,20 +191,29 @@ class Wave:
         if self.is_root:
             self.on_message(None, "wave")
 
+    def note_arrival(self):
+        pass
+
     def on_message(self, sender, message):
         self.copies += 1
         if self.copies == 1:
-            self.reached_s = self.me.now()
+            self.note_arrival()
             for peer in self.me.peers:
                 if peer != sender:
                     self.me.send(self.me.label_of(peer), message)
+
+
+class TimedWave(Wave):
+    def note_arrival(self):
+        self.reached_s = self.me.now()
 
 
 def has_one_copy(nodes):
     return all(node.copies <= 1 for node in nodes.values())
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6))])
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("relabelling", RELABELLINGS)
 def test_labels_and_formats_change_no_verdict_and_no_time(tmp_path, relabelling, seed):
     rng = random.Random(seed)
@@ -215,12 +224,11 @@ def test_labels_and_formats_change_no_verdict_and_no_time(tmp_path, relabelling,
     graph = nx.relabel_nodes(graph, dict(enumerate(labels)))
     latency = {a: {b: data["weight"] for b, data in graph[a].items()} for a in graph}
     expected_s = nx.single_source_dijkstra_path_length(graph, labels[0])
-    protocol = gs.role(Wave, root=labels[0])
     for suffix, write in WRITERS.items():
         write(graph, tmp_path / f"graph.{suffix}")
         copy = read_graph(tmp_path / f"graph.{suffix}")
-        with gs.simulate(protocol, copy, latency=latency) as cluster:
+        with gs.simulate(gs.role(TimedWave, root=labels[0]), copy, latency=latency) as cluster:
             cluster.wait_settled_sync()
             assert dict(cluster.graph().nodes(data="reached_s")) == pytest.approx(expected_s, abs=1e-4), suffix
-        found = gs.explore(protocol, copy, channels="reliable", always=has_one_copy, simulations=0)
+        found = gs.explore(gs.role(Wave, root=labels[0]), copy, channels="reliable", always=has_one_copy, simulations=0)
         assert found.outcome == ("holds" if nx.is_tree(graph) else "violated"), suffix

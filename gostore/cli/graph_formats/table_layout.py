@@ -51,6 +51,11 @@ def find_layout(table: Table, has_header: bool | None, ends: Sequence[str]) -> L
         raise ValueError(f"{incomplete} does not name two nodes; if this is an adjacency list, call it FILE.adjlist")
     if not body:
         raise ValueError("it has no edges")
+    nodes = {cell for row in body for cell in row.cells[:2]}
+    for title in rows[:titles]:
+        words = " ".join(title.cells).split()
+        if len(words) == 2 and nodes.issuperset(words) and not all(map(NUMBER.fullmatch, words)):
+            raise ValueError(f"{title} names two nodes, but with another separator than the other lines; use one")
     width = max(len(row.cells) for row in body)
     header = rows[start - 1] if start > titles else table.comment
     names = _column_names(header, body, width, is_certain=start > titles)
@@ -144,6 +149,8 @@ def _is_header(first: Row, body: list[Row]) -> bool:
     nodes = {cell for row in body for cell in row.cells[:2]}
     if is_numeric(first.cells):
         return _has_counts(first, body, nodes) or _numbers_the_columns(first, nodes)
+    if _counts_rows(_column([first, *body], 0)):
+        return False
     unknown = [cell for cell in first.cells[:2] if cell not in nodes]
     is_word_among_numbers = bool(unknown) and is_numeric(list(nodes))
     if len(unknown) < 2 and not is_word_among_numbers:
@@ -171,6 +178,8 @@ def _has_counts(first: Row, body: list[Row], nodes: set[str]) -> bool:
     if len(numbers) > 2 and numbers[1] != numbers[0]:  # a matrix has its rows, its columns and its entries
         return False
     fits_as_edge = not nodes.isdisjoint(first.cells[:2]) and len(first.cells) == len(body[0].cells)
+    if fits_as_edge and len(body) == 1:
+        return False
     if numbers[0] == len(nodes) and (not fits_as_edge or numbers[0] == numbers[1]):
         return True
     raise ValueError(f"{first} may give the numbers of nodes and edges, or be an edge; {_HEADER_OPTIONS}")

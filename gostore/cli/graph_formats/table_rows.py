@@ -85,9 +85,12 @@ def _find_separator(lines: list[str]) -> str:
     """Return the first separator that divides the last line, and at least half of all. The others may be titles."""
     if _SPACES_AND_DECIMAL_COMMAS.fullmatch(lines[-1].strip()):
         return SPACE
+    lines = [re.sub(r'"[^"]*"', "x", line) for line in lines]
     for separator in SEPARATORS:
-        is_divided = [sum(map(bool, _cells_of(line, separator))) > 1 for line in lines]
-        if is_divided[-1] and 2 * sum(is_divided) >= len(lines):
+        undivided = [line for line in lines if sum(map(bool, _cells_of(line, separator))) < 2]
+        has_edge_among_them = any(re.match(r"\s*\d+\s+\d+(\s|$)", line) for line in undivided)
+        is_mixed = separator == "\t" and has_edge_among_them  # tabs in some lines, and spaces in others
+        if lines[-1] not in undivided and 2 * len(undivided) <= len(lines) and not is_mixed:
             return separator
     for separator in SEPARATORS:  # a malformed line is reported later, with its number
         if any(separator in line for line in lines):
