@@ -116,9 +116,11 @@ class Program:
         # Real nodes and the grader's sandbox never capture a class, and start faster without these modules.
         from gostore.usercode.capture.dependencies import is_local
         from gostore.usercode.capture.from_object import capture
+        from gostore.usercode.capture.module_state import shares_module_state
         from gostore.usercode.shared_classes import shared_in_source
 
-        source, definitions = capture(protocol, role, also)
+        is_imported = isinstance(protocol, type) and shares_module_state(protocol)
+        source, definitions = capture(protocol, role, also, is_imported=is_imported)
         program = cls(source)
         program._definitions = definitions
         copied = {

@@ -70,6 +70,37 @@ class Pinger:
         self.log.append(message)
 
 
+NOTES = []
+COUNT = 0
+
+
+def take_note(text):
+    global COUNT
+    COUNT += 1
+    NOTES.append(text)
+    Tally.total += 1
+
+
+class Noting:
+    def on_request(self, request):
+        take_note(self.me.name)
+        return NOTES
+
+
+class Counting:
+    def on_request(self, request):
+        take_note(self.me.name)
+        return [self.me.name] * COUNT
+
+
+class Tally:
+    total = 0
+
+    def on_request(self, request):
+        take_note(self.me.name)
+        return [self.me.name] * self.total
+
+
 class Caller:
     async def on_request(self, request):
         return await self.me.call(self.me.peers[0], Ping(1))
@@ -127,6 +158,13 @@ def test_nodes_exchange_dataclasses_and_share_no_class_attribute(module):
             assert (type(ping).__name__, ping.number) == ("Ping", 7)
             assert cluster.ask_sync("n3", "read") == [1]
     assert module.Pinger.log == []
+
+
+@pytest.mark.parametrize("name", ["Noting", "Counting", "Tally"])
+def test_a_class_and_the_helpers_of_its_module_use_the_same_variables(module, name):
+    for form in forms_of(getattr(module, name)):
+        with gs.simulate(form, 2) as cluster:
+            assert [cluster.ask_sync(node, "note") for node in ("n1", "n2", "n1")] == [["n1"], ["n2"], ["n1", "n1"]]
 
 
 def test_a_client_gets_its_own_class_from_a_call_of_an_imported_base(module):

@@ -36,13 +36,18 @@ def policy_source(cls: type | PolicySource) -> PolicySource:
     return cls if isinstance(cls, PolicySource) else capture(cls).source
 
 
-def capture(cls: type, role: Mapping[str, Any] | None = None, also: Iterable[type] = ()) -> Capture:
-    """Capture ``cls`` like :func:`policy_source`. The source also defines the classes ``also``, and :data:`ROLE`."""
+def capture(
+    cls: type, role: Mapping[str, Any] | None = None, also: Iterable[type] = (), *, is_imported: bool = False
+) -> Capture:
+    """Capture ``cls`` like :func:`policy_source`. The source also defines the classes ``also``, and :data:`ROLE`.
+
+    With ``is_imported``, the source imports ``cls`` from its module instead of defining it.
+    """
     if not isinstance(cls, type):
         raise PolicyError(f"{cls!r:.100} is not a class; give the class itself, e.g. {_class_of(cls)}")
     collector = Collector(cls.__name__)
     try:
-        first_line, own = collector.define(cls)
+        first_line, own = _import(collector, cls) if is_imported else collector.define(cls)
         own += _define_after(collector, cls, role, also)
     except RecursionError:
         raise PolicyError(f"{cls.__name__} uses a value that contains itself; make it inside the class") from None
@@ -57,6 +62,13 @@ def capture(cls: type, role: Mapping[str, Any] | None = None, also: Iterable[typ
     prelude = after - body.count("\n") - 1
     places = ((prelude + 1, 0, first_line), (after + 1, 0, 0)) if assigned else ()
     return Capture(PolicySource(cls.__name__, source, prelude, first_line, places), collector.bindings)
+
+
+def _import(collector: Collector, cls: type) -> tuple[int, int]:
+    """Add an import of ``cls`` in place of its definition, and return what :meth:`Collector.define` would."""
+    collector.expression(cls, cls, cls.__name__)
+    collector.definitions.append(f"# {cls.__name__} is defined in {cls.__module__}.")
+    return 0, 1
 
 
 def _define_after(collector: Collector, cls: type, role: Mapping[str, Any] | None, also: Iterable[type]) -> int:
