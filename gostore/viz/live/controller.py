@@ -26,7 +26,6 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from gostore.core.errors import NotSupported
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
-from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.rerun import Rerun
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens
@@ -48,7 +47,6 @@ from gostore.viz.live.run_navigator import RunNavigator
 from gostore.viz.live.service_watch import watch_of
 from gostore.viz.live.simulation_clock import AUTO, SimulationClock
 from gostore.viz.live.steering import OPEN_VIEWS
-from gostore.viz.live.step_films import position_of
 from gostore.viz.protocol_state.encodings import Show
 
 if TYPE_CHECKING:
@@ -185,10 +183,7 @@ class LiveViewController(Following, Filming):
             watch = ProtocolWatch(cluster, before.encodings, rerun)
             if is_same_run:
                 watch.adopt_style(before)
-            if not is_same_run:
-                self._film = Film()
-            elif rerun is None and isinstance(cluster, SimProtocolCluster):  # a branch leaves its old future behind
-                self._film = self._film.until(position_of(cluster))
+            self._switch_film(cluster, is_same_run=is_same_run, is_present=rerun is None)
             if watch.control is None:
                 cluster.watch_sync("message")
             with self._counting:

@@ -10,6 +10,7 @@ from typing import Any, Final
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.protocol.class_loading import Program
 from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds
 from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
@@ -36,6 +37,7 @@ class Filming(Steering):
     send: Any
     _drawing: contextlib.AbstractContextManager[Any]
     _film: Film
+    _original_film: Film | None = None
     _drawings = 0
     _had_steps = False
     """Whether the view has shown a simulated protocol, whose film is made by repeating its steps."""
@@ -114,14 +116,24 @@ class Filming(Steering):
             self._film.frames = past.frames
             self._watch().adopt_past(watch)
 
+    def _switch_film(self, cluster: ProtocolCluster, *, is_same_run: bool, is_present: bool) -> None:
+        """Continue with the film of another cluster. That of the user's own is kept, because the view may return."""
+        self._original_film = self._original_film or self._film
+        if cluster is self._runs().original:
+            self._film = self._original_film
+        elif not is_same_run:
+            self._film = Film()
+        elif is_present and isinstance(cluster, SimProtocolCluster):  # a branch leaves its old future behind
+            self._film = self._film.until(position_of(cluster))
+
     def _record_picture(self, picture: Picture, ring: dict[str, Any]) -> None:
         if self._navigator is None or self._navigator.rerun is None:
             self._drawings += 1
             self._film.add_picture(self._position(picture), picture, ring)
 
     def _record_pulses(self, time_s: float, pulses: list[list[Any]]) -> None:
-        if pulses and self._simulation() is None:
-            with self._drawing:
+        with self._drawing:
+            if pulses and self._film.frames and self._simulation() is None:
                 self._drawings += 1
                 self._film.add_pulses(Position(time_s, self._drawings), pulses)
 

@@ -130,6 +130,8 @@ def test_a_branch_forgets_the_captions_of_the_old_future(view):
     view.receive({"type": "act", "what": "kill", "node": "n2"})
     assert view.film().headlines[-1] == "n2 is killed."
     assert "all reached" not in view.film().headlines
+    view.receive({"type": "original"})
+    assert view.film().headlines[-1] == "all reached"
 
 
 def test_a_long_run_is_thinned_out_with_a_warning_and_a_part_has_every_step(monkeypatch):
