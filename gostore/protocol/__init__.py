@@ -93,6 +93,7 @@ def _check_network(program: Runnable, channels: str, names: Sequence[str] | None
     callbacks = [name for name in applies if applies[name]]
     if isinstance(program, Program):
         program.check_network(callbacks)
+        program.warn_of_weak_channels(channels)
     elif callbacks and hasattr(program, "command"):
         raise ConfigError(
             f"{program.name} is an external program, whose interface has no graphs or rounds; write a protocol class, "

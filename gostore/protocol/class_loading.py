@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol, Self, TypedDict, Unpack, cast
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource
+from gostore.protocol.assumptions import Assumptions, AssumptionWarning, assumptions_of
 from gostore.protocol.callback_names import (
     NETWORK_CALLBACKS,
     checked_callbacks,
@@ -260,6 +261,22 @@ class Program:
             if has_unused_round and is_never_called("on_round", cls, self._texts):
                 text = f'{owner}.on_round is never called with these channels; pass channels="synchronous"'
                 warnings.warn(text, RuntimeWarning, stacklevel=2)
+
+    def warn_of_weak_channels(self, channels: str) -> None:
+        """Warn if a layer assumes more than these channels guarantee, and the class says nothing about channels."""
+        if len(self._checked_classes) < 2:
+            return
+        cls, *layers = self._checked_classes.values()
+        if assumptions_of(cls).channels is not None:
+            return
+        for layer in layers:
+            assumed = assumptions_of(layer).channels
+            if Assumptions(channels=assumed).broken_by_network(1, channels):
+                text = (
+                    f"the layer {layer.__name__} assumes {assumed} channels, but these are {channels}; "
+                    f'pass channels="{assumed}", or declare the channels of {self.name} with gs.assumes'
+                )
+                warnings.warn(text, AssumptionWarning, stacklevel=2)
 
     def _check_callbacks(self, callbacks: list[str]) -> None:
         """Validate the spelling and the signatures of these callbacks in the class and in its layers."""

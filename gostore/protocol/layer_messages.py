@@ -25,6 +25,7 @@ LAYER_PREFIX: Final = b"\x94\xc4\x05" + LAYER
 _NAMED: Final = "[]"
 _TIMER: Final = "layer "
 _MARKS: Final = re.compile(r"\[\]|#\d+")
+_LAYERS_OF_LABEL: Final = re.compile(r"^(?:[A-Z_]\w*/)+")
 
 LayerPath = tuple[Hashable, ...]
 """Identifies a layer on every node. A step is the layer's name or, as bytes, the step of an unnamed one's address."""
@@ -122,6 +123,11 @@ def sender_text(message: list[Any]) -> str:
 def layers_in_label(label: str) -> list[str]:
     """Return the classes of the layers in the label of a message or timer, the outermost first."""
     return label.split("/")[:-1]
+
+
+def own_label(label: str) -> str:
+    """Return a label without the classes of its layers, for a place that has room for one word."""
+    return _LAYERS_OF_LABEL.sub("", label)
 
 
 def timer_label(name: Any, text_of: Callable[[Any], str]) -> str:

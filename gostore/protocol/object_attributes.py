@@ -13,7 +13,7 @@ from weakref import WeakKeyDictionary
 from gostore.usercode.protocol_code import is_protocol_library
 
 _OPAQUE_PACKAGES: Final = frozenset({"gostore", "random", "asyncio", "_asyncio", "logging"})
-_CLASS_INTERNALS: Final = ("__", "_abc_", "_is_protocol", "_is_runtime_protocol")
+_CLASS_INTERNALS: Final = ("__", "_abc_", "_gostore_", "_is_protocol", "_is_runtime_protocol")
 
 _slots: Final[WeakKeyDictionary[type, tuple[str, ...]]] = WeakKeyDictionary()
 

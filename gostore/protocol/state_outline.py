@@ -16,6 +16,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.protocol.layer_messages import timer_label
+from gostore.protocol.layer_views import HiddenLayers, is_layer
 from gostore.protocol.node import Me, Request
 from gostore.protocol.object_attributes import class_attributes
 from gostore.protocol.state_observer import _fields_of
@@ -24,10 +25,10 @@ from gostore.protocol.values import short
 
 if TYPE_CHECKING:
     from gostore.protocol.driver import Driver
-    from gostore.protocol.layer_views import HiddenLayers
 
 FIELDS_MAX: Final = 60
 DEPTH_MAX: Final = 3
+"""The number of levels of nested objects that are flattened. A layer adds no level."""
 CELLS_MAX: Final = 24
 """The number of entries at the end of a list that the outline includes."""
 ITEMS_MAX: Final = 8
@@ -111,7 +112,7 @@ def without_layers(outline: Outline, hidden: HiddenLayers) -> Outline:
 def fields_in(state: Any, nodes: Container[str]) -> tuple[Field, ...]:
     """Flatten a protocol object, or a dictionary of named values. ``nodes`` holds the names of the cluster's nodes."""
     attributes = state if isinstance(state, dict) else _attributes(state)
-    return tuple(islice(_flatten("", attributes, nodes, DEPTH_MAX), FIELDS_MAX))
+    return tuple(islice(_flatten("", attributes, nodes, DEPTH_MAX, (state,)), FIELDS_MAX))
 
 
 def selected_field(path: str, value: Any, nodes: Container[str], *, is_log: bool = False) -> Field:
@@ -161,7 +162,9 @@ def _attributes(holder: Any) -> dict[str, Any]:
     return defaults | (_fields_of(holder) or {})
 
 
-def _flatten(prefix: str, attributes: Mapping[Any, Any], nodes: Container[str], depth: int) -> Iterator[Field]:
+def _flatten(
+    prefix: str, attributes: Mapping[Any, Any], nodes: Container[str], depth: int, owners: tuple[Any, ...]
+) -> Iterator[Field]:
     for name, value in attributes.items():
         if isinstance(value, Me) or callable(value):
             continue
@@ -172,7 +175,8 @@ def _flatten(prefix: str, attributes: Mapping[Any, Any], nodes: Container[str], 
             continue
         if not isinstance(value, dict | tuple):
             yield Field(path, "class", type(value).__name__)
-        yield from _flatten(f"{path}.", parts, nodes, depth - 1)
+        is_lower_layer = is_layer(value) and not any(value is owner for owner in owners)
+        yield from _flatten(f"{path}.", parts, nodes, depth if is_lower_layer else depth - 1, (*owners, value))
 
 
 def _record_parts(value: Any, nodes: Container[str]) -> Mapping[str, Any] | None:

@@ -16,6 +16,7 @@ from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
 from gostore.lab.sandbox.node_proxy import source_for_nodes
 from gostore.lab.submissions import extract_class_source
 from gostore.protocol import layers, prepare
+from gostore.protocol.assumptions import AssumptionWarning
 from gostore.protocol.node import Failed, Send
 from gostore.recordings.checkpoints import ModuleVariables, checkpoint_app, restore_app
 from gostore.viz.cluster.networkx_graph import ClusterGraph
@@ -417,6 +418,17 @@ def test_the_callbacks_of_a_layer_are_validated_in_advance():
 
     with pytest.raises(PolicyError, match=r"Typo\.on_mesage would never be called"):
         prepare(Owner)
+
+
+def test_a_warning_names_a_layer_that_needs_stronger_channels():
+    class Owner:
+        def __init__(self, me):
+            self.me = me
+            self.echo = me.use(gs.algorithms.Echo)
+
+    with pytest.warns(AssumptionWarning, match='Echo assumes reliable channels, but these are lossy; pass channels="'):
+        gs.simulate(Owner, 2).stop_sync()
+    gs.simulate(Owner, 2, channels="fifo").stop_sync()
 
 
 def test_a_failure_in_an_imported_layer_names_its_line():

@@ -12,6 +12,7 @@ from typing import Any, Final
 from xml.sax.saxutils import escape, quoteattr
 
 from gostore.core.plural import plural
+from gostore.protocol.layer_messages import own_label
 from gostore.protocol.values import short
 from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.cluster.view_model import Picture
@@ -97,7 +98,7 @@ def _messages(
         yield f'<path data-message={quoteattr(label)} d="{_path([[at + 1.8 * size * unit, *back]])}Z" fill="{color}"/>'
         if len(flights) <= NAMED_MESSAGES_MAX and (sender, label) not in named:
             named.add((sender, label))
-            yield _backed_text(at.real, at.imag - size - 4, short(label, 16), color)
+            yield _backed_text(at.real, at.imag - size - 4, short(own_label(label), 16), color)
 
 
 def _projection(picture: Picture) -> Callable[[complex], complex]:

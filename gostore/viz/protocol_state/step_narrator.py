@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from gostore.core.events import Event
+from gostore.protocol.layer_messages import own_label
 from gostore.protocol.values import short
 from gostore.viz.cluster.fault_labels import fault_words
 from gostore.viz.spacetime.labels import describe_diagram_event
@@ -109,7 +110,7 @@ def _clause(event: Event) -> str:
 def _sends(events: Sequence[Event]) -> list[str]:
     receivers: dict[str, dict[str, None]] = {}
     for event in events:
-        receivers.setdefault(event.data["function"], {})[event.data["to"]] = None
+        receivers.setdefault(own_label(event.data["function"]), {})[event.data["to"]] = None
     clauses = []
     for label, names in receivers.items():
         whom = " ".join(names) if len(names) <= RECEIVERS_MAX else f"{len(names):,} nodes"
