@@ -27,7 +27,7 @@ from gostore.system.extras import how_to_install
     type=click.Path(path_type=Path),
     metavar="FILE",
     help="The network, in place of --nodes: an edge list or CSV table, .adjlist, .gml, .graphml, .gexf, Pajek or "
-    "node-link JSON, or a networkx graph as FILE.py:NAME. The node 7 is named n7.",
+    "node-link JSON, or a networkx graph as FILE.py:NAME. The node 7 is named n7; other options take either.",
 )
 @click.option("--directed", is_flag=True, help="Read the edge list as a directed graph.")
 @click.option(
@@ -207,16 +207,18 @@ def explore(
         for option, names in named.items()
     }
     functions["prune"] = None if prune is None else _function(where, module, "prune", prune)
-    requests = _requests(ask, vars(module))
     network = _network(nodes, graph, is_directed=directed, has_header=header, ends=ends)
+    labels = {} if graph is None else {str(label): label for label in network}
+    requests = _with_labels(_requests(ask, vars(module)), labels)
     spec = Specification(
         protocol, network, channels=channels or ASSUMED,
-        ask=requests, timers=_timers(timers), crashes=crashes, check=_check(check),
+        ask=requests, timers=_with_labels(_timers(timers), labels), crashes=crashes, check=_check(check),
         consistency=consistency, clock_drift=clock_drift, clock_resolution_s=clock_resolution_s,
         clock_ticks=clock_ticks, max_delay_s=ASSUMED if max_delay_s is None else max_delay_s,
         fair_draws=fair_draws, deadlock=not no_deadlock, restarts=ASSUMED if restarts is None else restarts,
         initial=FROM_HISTORY if initial is None else json_or_text(initial), kinds=_kinds(kinds),
-        symmetric=_groups(symmetric), partition=_groups(partition), peek=peek, **functions,
+        symmetric=_with_labels(_groups(symmetric), labels), partition=_with_labels(_groups(partition), labels),
+        peek=peek, **functions,
     )  # fmt: skip
     result = search(
         spec,
@@ -270,6 +272,15 @@ def _network(nodes: int, graph: Path | None, *, is_directed: bool, has_header: b
 
     columns = () if ends is None else [column.strip() for column in ends.split(",")]
     return read_graph(graph, is_directed=is_directed, has_header=has_header, ends=columns)
+
+
+def _with_labels(nodes: Any, labels: Mapping[str, Any]) -> Any:
+    """Replace the text of a label, such as ``7``, by that label: in a node, in lists, or in a dictionary's keys."""
+    if isinstance(nodes, dict):
+        return {labels.get(node, node): value for node, value in nodes.items()}
+    if isinstance(nodes, list):
+        return [_with_labels(member, labels) for member in nodes]
+    return labels.get(nodes, nodes)
 
 
 def _function(where: str, module: Any, option: str, name: str) -> Any:

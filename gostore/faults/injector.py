@@ -143,7 +143,8 @@ class Faults(SyncTwins):
         if among is None:
             covered = {link for rule in rules for link in rule}
         else:
-            covered = {link for link in among if any(rule.covers(*link) for rule in rules)}
+            named = ((self.name_of(source), self.name_of(target)) for source, target in among)
+            covered = {link for link in named if any(rule.covers(*link) for rule in rules)}
         return {link: effect_on(rules, *link) for link in sorted(covered)}
 
     # the network

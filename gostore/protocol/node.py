@@ -379,20 +379,21 @@ class Me(Handle):
         """Cancel the timer ``name``. Cancelling a timer that is not set has no effect."""
         self._core.do(CancelTimer(name))
 
-    def watch(self, node: str) -> None:
+    def watch(self, node: Hashable) -> None:
         """Call ``on_timer(("crashed", node))`` once ``node`` has crashed. This is an oracle for failure detectors.
 
         A simulation and a search know that without any message. On real processes, the call terminates this node.
 
         Args:
-            node: The name of another node.
+            node: The name or the label of another node. The timer has its name.
 
         Raises:
             ValueError: If there is no such node.
         """
-        if node == self.name or node not in self.nodes():
+        name = self._core.name_of(node)
+        if name == self.name or name not in self.nodes():
             raise ValueError(f"me.watch({node!r}): expected the name of another node, one of me.nodes()")
-        self._core.do(WatchCrash(self._timer_name(("crashed", node)), 0.0))
+        self._core.do(WatchCrash(self._timer_name(("crashed", name)), 0.0))
 
     def _timer_name(self, name: Hashable) -> Hashable:
         return name

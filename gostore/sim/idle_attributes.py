@@ -8,7 +8,6 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from gostore.protocol.graph_attributes import EDGE_ATTRIBUTES, Attributes
-from gostore.protocol.topology import Topology
 from gostore.sim.net import DEFAULT_BANDWIDTH, Network
 
 
@@ -36,13 +35,15 @@ _BANDWIDTH: Final = _Setting(
 _REGION: Final = _Setting("region", frozenset({"region"}), "pass the times between the regions as latency=")
 
 
-def warn_of_idle_attributes(topology: Topology, net: Network, sources: Sequence[str]) -> None:
-    """Warn of each attribute that resembles a setting which the user has not made in another way.
+def warn_of_idle_attributes(
+    nodes: Iterable[Attributes], edges: Iterable[Attributes], net: Network, sources: Sequence[str]
+) -> None:
+    """Warn of each attribute of ``nodes`` and ``edges`` that resembles a setting which the user has not made.
 
     ``sources`` are the texts of the protocol's classes. An attribute that they mention is the protocol's own input.
     """
-    of_edges = _keys_of(data for _, _, data in topology.edges())
-    of_nodes = _keys_of(topology.data.values())
+    of_edges = _keys_of(edges)
+    of_nodes = _keys_of(nodes)
     effective = {key for key in EDGE_ATTRIBUTES if key in of_edges}
     if net.latency is not None:
         effective |= {_LATENCY.key, _REGION.key}

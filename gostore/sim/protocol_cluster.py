@@ -241,7 +241,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             self.mail.link_history = LinkHistory(topology) if topology.failed else None
             links = links_of_edges(self.sim.net, topology.edges())
             set_edge_links(self.sim.net, topology, links, links)
-            warn_of_idle_attributes(topology, self.sim.net, [program.source.source for program in programs])
+            self._sources = [program.source.source for program in programs]
+            edges = (attributes for _, _, attributes in topology.edges())
+            warn_of_idle_attributes(topology.data.values(), edges, self.sim.net, self._sources)
 
     def _of(self, name: str) -> ProtocolNodeRecord:
         return self._places[name]
@@ -371,6 +373,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         if len(after) > NODES_MAX:
             raise BadRequest(f"there are {NODES_MAX} nodes already")
         links = links_of_edges(self.sim.net, ((*ends, data) for ends, data in change.working.items()))
+        nodes = (node.attributes for node in change.nodes.values())
+        warn_of_idle_attributes(nodes, change.working.values(), self.sim.net, self._sources)
         move_nodes(self.sim.net, change.nodes)
         # Everything is valid. Nothing below lets a node run or time pass, until the nodes are told.
         for name in change.left:

@@ -59,3 +59,16 @@ def test_the_command_searches_the_graph(tmp_path, options, status):
     arguments += ["--channels", "synchronous", "--check", "consensus", *options]
     result = CliRunner().invoke(explore, arguments)
     assert result.exit_code == status, result.output
+
+
+def test_options_take_labels(tmp_path):
+    (tmp_path / "line.txt").write_text("0 1\n", encoding="utf-8")
+    (tmp_path / "asked.py").write_text(
+        "class Asked:\n    asked = False\n"
+        "    def on_request(self, request):\n        self.asked = True\n        return 1\n"
+        "def is_asked(nodes):\n    return nodes[1].asked\n",
+        encoding="utf-8",
+    )
+    arguments = [f"{tmp_path / 'asked.py'}:Asked", "--graph", str(tmp_path / "line.txt"), "--sometimes", "is_asked"]
+    result = CliRunner().invoke(explore, [*arguments, "--ask", "1:go", "--timers", "0=1"])
+    assert result.exit_code == 0, result.output

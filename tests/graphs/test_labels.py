@@ -117,6 +117,11 @@ def test_an_attribute_that_resembles_a_setting_is_reported(key):
         gs.simulate(Hello, nx.Graph([(0, 1, {key: 0.05})]))
 
 
+def test_such_an_attribute_of_a_new_link_is_reported_too():
+    with gs.simulate(Hello, nx.empty_graph(2)) as cluster, pytest.warns(RuntimeWarning, match="'latency' has no"):
+        cluster.add_link_sync(0, 1, latency=0.05)
+
+
 def test_an_attribute_with_a_use_is_not_reported():
     graph = nx.Graph([(0, 1, {"delay": 0.05, "weight": 2})])
     with gs.simulate(Weighted, graph) as cluster:

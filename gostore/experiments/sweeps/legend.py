@@ -40,9 +40,14 @@ def add_legend(ax: Axes, look: PlotDimensions) -> None:
         if box.width <= BESIDE_SHARE_MAX * width and box.height <= height:
             return
     # A page-wide plot has its caption above it, so its legend goes below the label of the x axis.
-    anchor = (
+    anchor: dict[str, Any] = (
         {"loc": "upper left", "borderaxespad": 4.0} if look == PAGE else {"loc": "lower left", "borderaxespad": 0.2}
     )
+    if look != PAGE and (note := ax.get_title("left")):  # the legend goes above a note such as "interrupted"
+        from matplotlib.transforms import ScaledTranslation
+
+        note_inches = (note.count("\n") + 1.5) * 1.2 * look.tick / 72
+        anchor["bbox_transform"] = ax.transAxes + ScaledTranslation(0, note_inches, figure.dpi_scale_trans)
     for wrap, columns in ((None, 2), *((wrap, 1) for wrap in _WRAPS)):
         style = {"ncols": columns, "columnspacing": 1.0, "handlelength": 1.6}
         box = draw(wrap, bbox_to_anchor=(0.0, 0.0 if look == PAGE else 1.0), **anchor, **style)

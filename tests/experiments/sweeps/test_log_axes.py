@@ -47,3 +47,11 @@ def test_what_a_logarithm_cannot_show_is_reported():
     assert "1 point at or below 0 not shown" in gs.plot(table_of((0, 1, 2)), x="x", y="y", log="x").caption
     with pytest.raises(BadRequest, match="categories"):
         gs.plot(table_of((1, 2)), x="x", y="y", kind="bar", log="x")
+
+
+def test_the_legend_leaves_the_note_of_an_interrupt_readable():
+    table = table_of((1, 2)).assign(interrupted="after 6 of 9 rows")
+    axes = gs.plot(table, x="x", y="y", width="column", log="y", theory=lambda x: x)
+    axes.figure.draw_without_rendering()
+    assert axes.get_title("left")
+    assert not axes.get_legend().get_window_extent().overlaps(axes._left_title.get_window_extent())
