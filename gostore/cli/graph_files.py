@@ -24,6 +24,7 @@ from gostore.usercode.reference_loading import load_reference
 SHOWN_MAX: Final = 8
 """The number of labels and attributes that the summary of a graph lists."""
 
+_EDGE_LIST: Final = "an edge list"
 _REMEDY: Final = "Or read the file with networkx or pandas in a Python file, and pass --graph FILE.py:NAME"
 
 _MALFORMED: Final = (
@@ -56,7 +57,8 @@ def read_graph(
     """
     notes: list[str] = []
     if re.search(r"\.py:\w+$", str(path)):
-        kind, graph = "Python", _load_graph(str(path))
+        kind = "Python"
+        graph = _load_graph(str(path))
     else:
         try:
             kind, graph = _parse_file(path, notes, is_directed=is_directed, has_header=has_header, ends=ends)
@@ -65,7 +67,7 @@ def read_graph(
         except _MALFORMED as error:
             cause = str(error) if type(error) is ValueError else f"it is malformed ({type(error).__name__}: {error})"
             raise BadRequest(f"--graph {path}: {cause:.400}. {_REMEDY}") from None
-    if kind != "an edge list" and (has_header is not None or ends):
+    if kind != _EDGE_LIST and (has_header is not None or ends):
         raise BadRequest(f"--header, --no-header and --ends are for edge lists, but {path} is {kind}; leave them out")
     if is_directed and not graph.is_directed():
         raise BadRequest(f"--directed: {path} declares an undirected graph; leave out the option")
@@ -91,11 +93,18 @@ def _parse_file(path: Path, notes: list[str], *, is_directed: bool, **options: A
     if suffix == ".py":
         raise ValueError("it is a Python file, but no variable in it is named")
     if (found := find_format(text, suffix)) is None:
-        kind, parsed = "an edge list", parse_edge_list(text, notes, is_directed=is_directed, **options)
+        kind = _EDGE_LIST
+        parsed = parse_edge_list(text, notes, is_directed=is_directed, **options)
     else:
-        kind, parsed = found.name, found.parse(text, is_directed)
+        kind = found.name
+        parsed = found.parse(text, is_directed)
     if not parsed:
         raise ValueError("it has no nodes")
+    return kind, _simple_graph(parsed, has_node_order=found is not None)
+
+
+def _simple_graph(parsed: nx.Graph, *, has_node_order: bool) -> nx.Graph:
+    """Return a parsed graph with its final labels and its defaults applied, and without parallel edges."""
     labels = labels_of(parsed)
     given = {node: label for node, label in parsed.nodes(data="label") if isinstance(label, str | int)}
     of_given = labels_of(given.values())
@@ -103,7 +112,7 @@ def _parse_file(path: Path, notes: list[str], *, is_directed: bool, **options: A
         labels = {node: of_given[label] for node, label in given.items()}
     nodes = list(parsed)
     # An edge list gives its nodes no order, so they get the one that they would have in the other formats.
-    if found is None and all(type(label) is int for label in labels.values()):
+    if not has_node_order and all(type(label) is int for label in labels.values()):
         nodes.sort(key=lambda node: int(str(labels[node])))
     graph = nx.DiGraph() if parsed.is_directed() else nx.Graph()
     graph.graph.update(parsed.graph)
@@ -112,7 +121,7 @@ def _parse_file(path: Path, notes: list[str], *, is_directed: bool, **options: A
     graph.add_edges_from((labels[a], labels[b], edge_default | data) for a, b, data in parsed.edges(data=True))
     if merged := len(parsed.edges) - len(graph.edges):
         click.echo(f"Merged {plural(merged, 'parallel edge')}; the attributes of the last one apply.", err=True)
-    return kind, graph
+    return graph
 
 
 def _describe(graph: nx.Graph) -> str:

@@ -95,7 +95,8 @@ def difference(before: Topology, wanted: Topology, names: Mapping[str, str]) -> 
     own_names = {name: own_name for own_name, name in names.items()}
     working: dict[Ends, Attributes] = {}
     for own_source, own_target, attributes in wanted.edges():
-        source, target = names[own_source], names[own_target]
+        source = names[own_source]
+        target = names[own_target]
         present = before.successors[source].get(target) if source in before.successors else None
         if present is None or not are_equal(present, attributes):
             working[source, target] = attributes

@@ -87,7 +87,8 @@ class _QuietWait:
 
     def _find_witness(self) -> float | None:
         """Return a time until which the protocol is busy, at least the present, or None if there is no witness."""
-        cluster, now_s = self._cluster, self._scheduler.now
+        cluster = self._cluster
+        now_s = self._scheduler.now
         if cluster.mail.rounds is not None and cluster.mail.rounds.is_busy:
             return now_s if cluster.is_within_round else cluster.mail.rounds.ends_s
         carrier = cluster.mail.carrier

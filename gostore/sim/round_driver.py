@@ -29,7 +29,9 @@ class RoundDriver(Driver):
     _postmark: _Events
 
     def _do(self, actions: list[Action]) -> None:
-        figures, rounds, source = self.figures, self._wire._mail.rounds, self._wire._host
+        figures = self.figures
+        rounds = self._wire._mail.rounds
+        source = self._wire._host
         assert rounds is not None
         if not actions or self._wire._mail.carrier is not rounds or not rounds.arrives_in_time(source, len(actions)):
             super()._do(actions)
@@ -60,10 +62,17 @@ class RoundDriver(Driver):
             self.after_callback()
 
     def _send_all(self, sends: list[Send]) -> None:
-        figures, bus, wire = self.figures, self._postmark, self._wire
-        rows, sent_to, is_on_graph = figures.messages, figures.sent_to, self._is_on_graph
-        sender, now, record = bus.node, bus._scheduler.now, bus._journal.append_message
-        number, event = self.sent, bus._seq
+        figures = self.figures
+        bus = self._postmark
+        wire = self._wire
+        rows = figures.messages
+        sent_to = figures.sent_to
+        is_on_graph = self._is_on_graph
+        sender = bus.node
+        now = bus._scheduler.now
+        record = bus._journal.append_message
+        number = self.sent
+        event = bus._seq
         stamp = bus._clock.sent() - 1  # at one instant, the clock only counts
         letters: list[Letter] = []
         for to, label, data in sends:
@@ -80,7 +89,9 @@ class RoundDriver(Driver):
                 sent_to[to] = sent_to.get(to, 0) + 1
             record((sender, event, "send", stamp, now, fields_sent, to, number, label, size, data))
             letters.append((sender, to, number, stamp, now, label, data))
-        self.sent, bus._seq, bus._clock.last = number, event, stamp
+        self.sent = number
+        bus._seq = event
+        bus._clock.last = stamp
         assert wire._mail.rounds is not None
         wire._mail.rounds.send_in_time(wire._host, letters)
 
@@ -88,9 +99,13 @@ class RoundDriver(Driver):
         """Receive a round's messages together and return True, unless the protocol has a callback for each."""
         if not self.core.collect([(letter[0], letter[6]) for letter in letters]):
             return False
-        bus, rows = self._postmark, self.figures.messages
-        receiver, now, record = bus.node, bus._scheduler.now, bus._journal.append_message
-        clock, event = bus._clock, bus._seq
+        bus = self._postmark
+        rows = self.figures.messages
+        receiver = bus.node
+        now = bus._scheduler.now
+        record = bus._journal.append_message
+        clock = bus._clock
+        event = bus._seq
         last = clock.sent() - 1  # the wall clock is read once, as it is the same for all
         too_late = clock.first_ignored()
         for sender, _, number, stamp, sent_s, label, data in letters:
@@ -100,6 +115,7 @@ class RoundDriver(Driver):
             last = (stamp if last < stamp < too_late else last) + 1
             event += 1
             record((receiver, event, "recv", last, now, fields_received, sender, number, label, len(data), None))
-        bus._seq, clock.last = event, last
+        bus._seq = event
+        clock.last = last
         self.figures.callbacks += len(letters)
         return True

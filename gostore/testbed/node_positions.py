@@ -44,8 +44,9 @@ class NodePositions:
         position.attributes = topology.data[name]
         for peer, attributes in topology.successors[name].items():
             position.links.append(_Link(position, self._position_of(peer), attributes))
-        for peer, attributes in topology.predecessors[name].items() if topology.is_directed else ():
-            position.links.append(_Link(self._position_of(peer), position, attributes))
+        if topology.is_directed:
+            for peer, attributes in topology.predecessors[name].items():
+                position.links.append(_Link(self._position_of(peer), position, attributes))
 
     def next_label(self, topology: Topology) -> Hashable:
         """Return the label for a successor: the next unused integer, or None if its name is to be its label."""

@@ -31,12 +31,17 @@ def parse_edge_list(
     columns = _attribute_columns(layout, table.separator)
     graph = nx.MultiDiGraph() if _is_directed(columns, is_directed) else nx.MultiGraph()
     for number, row in enumerate(layout.rows):
-        nodes = [row.cells[column] if column < len(row.cells) else "" for column in layout.ends]
+        nodes = [_unquoted(row.cells[column]) if column < len(row.cells) else "" for column in layout.ends]
         if not all(nodes):
             raise ValueError(f"{row} does not name two nodes")
         attributes = {name: values[number] for name, values in columns.items() if values[number] is not None}
         graph.add_edges_from([(*nodes, attributes | (row.attributes or {}))])
     return graph
+
+
+def _unquoted(cell: str) -> str:
+    """Remove the single quotes that Python and SQL put around a string. The ``csv`` module knows only double ones."""
+    return cell[1:-1] if re.fullmatch(r"'[^']+'", cell) else cell
 
 
 def _attribute_columns(layout: Layout, separator: str) -> dict[str, list[Any]]:

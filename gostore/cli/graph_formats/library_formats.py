@@ -17,6 +17,8 @@ from xml.etree import ElementTree
 import networkx as nx
 
 _GRAPHML: Final = "{http://graphml.graphdrawing.org/xmlns}"
+_TUPLE: Final = re.compile(r"\([\d, -]*\)")
+"""Matches a label such as ``(0, 1)``, whose space separates no nodes."""
 
 _UNSUPPORTED: Final = {
     "Matrix Market": (r"%%MatrixMarket", (".mtx",)),
@@ -138,7 +140,9 @@ def _parse_pajek(text: str, is_directed: bool) -> nx.Graph:
 def _parse_adjacency_list(text: str, is_directed: bool) -> nx.Graph:
     lines = [line.strip() for line in text.split("\n") if line.strip() and not line.lstrip().startswith("#")]
     kind = nx.DiGraph if is_directed else nx.Graph
-    delimiter = next((mark for mark in "\t;," if any(mark in line.partition("{")[0] for line in lines)), None)
+    lines = [_TUPLE.sub(lambda match: match[0].replace(", ", ","), line) for line in lines]
+    without_tuples = [_TUPLE.sub("", line.partition("{")[0]) for line in lines]
+    delimiter = next((mark for mark in "\t;," if any(mark in line for line in without_tuples)), None)
     if any(line.endswith("}") for line in lines):
         return nx.parse_multiline_adjlist(iter(lines), create_using=kind, delimiter=delimiter)
     if delimiter is not None:

@@ -51,11 +51,7 @@ def find_layout(table: Table, has_header: bool | None, ends: Sequence[str]) -> L
         raise ValueError(f"{incomplete} does not name two nodes; if this is an adjacency list, call it FILE.adjlist")
     if not body:
         raise ValueError("it has no edges")
-    nodes = {cell for row in body for cell in row.cells[:2]}
-    for title in rows[:titles]:
-        words = " ".join(title.cells).split()
-        if len(words) == 2 and nodes.issuperset(words) and not all(map(NUMBER.fullmatch, words)):
-            raise ValueError(f"{title} names two nodes, but with another separator than the other lines; use one")
+    _refuse_doubtful_rows(rows[: max(start - 1, titles)], body)
     width = max(len(row.cells) for row in body)
     header = rows[start - 1] if start > titles else table.comment
     names = _column_names(header, body, width, is_certain=start > titles)
@@ -70,6 +66,24 @@ def find_layout(table: Table, has_header: bool | None, ends: Sequence[str]) -> L
         columns = _ends_without_header(body, width, table.separator)
         indexes = list(range(columns[0]))
     return Layout(body, names, columns, indexes, rows[:start])
+
+
+def _refuse_doubtful_rows(titles: list[Row], body: list[Row]) -> None:
+    """Raise ``ValueError`` if a row above the header may be an edge, or one below it may be none."""
+    nodes = _ends_of(body)
+    for title in titles:
+        words = " ".join(title.cells).split()[:3]
+        if len(words) > 1 and (nodes.issuperset(words[:2]) or (title.filled > 1 and is_numeric(words))):
+            raise ValueError(f"{title} looks like an edge, but is above the header or has another separator")
+    if all(row.cells[0].endswith(":") for row in body):
+        raise ValueError("it looks like an adjacency list; remove its colons, and call it FILE.adjlist")
+    last = body[-1]
+    if last.cells[0].lower().rstrip(":") in ("total", "sum") and last.cells[0] not in _ends_of(body[:-1]):
+        raise ValueError(f"{last} looks like a sum instead of an edge; delete it")
+
+
+def _ends_of(rows: list[Row]) -> set[str]:
+    return {cell for row in rows for cell in row.cells[:2]}
 
 
 def _column(rows: Sequence[Row], column: int) -> list[str]:
@@ -146,7 +160,7 @@ def _is_header(first: Row, body: list[Row]) -> bool:
     for column, cell in enumerate(first.cells[2:], 2):
         if cell not in MISSING and not NUMBER.fullmatch(cell) and is_numeric(_column(body, column)):
             return True
-    nodes = {cell for row in body for cell in row.cells[:2]}
+    nodes = _ends_of(body)
     if is_numeric(first.cells):
         return _has_counts(first, body, nodes) or _numbers_the_columns(first, nodes)
     if _counts_rows(_column([first, *body], 0)):
@@ -218,7 +232,7 @@ def _is_index(name: str, cells: Sequence[str], width: int) -> bool:
 
 def _refuse_matrix(names: list[str], body: list[Row]) -> None:
     cells = [row.cells for row in body]
-    has_labels = len(body) > 1 and names[1:] == _column(body, 0)
+    has_labels = len(body) > 1 and names[1:] == _column(body, 0) and all(is_numeric(row[1:]) for row in cells)
     is_square = len(body) > 2 and all(len(row) == len(body) and is_numeric(row) for row in cells)
     if is_square:
         has_zero_diagonal = all(integer_in(row[index]) == 0 for index, row in enumerate(cells))
@@ -259,10 +273,11 @@ def _ends_without_header(body: list[Row], width: int, separator: str) -> tuple[i
         raise ValueError(f"{longest} has more than two words; put labels with spaces in quotes, or use commas")
     if width > 3 and any(len(row.cells) != width for row in body):
         raise ValueError("its rows differ in length; if this is an adjacency list, call it FILE.adjlist")
-    if _counts_rows(first) and not any(map(NUMBER.fullmatch, second + third)) and set(second) & set(third):
+    if _counts_rows(first) and not any(map(NUMBER.fullmatch, second + third)) and len(body) > 1:
         return 1, 2
     has_loops = any(one == other for one, other in zip(first, second, strict=True))
-    may_have_index = _counts_rows(first) and has_loops
+    fits_worse = has_loops or (len(body) > 1 and set(first).isdisjoint(second) and not set(second).isdisjoint(third))
+    may_have_index = _counts_rows(first) and fits_worse
     names_nodes_later = not is_numeric(third) and not set(third).isdisjoint(first + second)
     if may_have_index or names_nodes_later:
         raise ValueError("its third column may hold nodes; name the columns of the two nodes with --ends 1,2 or 2,3")

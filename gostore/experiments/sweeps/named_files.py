@@ -44,7 +44,7 @@ class NamedFiles:
         self._states: Inputs = {}
         self._by_variant: dict[Variant, Inputs] = {}
         self._by_labels: dict[int, Inputs] = {}
-        for row in plan.rows if self._is_needed else ():
+        for row in plan.rows:
             self.of(row)  # now, so that a change during the sweep makes the rows out of date
 
     def of(self, row: PlannedRow) -> Inputs:
