@@ -16,10 +16,10 @@ DEPTH_MAX: Final = 500
 STEPS_MAX: Final = 1 << 21
 """The maximum number of containers that :func:`fold` opens. A value that repeats its parts can have billions."""
 
-EXACT_ATOMS: Final = frozenset({str, int, bytes, type(None)})
+EXACT_ATOMS: Final[frozenset[type]] = frozenset({str, int, bytes, type(None)})
 """The scalar types whose values are equal only to values of the same type, unlike ``True`` and ``1.0``."""
 
-ATOMS: Final = EXACT_ATOMS | {float, bool}
+ATOMS: Final[frozenset[type]] = EXACT_ATOMS | {float, bool}
 PLAIN_TYPES: Final = ATOMS | {list, tuple, dict}
 
 Opened = tuple[Callable[[list[Any]], Any], list[Any]]

@@ -157,6 +157,7 @@ class SpecifiedRun:
         if self.is_over or not self._has_started or self.is_transient():
             return
         messages = cluster.messages_in_flight() if self.reads_messages else None
+        violation = ""
         is_pruned = False
         with self._evaluating():
             violation = self.checks.invariant(nodes, messages)
@@ -164,8 +165,6 @@ class SpecifiedRun:
                 self.checks.observe(nodes, messages, ("sometimes",))
                 self._check_goals()
                 is_pruned = self.spec.prune is not None and self._is_true("prune", self.spec.prune)
-        if self.is_over:
-            return
         if violation:
             self.fail("always", violated_invariant(violation), str(violation))
         elif is_pruned:

@@ -141,7 +141,7 @@ class SteeredNodes:
         return handler(*args)
 
     def _steer(self, node: str, event: str, handler: Callable[..., list[Action]], *args: Any) -> list[Action]:
-        actions = []
+        actions: list[Action] = []
         for action in self.handle(node, event, handler, *args):
             if not isinstance(action, SetTimer):
                 actions.append(action)
