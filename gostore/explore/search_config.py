@@ -196,6 +196,11 @@ class Setup:
             timing,
         )
 
+    def search_rules(self, budget: Budget) -> Rules:
+        """Build the rules for an exhaustive search: over all times, and with renumbered calls if these recur."""
+        rules = self.rules(Network.of(self.channels), budget, all_times=True)
+        return rules.with_steering(renumbers_calls=True) if self.observed.calls_recur else rules
+
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
         spec, names = self.spec, list(self.names)
         check, observed = self._watched_check(), self.observed

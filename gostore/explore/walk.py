@@ -5,11 +5,14 @@ from __future__ import annotations
 import contextlib
 import copy
 import functools
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate
 from typing import Any
 
 from gostore.core.errors import BadRequest
+from gostore.explore.model.call_numbers import can_renumber, watch_calls
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
+from gostore.explore.model.network import Network
 from gostore.explore.model.step import StepKind
 
 TokenStep = tuple[str, int, Any, int, *tuple[int, ...]]
@@ -103,7 +106,9 @@ class Walk:
             self.sent[step.node] = []
         for outcome in self.rules.effects(self.state, step):
             self.sent[step.node] += outcome.sent
-        self.state = self.rules.after(self.state, step)
+        before, self.state = self.state, self.rules.after(self.state, step)
+        if renamed := self.rules.renamed_messages(before, step):
+            self.sent = [[renamed.get(number, number) for number in sent] for sent in self.sent]
 
     def along(self, steps: Iterable[Step]) -> Iterator[Step]:
         """Yield each of ``steps`` and then execute it, stopping after a step that causes a violation."""
@@ -134,6 +139,15 @@ def draws_by_incarnation(rules: Rules, steps: Iterable[TokenStep]) -> dict[tuple
             lives[node] += 1
             draws[node, lives[node]] = list(restart.draws)
     return draws
+
+
+def watch_calls_along(rules: Rules, steps: Sequence[Step]) -> None:
+    """Apply :func:`watch_calls` to the execution ``steps``, unless unlimited duplicates may be what prolongs it."""
+    delivered = [step.what for step in steps if step.kind == StepKind.MESSAGE]
+    has_duplicates = rules.network is Network.GROWING and len(set(delivered)) < len(delivered)
+    if can_renumber(rules) and not has_duplicates:
+        states = accumulate(steps, rules.after, initial=rules.first())
+        watch_calls(rules, ((state.nodes, rules.in_flight(state), (state.clients, state.left)) for state in states))
 
 
 def state_after(rules: Rules, steps: Iterable[Step]) -> GlobalState:

@@ -17,7 +17,7 @@ of the order of calls to different nodes, which would otherwise multiply the mod
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgpack
 
@@ -43,13 +43,36 @@ def is_call_message(message: Any) -> bool:
     )
 
 
-def answered_call(data: bytes) -> tuple[int, int] | None:
-    """Return the life and the number of the call that a serialized message answers, or None if it is no reply."""
-    if not data.startswith(PREFIXES[1:]):
+class CallId(NamedTuple):
+    """The call to which a message belongs."""
+
+    life: int
+    number: int
+    is_reply: bool
+
+
+def call_id(data: bytes) -> CallId | None:
+    """Return the call to which a serialized message belongs, or None if it is neither a call nor a reply."""
+    if not data.startswith(PREFIXES):
         return None
     unpacker = msgpack.Unpacker(read_size=_TWO_INTEGERS_BYTES)
-    unpacker.feed(data[len(PREFIXES[1]) :][:_TWO_INTEGERS_BYTES])
-    return unpacker.unpack(), unpacker.unpack()
+    unpacker.feed(data[len(PREFIXES[0]) :][:_TWO_INTEGERS_BYTES])
+    return CallId(unpacker.unpack(), unpacker.unpack(), is_reply=not data.startswith(PREFIXES[0]))
+
+
+def answered_call(data: bytes) -> tuple[int, int] | None:
+    """Return the life and the number of the call that a serialized message answers, or None if it is no reply."""
+    call = call_id(data)
+    return (call.life, call.number) if call is not None and call.is_reply else None
+
+
+def with_call_number(data: bytes, number: int) -> bytes:
+    """Return a serialized call or reply with another number."""
+    call = call_id(data)
+    assert call is not None, "the message belongs to a call"
+    start = len(PREFIXES[0]) + len(msgpack.packb(call.life))
+    end = start + len(msgpack.packb(call.number))
+    return data[:start] + bytes(msgpack.packb(number)) + data[end:]
 
 
 def call_label(message: list[Any], label_of: Callable[[Any], str]) -> str:

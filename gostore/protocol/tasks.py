@@ -21,8 +21,9 @@ import math
 import sys
 import weakref
 from collections import deque
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Hashable, Iterable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Hashable, Iterable, Mapping
 from functools import partial
+from itertools import groupby
 from numbers import Real
 from types import CodeType, CoroutineType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
@@ -408,6 +409,30 @@ class Tasks:
         if self._core.layers is not None and self._core.layers.has_early_calls():
             return True
         return bool(self.calls) or any(isinstance(asker, Caller) for asker in askers)
+
+    def callers(self) -> list[Caller]:
+        """Return the calls that a suspended ``on_call`` has yet to answer."""
+        askers = (wait.task.asker for wait in self.waits() if wait.task is not None)
+        return [asker for asker in askers if isinstance(asker, Caller)]
+
+    def call_ranks(self) -> dict[tuple[str, int], int]:
+        """Map each unanswered call to its place among those to the same receiver, counted from 1."""
+        by_receiver = groupby(sorted(self.calls), key=lambda call: call[0])
+        return {call: rank for _, calls in by_receiver for rank, call in enumerate(calls, 1)}
+
+    def renumber_callers(self, numbers: Mapping[Caller, int]) -> None:
+        """Give some of the :meth:`callers` the numbers by which their nodes now know them."""
+        for task in (wait.task for wait in self.waits() if wait.task is not None):
+            if isinstance(task.asker, Caller) and task.asker in numbers:
+                task.asker = task.asker._replace(number=numbers[task.asker])
+
+    def renumber(self) -> None:
+        """Give each unanswered call its rank as its number, and forget all others."""
+        calls, self.counts = {}, {}
+        for (node, number), rank in self.call_ranks().items():
+            wait = calls[node, rank] = self.calls[node, number]
+            wait.numbers[node] = self.counts[node] = rank
+        self.calls = calls
 
     def reset(self, counts: Iterable[tuple[str, int]]) -> None:
         """Forget all tasks, and continue with the given numbers of calls for each receiver."""

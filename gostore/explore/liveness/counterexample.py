@@ -29,6 +29,11 @@ def build_counterexample(
     model = cycles.model
     if model.rules.timing is not None:
         return _timed_counterexample(model.rules, [*stem, *(cycles.counterexample(root) or ())], name)
+    if model.rules.steering.renumbers_calls:  # The stem is exact, and other steps would give other numbers.
+        rules = model.rules.again(model.rules.network, budget_of(stem))
+        steps = [*stem, *_losses(rules, _states_along(rules, stem)[-1], root), *(cycles.counterexample(root) or ())]
+        rules = rules.again(rules.network, budget_of(steps))
+        return rules, _first_failure(model, rules, steps, name)
     is_reliable = not model.rules.network.is_lossy
     rules = model.rules if is_reliable else model.rules.again(Network.GROWING, model.rules.budget)
     stem = [step._replace(kind=StepKind.MESSAGE) if step.kind == StepKind.DOUBLE else step for step in stem]

@@ -14,6 +14,7 @@ from gostore.explore.diagnosis.failure_trace import FailureTrace
 from gostore.explore.liveness.confirmation import doubt_about
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.timed_model import stalls_in_simulation
+from gostore.explore.model.call_numbers import can_renumber
 from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import GlobalState, Rules, Step
 from gostore.explore.model.step import StepKind
@@ -55,6 +56,8 @@ class Stall(NamedTuple):
 
 def stall_of(rules: Rules, goal: Predicate, token: Token) -> Stall | None:
     """Return how the steps of a replay token violate ``eventually=goal`` at their end, or None if they do not."""
+    if can_renumber(rules):
+        rules = rules.with_steering(renumbers_calls=True)
     trace = FailureTrace.of(rules, token.steps)
     is_complete = len(trace.states) > len(trace.steps)
     if is_complete and isinstance(rules.timing, ExactTime):

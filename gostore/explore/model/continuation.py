@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from gostore.explore.model.call_numbers import renumbered
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
 from gostore.explore.model.step import Step, StepKind, ViolationFound
@@ -140,6 +141,9 @@ class Continuations:
             nodes = (*nodes[:node], outcome.state, *nodes[node + 1 :])
         if rules.rounds is not None:
             nodes = rules.rounds.after(state.nodes, state.in_flight, step, outcome.state)
+        if rules.steering.renumbers_calls:
+            nodes, renamed = renumbered(self._transitions, nodes, in_flight)
+            in_flight = self._ordered(renamed)
         return FairState(nodes, clients, in_flight, timers)
 
     def random_run(

@@ -19,11 +19,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import chain, product
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
 from gostore.explore.model.approximations import Cause
+from gostore.explore.model.call_numbers import renumbered
 from gostore.explore.model.clients import Clients
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
@@ -119,6 +121,14 @@ class Rules:
     def over(self, nodes: NodeTransitions, clients: Clients) -> Rules:
         """Return the same rules over other transition functions of the nodes and the clients."""
         return self._copy(nodes, clients, self.network, self.budget)
+
+    def with_steering(self, **changes: Any) -> Rules:
+        """Return the same rules with other fields of their steering."""
+        rules = self.again(self.network, self.budget)
+        rules.steering = replace(self.steering, **changes)
+        if "renumbers_calls" in changes:
+            rules.rescue = RescueSearch(rules)
+        return rules
 
     def _copy(self, nodes: NodeTransitions, clients: Clients, network: str, budget: Budget) -> Rules:
         return type(self)(nodes, clients, network, budget, self._peek, self._start, self.steering, self.timing)
@@ -497,6 +507,21 @@ class Rules:
         """Return the global state that follows ``step``. Raises :class:`ViolationFound` if the step causes a
         violation.
         """
+        after = self._after_callback(current, step)
+        if not self.steering.renumbers_calls:
+            return after
+        nodes, in_flight = renumbered(self.nodes, after.nodes, self.in_flight(after))
+        return after._replace(nodes=nodes, messages=self._with(self._empty().messages, tuple(in_flight)))
+
+    def renamed_messages(self, current: GlobalState, step: Step) -> dict[int, int]:
+        """Map the messages that are in flight after ``step`` to those that renumbering the calls makes of them."""
+        if not self.steering.renumbers_calls:
+            return {}
+        after = self._after_callback(current, step)
+        in_flight = self.in_flight(after)
+        return dict(zip(in_flight, renumbered(self.nodes, after.nodes, in_flight)[1], strict=True))
+
+    def _after_callback(self, current: GlobalState, step: Step) -> GlobalState:
         if step.kind == StepKind.START:
             return self._with_time(*self._started([*step.what, _start_entry(step)]))
         outcome = self.outcome(current, step)

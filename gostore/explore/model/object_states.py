@@ -7,7 +7,7 @@ numbers and serializable values, so it can run in a separate process, as it does
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterator
 from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from gostore.core.errors import PolicyError
@@ -36,6 +36,7 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
 from gostore.protocol.node import Action, CancelTimer, Core, Failed, Note, SetTimer, WatchCrash, Write
 from gostore.protocol.suspending_core import ENTRIES_MAX, InputHistory
+from gostore.protocol.tasks import RELAYS_CALLS, Caller
 from gostore.usercode.runtime.new_sets import NEW_SETS
 
 __all__ = [
@@ -44,6 +45,12 @@ __all__ = [
 ]  # fmt: skip
 
 NODES_MAX: Final = 16
+
+RENUMBER: Final = "renumber"
+"""The input that runs no callback, but renumbers a node's own calls or, given their new numbers, those that it holds.
+
+See :mod:`gostore.explore.model.call_numbers`.
+"""
 
 SHOWN_DRAWS_MAX: Final = 8
 """The number of a callback's random draws that the description of its step lists."""
@@ -68,6 +75,16 @@ class StateFacts(NamedTuple):
 
     shape: int = -1
     unidentified: str = ""
+
+
+class OpenCalls(NamedTuple):
+    """The calls in a state of a protocol object. ``is_compact`` says that renumbering would change nothing."""
+
+    ranks: dict[tuple[str, int], int]
+    callers: Collection[Caller]
+    is_compact: bool
+    keeps_messages: bool = False
+    """Whether the node holds calls as unopened messages, whose numbers cannot be changed."""
 
 
 class CallbackResult(NamedTuple):
@@ -171,6 +188,17 @@ class LocalCallbacks:
         """Maps a value of ``_numbers`` and call counters to a state."""
         self._constant_values: dict[Any, int] = {}
         self._constants_of = functools.cache(self._number_constants)
+        self.open_calls = functools.cache(self._open_calls)
+
+    def _open_calls(self, object_id: int) -> OpenCalls:
+        core = self.live(object_id).core
+        tasks = core.tasks
+        if tasks is None:
+            return OpenCalls({}, (), is_compact=True)
+        ranks = tasks.call_ranks()
+        is_compact = len(ranks) == sum(tasks.counts.values())
+        has_early_calls = core.layers is not None and core.layers.has_early_calls()
+        return OpenCalls(ranks, tasks.callers(), is_compact, has_early_calls or hasattr(type(core.app), RELAYS_CALLS))
 
     def _number_constants(self, instance: NodeInstance) -> int:
         """Return a number that identifies the values of a node's constant variables (globals and class attributes).
@@ -392,7 +420,13 @@ class LocalCallbacks:
         return self.watcher.callback(instance.core, self.texts_of(instance), self._apply, instance, step, draws)
 
     def _batches(self, core: Core, callback: str, *args: Any) -> Batches:
-        batches = [_checked(getattr(core, callback)(*args))]
+        batches: Batches = [[]]
+        if callback == RENUMBER and args[0] is None:
+            core.scheduler().renumber()
+        elif callback == RENUMBER:
+            core.scheduler().renumber_callers(dict(args[0]))
+        else:
+            batches = [_checked(getattr(core, callback)(*args))]
         while any(isinstance(action, Write) for action in batches[-1]):
             batches.append(core.written())
         self._answers.chooser = None  # an invariant or a finalizer may draw too

@@ -68,6 +68,8 @@ class Observations:
     """Those of ``deliveries`` in which an execution ended."""
     learners: set[int] = field(default_factory=set)
     """The nodes that have delivered a value. Agreement does not apply to the others, such as the acceptors of Paxos."""
+    calls_recur: bool = False
+    """Whether a search has met states that differ only in the numbers of calls, again and again."""
     conflicts_last: bool | None = None
     """Whether nodes whose deliveries conflict fail to agree later; None until the first conflict occurs.
 

@@ -35,6 +35,8 @@ class Steering:
     """Whether a node that has crashed may restart."""
     has_lossy_queues: bool = False
     """Whether the queues of a FIFO network may lose any message."""
+    renumbers_calls: bool = False
+    """Whether each step ends with the lowest call numbers; see :mod:`gostore.explore.model.call_numbers`."""
 
     @classmethod
     def of(cls, spec: Specification, watched: Callable[[Predicate], Predicate], *, reductions: bool = True) -> Self:

@@ -36,6 +36,7 @@ from gostore.explore.model.object_states import (
     CLOCK,
     LIFE,
     NAMES,
+    RENUMBER,
     CallbackResult,
     Callbacks,
     HiddenStateFound,
@@ -356,6 +357,11 @@ class NodeTransitions:
         return self._parts.clock
 
     @property
+    def has_calls(self) -> bool:
+        """Whether a callback has made a call."""
+        return CALLS in self._parts.shared
+
+    @property
     def has_timers(self) -> bool:
         """Whether a timer is set in any state seen so far."""
         return any(state.timers for state in self.states)
@@ -450,6 +456,10 @@ class NodeTransitions:
             return Outcome(number, (), clock=result.clock)  # the common case: the message is ignored
         return self._perform_all(effects, result, is_chosen=bool(event.draws))
 
+    def run_again(self, number: int, event: Event) -> None:
+        """Run the callback of a known transition once more, for an observer of its code."""
+        self.run(number, event)
+
     def _clock_argument(self, clock_s: float) -> float:
         """Return what the callbacks get as the clock of a node."""
         return clock_s
@@ -464,6 +474,8 @@ class NodeTransitions:
         if event.kind == "message":
             message = self.messages[event.what]
             return "message", self.names[message.sender], message.data
+        if event.kind == RENUMBER:
+            return RENUMBER, event.what
         if event.kind == "round":
             effects.round_timer_s = None
             return "timer", ROUND_TIMER
@@ -635,7 +647,7 @@ class NodeTransitions:
         With no message in flight, states with equal keys behave alike. The result is None while a call is open, and for
         protocols without calls.
         """
-        if CALLS not in self._parts.shared or self.rounds is not None:
+        if not self.has_calls or self.rounds is not None:
             return None
         states = [self.states[number] for number in numbers]
         shapes = tuple(self._shapes.get((state.node, state.object_id), -1) for state in states)

@@ -112,7 +112,7 @@ def waiting_requests(rules: Rules) -> Iterator[str]:
 
     Yield "" for a state without one. This is for searches that report no deadlocks, and it proves none.
     """
-    may_circulate = bool(cyclic_deliveries(rules.nodes))
+    may_circulate = rules.steering.renumbers_calls or bool(cyclic_deliveries(rules.nodes))
 
     def loses_message(outcome: Outcome) -> bool:
         return rules.travelling(outcome.sent) != outcome.sent
@@ -133,13 +133,15 @@ def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None
     """Look among the states of a completed search for one in which a request waits while messages circulate."""
     rules = search.rules
     cyclic = cyclic_deliveries(rules.nodes)
-    for state in search.visited() if cyclic or rules.rounds else ():
+    # Rounds may go on for ever without any message, and a cycle of renumbered calls is none of the transitions.
+    may_hide_cycles = rules.rounds is not None or rules.steering.renumbers_calls
+    for state in search.visited() if cyclic or may_hide_cycles else ():
         if not rules.is_at_rest(state) or not (violation := rules.clients.at_end(state.clients)):
             continue
         in_flight = rules.in_flight(state)
         circulates = any((state.nodes[rules.nodes.messages[number].to], number) in cyclic for number in in_flight)
-        if rules.rounds is not None:  # rounds may go on for ever without any message
-            circulates = not rules.rounds.is_within(state.nodes)
+        if may_hide_cycles:
+            circulates = not rules.is_transient(state.nodes)
         if circulates and rules.rescue.is_hopeless(state.nodes, state.clients, in_flight):
             if rules.nodes.reads_clock:
                 rules.nodes.approximations.add(Cause.UNDECIDED, CIRCULATES_UNTIL_LATER)

@@ -24,8 +24,9 @@ def can_pack(rules: Rules) -> bool:
 
 
 def _is_plain(rules: Rules) -> bool:
-    """Return whether no step may be reordered or skipped, since the user says so or prunes by the messages."""
-    return not rules.steering.reductions or rules.steering.prune_with_messages is not None
+    """Return whether every step must go through the rules: the user says so, or they prune or rewrite messages."""
+    steering = rules.steering
+    return not steering.reductions or steering.prune_with_messages is not None or steering.renumbers_calls
 
 
 def unpacked_search(rules: Rules, **options: Any) -> ReferenceSearch:
