@@ -251,6 +251,8 @@ SCENARIOS = {
     "suspended": Scenario(classes=(Suspended, HastySuspended)),
     "steered": Scenario({"timers": {"n1": 1}, "partition": [["n2"], ["n3"]]}),
     "reliable": Scenario({"channels": "reliable"}),
+    "lossy FIFO": Scenario({"channels": "lossy-fifo"}),
+    "final crashes": Scenario({"restarts": False}),
     "graph": Scenario({"nodes": nx.star_graph([1, 2, 3])}),
     "rounds": Scenario({"channels": "synchronous"}),
     "maximum delay": Scenario({"max_delay_s": 0.5, "deadlock": False}),
@@ -346,6 +348,7 @@ REFUSALS["clock drift", "fault search"] = "clock_drift"
 REFUSALS["maximum delay", "fault search"] = "max_delay_s"
 REFUSALS["invariant", "lab"] = "needs peek"
 REFUSALS["rounds", "situations"] = "no example"  # of a restart, since crashed nodes stay down
+REFUSALS["final crashes", "situations"] = "no example"
 REFUSALS["rounds", "turning point of a run"] = "within a round"
 """The only combinations that an engine may refuse, with a word that the error must contain."""
 

@@ -53,7 +53,7 @@ class _DefaultBudget(int):
 
 
 DEFAULT_TIMERS: Final = _DefaultBudget(2)
-"""The default of ``timers``. The random mode of the model checker allows more expiries instead."""
+"""The default of ``timers``. Random executions allow more expiries, and a search of liveness or time raises it."""
 
 DEFAULT_NODES: Final = 3
 
@@ -341,6 +341,12 @@ class Specification:
         return {str(node): str(getattr(how, "__name__", how)) for node, how in (self.byzantine or {}).items()}
 
     @property
+    def byzantine_nodes(self) -> dict[str, Any]:
+        """The behaviour of each Byzantine node, also of those that are given by a role or a label."""
+        named = keyed_by_name(self.byzantine or {}, self.nodes) if isinstance(self.nodes, Topology) else self.byzantine
+        return {name: how for key, how in (named or {}).items() for name in self._members(key)}
+
+    @property
     def timer_budget(self) -> int:
         """The number of timer expiries that all nodes together may have."""
         if isinstance(self.timers, Mapping):
@@ -526,6 +532,10 @@ class Specification:
         others = set(_NODE_FUNCTIONS) - set(functions)
         peek = self.peek if any(getattr(self, name) is not None for name in others) else None
         return self.replace(**dict.fromkeys(functions), peek=peek)
+
+    def with_default_timers(self, timers: int) -> Self:
+        """Return a copy with a budget of ``timers`` that still counts as left out."""
+        return self.replace(timers=_DefaultBudget(timers))
 
     def with_timers(self, timers: int) -> Self:
         """Return a copy with a budget of ``timers`` for all nodes together, unless each node has its own."""

@@ -57,6 +57,10 @@ class Findings:
     """The bounds of this search beyond those of the specification."""
     seen: Mapping[str, int] = field(default_factory=dict)
     uses_timers: bool = False
+    timers: int | None = None
+    """The budget of timer expiries, if the search has raised the default."""
+    size: int = 0
+    """The number of states, if the search has visited all, without regard to the timers' budget; otherwise 0."""
     covered: Network | None = None
     """The network model whose states have all been visited, if the search is complete."""
     stopped: str = ""

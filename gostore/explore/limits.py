@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -60,6 +61,13 @@ class SearchLimits:
         self._looked_s = time.monotonic()
         self._look_states = 1
         self._progress = SearchProgress()
+
+    def with_allowance(self, states: int) -> SearchLimits:
+        """Return limits that have counted nothing yet, and that allow at most so many ``states``."""
+        limits = copy.copy(self)
+        limits.max_states = min(states, self.max_states)
+        limits.states = 0
+        return limits
 
     @contextmanager
     def applied(self) -> Iterator[None]:

@@ -34,7 +34,7 @@ from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.stop_states import LivenessSearch
 from gostore.explore.liveness.timed_model import TimedFairModel
 from gostore.explore.liveness.trace_verdict import timed_stall
-from gostore.explore.model.approximations import Cause, Remedy
+from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import Network
 from gostore.explore.model.observations import Observations
@@ -42,10 +42,12 @@ from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search.timed_search import TimedSearch
 from gostore.explore.search_config import Setup
 from gostore.explore.second_opinion import repeat_simulation, with_second_opinion
+from gostore.explore.timer_levels import with_more_timers
 from gostore.explore.timing.choice import NO_PAUSES
 from gostore.explore.timing.concrete_trace import exact_counterexamples
 from gostore.explore.timing.continuous_time import ContinuousTime
 from gostore.explore.timing.ticks import describe_seconds
+from gostore.explore.twin_conflicts import describe_idle_twins
 from gostore.explore.vacuity import NO_EXCEPTION, PRUNED_START
 from gostore.explore.walk import state_after
 
@@ -55,6 +57,8 @@ TIME_SHARE: Final = 2 / 3
 SANDBOXED_CLOCK: Final = "the class reads its clock in another process, where readings cannot be symbolic"
 
 UNCONFIRMED_STALL: Final = "it stays false in an execution over ranges of times, but in no simulation with exact ones"
+
+ALLOWANCE_USED: Final = "the search reached its allowance for more timers"
 
 SafetySearch = Callable[[Setup, SearchLimits], Findings]
 """Searches exhaustively for a violation of the check and the invariants of a configuration."""
@@ -238,14 +242,16 @@ def _check_liveness(config: Setup, function: Predicate, limits: NewLimits) -> Fi
     config = with_goal(config, function)
     predicate, derived = WatchedPredicate(argument_of(function), function), _without_check(config, always=None)
 
-    def search(searched: Setup) -> Findings:
-        return confirm(config, searched.settled(lambda: _search_liveness(searched, predicate, limits())))
+    def search(searched: Setup, allowance: float) -> Findings:
+        return confirm(config, searched.settled(lambda: _search_liveness(searched, predicate, limits(), allowance)))
 
-    # Drifting timers shift against each other for many periods before a zone repeats. Perfect clocks are one of the
-    # cases, and show most cycles at once.
-    findings = search(_without_check(derived, clock_drift=0)) if config.spec.clock_drift else Findings()
-    if findings.violation is None and not findings.stopped:
-        findings = search(derived)
+    def search_level(level: Setup, allowance: float) -> Findings:
+        # Drifting timers shift against each other for many periods before a zone repeats. Perfect clocks are one of
+        # the cases, and show most cycles at once.
+        findings = search(_without_check(level, clock_drift=0), allowance) if level.spec.clock_drift else Findings()
+        return findings if findings.violation is not None or findings.stopped else search(level, allowance)
+
+    derived, findings = with_more_timers(derived, search_level(derived, math.inf), search_level)
     if findings.violation is None and not findings.approximations:
         findings = confirm(config, with_second_opinion(derived, findings, limits(), predicate))
     if findings.violation is None or findings.violation.kind is not FailureKind.LIVENESS:
@@ -253,24 +259,21 @@ def _check_liveness(config: Setup, function: Predicate, limits: NewLimits) -> Fi
     return replace(findings, violation=findings.violation._replace(hint=predicate.hint(derived)))
 
 
-def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchLimits) -> Findings:
+def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchLimits, allowance: float) -> Findings:
     spec = config.spec
     predicate.watch_ids(config)
-    rules = config.rules(Network.of(config.channels), Budget(spec.timer_budget, spec.crashes), all_times=True)
+    rules = config.search_rules(Budget(spec.timer_budget, spec.crashes))
     if spec.is_timed and not isinstance(rules.timing, ContinuousTime):
         return Findings().with_approximation(Cause.CLOCK, describe_undecided(predicate, SANDBOXED_CLOCK))
     model = (TimedFairModel if spec.is_timed else FairModel)(rules, predicate)
     search, found = LivenessSearch(model, predicate.subject, limits, fair_draws=spec.fair_draws), None
     with limits.applied():
-        found = search.run()
+        found = search.run(allowance)
+        if not (found or search.covered or search.undecided):
+            limits.stopped = ALLOWANCE_USED
     if found is not None and isinstance(model, TimedFairModel):
         found = _with_exact_times(config, model, predicate, found)
         search.cycles.undecided = "" if found else UNCONFIRMED_STALL
-    reached = search.searches[0]
-    if isinstance(reached, TimedSearch) and search.covered and (spec.has_default_timers or not search.is_tested):
-        reached.record_stopped_time(has_default_budget=True)
-    if search.covered and not search.is_tested:
-        rules.nodes.approximations.suggest(Remedy({"timers": 2 * spec.timer_budget + 2}, "to reach further states"))
     findings = Findings(
         (predicate.__name__, NO_EXCEPTION),
         limits.states,
@@ -283,8 +286,15 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
     if found is not None:  # a reply that is missing because of an exception says nothing about the predicate
         is_void = found[1].kind == "eventually" and config.observed.peek_error
         return findings if is_void else replace(findings, counterexample=found)
+    if limits.stopped and allowance < math.inf and not search.undecided:
+        return findings.cut_off(limits.stopped)  # The previous level stands.
     if config.spec.symmetric_groups:
         findings = findings.with_remark("Symmetry reduction was not used for the liveness check (eventually=).")
+    reached = search.searches[0]
+    if search.covered and not search.undecided and spec.has_default_timers and rules.nodes.has_timers:
+        findings = replace(findings, size=search.size)
+    if search.covered and isinstance(reached, TimedSearch) and (spec.has_default_timers or not search.is_tested):
+        findings = findings.with_approximation(Cause.CLOCK, reached.describe_stopped_time(compares=True))
     if undecided := _why_undecided(search, limits.stopped):
         findings = findings.with_approximation(Cause.UNDECIDED, describe_undecided(predicate, undecided))
     if undecided or limits.stopped:
@@ -292,6 +302,7 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
         findings = replace(findings, seen={**findings.seen, "complete_fault_levels": level})
         is_cut_off = limits.stopped == INTERRUPTED or not undecided
         return findings.cut_off(limits.stopped) if is_cut_off else findings
+    findings = findings.with_approximation(Cause.VACUOUS, describe_idle_twins(config, rules))
     if isinstance(reached, TimedSearch):
         findings = with_covered_time(findings, reached)
     claim = "becomes true and stays true" if model.must_last else "becomes true"

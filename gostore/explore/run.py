@@ -27,6 +27,7 @@ from gostore.explore.limits import INTERRUPTED, LOOK_STATES, SearchLimits
 from gostore.explore.memory_limit import MemoryLimit, parse_max_memory
 from gostore.explore.merging.schedule import MergingSchedule, TransitionsReplaced
 from gostore.explore.model.approximations import Cause, Remedy
+from gostore.explore.model.call_numbers import can_renumber
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.object_states import NAMES
@@ -56,11 +57,15 @@ from gostore.explore.search.timed_search import TimedSearch
 from gostore.explore.search.turns import FIRST_STATES, GLANCE_STATES, states_saved, turns
 from gostore.explore.search.unbounded_state import growing_attribute
 from gostore.explore.search_config import Setup, setup_for
-from gostore.explore.second_opinion import with_second_opinion
+from gostore.explore.second_opinion import sampled_counterexample, with_second_opinion
 from gostore.explore.symmetry.renaming import Symmetry
+from gostore.explore.timer_levels import with_more_timers
 from gostore.explore.timing.choice import NO_PAUSES
 from gostore.explore.timing.concrete_trace import with_exact_times
+from gostore.explore.timing.continuous_time import ContinuousTime
+from gostore.explore.twin_conflicts import describe_idle_twins
 from gostore.explore.vacuity import SearchCoverage
+from gostore.explore.walk import watch_calls_along
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.system.gc_tuning import fewer_collections
 
@@ -69,6 +74,12 @@ SHORTER_MAX: Final = 4
 
 STUCK_STATES_MAX: Final = 60_000
 """The number of states that the search for deadlocks may visit even if less than that is left of ``max_states``."""
+
+SAMPLING_STATES: Final = 1_000
+"""The size up to which a timed search runs alone, so that a small one still finds the shortest counterexample."""
+
+CALL_LOOKS: Final = (30, 100, 500, 2_000, 8_000, 32_000, 128_000)
+"""The numbers of states at which a search that has calls examines its latest path."""
 
 
 @renamed_keywords(worlds_max="max_states")
@@ -102,13 +113,9 @@ def search(
         latest = SearchLimits(end_s, max_states, limit_s, memory, interrupts)
         return latest
 
-    def search_safety(config: Setup, limits: SearchLimits) -> Findings:
-        findings = with_exact_times(config, _SearchSession(config, budget, limits).run())
-        return with_second_opinion(config, findings, limits)
-
     parts: list[Findings] = []
     config, stopped, end_s = None, "", started_s + limit_s
-    check = partial(check_properties, search=search_safety, end_s=end_s, limits_until=limits_until)
+    check = partial(check_properties, search=_search_safety, end_s=end_s, limits_until=limits_until)
     with memory.applied(), fewer_collections():
         try:
             with interrupts.allowed():
@@ -130,8 +137,23 @@ def search(
     stopped = INTERRUPTED if interrupts.has_occurred else stopped
     if stopped and not (parts and (parts[-1].violation or parts[-1].stopped == stopped)):
         parts.append(Findings(states=latest.states if latest else 0).cut_off(stopped))
+    if searched := parts[-1:] if parts[-1].violation else [part for part in parts if part.witness is None]:
+        budget = budget._replace(timers=min(part.timers or budget.timers for part in searched))
     result = build_result(spec, config, budget, parts, time.monotonic() - started_s, options)
     return replace(result, stopped=INTERRUPTED) if stopped == INTERRUPTED else result
+
+
+def _search_safety(config: Setup, limits: SearchLimits) -> Findings:
+    """Search for a violation of safety. With time, a default budget of timers is raised."""
+
+    def search_level(higher: Setup, allowance: int) -> Findings:
+        session = _SearchSession(higher, limits.with_allowance(allowance), is_first_level=False)
+        return with_exact_times(higher, session.run())
+
+    findings = with_exact_times(config, _SearchSession(config, limits).run())
+    if config.spec.is_timed:
+        config, findings = with_more_timers(config, findings, search_level)
+    return with_second_opinion(config, findings, limits)
 
 
 def _validate_limits(limit_s: object, max_states: object) -> None:
@@ -146,8 +168,9 @@ class _SearchSession:
     """The searches for a violation of safety, a deadlock or a missing delivery in one configuration."""
 
     config: Setup
-    budget: Budget
     limits: SearchLimits
+    is_first_level: bool = True
+    """False for a further search with more timers, of which only a complete result or a violation is used."""
     searches: list[AnySearch] = field(default_factory=list)
     _finished_states: int = 0
     """The number of states visited by the searches that have been replaced."""
@@ -161,6 +184,10 @@ class _SearchSession:
     """The search that visits every state without duplicates and crashes, once it has begun."""
     _merging: MergingSchedule = field(init=False)
 
+    @property
+    def budget(self) -> Budget:
+        return Budget(self.config.spec.timer_budget, self.config.spec.crashes)
+
     def run(self) -> Findings:
         """Run the searches, and return their findings.
 
@@ -169,11 +196,12 @@ class _SearchSession:
         """
         found = None
         with self.limits.applied():
-            rules = self.config.rules(Network.of(self.config.channels), self._safety_budget, all_times=True)
+            rules = self.config.search_rules(self._safety_budget)
             may_merge = (
                 self.config.reductions
                 and rules.timing is None
                 and not rules.rounds
+                and not rules.steering.renumbers_calls
                 and not self.config.spec.symmetric_groups
             )
             self._merging = MergingSchedule(rules.nodes, self.limits.max_states, is_allowed=may_merge)
@@ -210,18 +238,28 @@ class _SearchSession:
 
     def _search(self) -> tuple[AnySearch | Rules, Failure] | None:
         """Return a violation with the search that has found it, or with its rules if it needs no shortening."""
+        if (sampled := self._sample_timed_runs()) is not None:
+            return sampled
         ended = self._ended = self._advance()
         if ended.failure is not None:
             return ended, ended.failure
         rules = ended.rules
-        if isinstance(ended, TimedSearch):
-            ended.record_stopped_time(has_default_budget=self.config.spec.has_default_timers)
         if not rules.clients.monitor.checks_end:
             return None
         if rules.skipped_ending:
             self._record_skipped_ending(ended)
             return None
         return self._deadlock(ended) or self._lost_broadcast(rules)
+
+    def _sample_timed_runs(self) -> Counterexample | None:
+        """Try random runs before a search over zones that turns out to be large, since zones are slow."""
+        search = self.searches[0]
+        if not (isinstance(search.rules.timing, ContinuousTime) and self.is_first_level and self.config.simulations):
+            return None
+        self.limits.advance(search, min(SAMPLING_STATES, self.limits.max_states))
+        if search.complete or search.failure is not None or search.states < SAMPLING_STATES:
+            return None
+        return sampled_counterexample(self.config, self.limits)
 
     @contextmanager
     def _bounded_callbacks(self) -> Iterator[None]:
@@ -282,7 +320,7 @@ class _SearchSession:
         max_states = self.limits.max_states
         for index, most in turns(self.searches, max_states):
             search = self.searches[index]
-            self.limits.advance(search, search.states + min(most, max_states - self._searched()))
+            self._take_turn(search, search.states + min(most, max_states - self._searched()))
             if search.failure is not None or (search.complete and self._is_enough(search)):
                 return search
             if self._searched() >= min(FIRST_STATES, max_states):
@@ -290,6 +328,16 @@ class _SearchSession:
             self.limits.check_states(self._searched())
             self._merging.advance(self._searched(), search.queued)
         raise AssertionError("the turns never end")
+
+    def _take_turn(self, search: AnySearch, end: int) -> None:
+        """Advance ``search`` to ``end`` states. At each of :data:`CALL_LOOKS`, see whether its calls recur."""
+        rules = self._unmerged(search.rules)
+        for look in CALL_LOOKS if can_renumber(rules) and search.checker.symmetry is None else ():
+            if search.states < look <= end:
+                self.limits.advance(search, look)
+                if search.failure is None and not search.complete:
+                    watch_calls_along(rules, search.path_at(search.states - 1))
+        self.limits.advance(search, end)
 
     def _searched(self) -> int:
         """Return the number of states that the searches for safety have visited."""
@@ -328,9 +376,7 @@ class _SearchSession:
             self.limits.advance(self._exact, min(GLANCE_STATES, self.limits.max_states))
 
     def _without_faults(self, rules: Rules) -> Rules:
-        calm = rules.again(rules.network.counted, Budget(self.budget.timers))
-        calm.steering = replace(rules.steering, has_lossy_queues=False)
-        return calm
+        return rules.again(rules.network.counted, Budget(self.budget.timers)).with_steering(has_lossy_queues=False)
 
     def _deadlock(self, ended: AnySearch) -> tuple[AnySearch, Failure] | None:
         """Look for a request that waits for ever, after the search ``ended`` has found no safety violation."""
@@ -444,7 +490,8 @@ class _SearchSession:
         if (timing := first.rules.timing) is not None:
             findings = findings.with_remark(f"{NO_PAUSES} {timing}")
         if isinstance(self._ended, TimedSearch) and is_complete:
-            findings = with_covered_time(findings, self._ended)
+            stopped_time = self._ended.describe_stopped_time(compares=self.config.spec.has_default_timers)
+            findings = with_covered_time(findings.with_approximation(Cause.CLOCK, stopped_time), self._ended)
         if (symmetry := first.checker.reduction()) is None:
             return findings
         return replace(
@@ -465,6 +512,8 @@ class _SearchSession:
             findings = findings.with_approximation(Cause.VACUOUS, vacuity)
         else:
             findings = findings.with_approximation(Cause.UNEVALUATED, coverage.unused_operation())
+            if not self.config.seeks_witness:
+                findings = findings.with_approximation(Cause.VACUOUS, describe_idle_twins(self.config, rules))
             if not rules.skipped_ending:
                 gap = rules.clients.monitor.gap(crashes=self.budget.crashes > 0)
                 findings = findings.with_approximation(Cause.ENDING, gap)
@@ -477,6 +526,7 @@ class _SearchSession:
             findings = findings.with_remark("A request may wait for ever after the partition has lost a message.")
         return replace(
             findings.with_remark(self._reduction_remark()),
+            size=self._ended.states,
             covered=rules.network if self._repeats else Network.GROWING,
             unanswered="" if findings.uses_timers else coverage.unanswered(),  # more timers might bring a reply
         )
@@ -504,7 +554,7 @@ class _SearchSession:
         if findings.unidentified:
             findings = findings.with_remark(f"Equal states were searched repeatedly, because {findings.unidentified}.")
         findings = findings.with_remark(self._reduction_remark())
-        if stopped == INTERRUPTED or self.config.peek is not None or rules.is_symbolic:
+        if stopped == INTERRUPTED or self.config.peek is not None or rules.is_symbolic or not self.is_first_level:
             return findings
         self.searches.clear()  # free memory for the long random execution
         self._ended = self._exact = None

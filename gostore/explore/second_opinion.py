@@ -14,6 +14,7 @@ import copy
 import time
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 from random import Random
@@ -23,10 +24,12 @@ from gostore.check.predicates import Predicate, argument_of, subject_of
 from gostore.check.specification import TIMERS_MAX
 from gostore.core.errors import PolicyError
 from gostore.explore.diagnosis.shortening import shrink_counterexample
-from gostore.explore.findings import Findings
+from gostore.explore.findings import Counterexample, Findings
 from gostore.explore.limits import SearchLimits
+from gostore.explore.liveness.counterexample import build_counterexample
+from gostore.explore.liveness.cycle_search import CycleSearch
 from gostore.explore.liveness.fair_model import FairModel
-from gostore.explore.liveness.trace_verdict import Stall
+from gostore.explore.liveness.trace_verdict import Stall, timed_stall
 from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.fixed_random import EXACT
 from gostore.explore.model.global_state import Budget, Rules, Step, ViolationFound
@@ -53,8 +56,14 @@ FALLBACK_RUNS: Final = 500
 FALLBACK_STEPS: Final = 10_000
 """The runs, and their steps in all, that look for a violation if the search could not follow a clock reading."""
 
+SAMPLING_STEPS: Final = 3_000
+"""The steps of the runs before a large search over zones. They take about as long as a thousand zones."""
+
 DRAWING_RUNS: Final = 20
 """The same for a draw. Unlike the scale of times, its distribution is known, so few runs are enough."""
+
+_UNDEFINED: Final = (PolicyError, LookupError, ArithmeticError, AttributeError, TypeError, ValueError)
+"""The errors of a property that is not defined in some state, or of a state that cannot be copied."""
 
 
 class _FailedRun(NamedTuple):
@@ -71,13 +80,16 @@ def with_second_opinion(
 ) -> Findings:
     """Return the ``findings`` of a search of ``config``, corrected by its simulations.
 
-    ``goal`` is the predicate of a search for ``eventually``. A simulation violates it only by ending without it.
+    ``goal`` is the predicate of a search for ``eventually``. A simulation violates it by ending without it, or by going
+    on without it until the model finds a fair cycle.
     """
     runs = config.simulations
     spec = config.spec
     causes = {cause for cause, _ in findings.approximations}
     further_runs = DRAWING_RUNS if Cause.RANDOMNESS in causes else 0
-    if spec.is_timed and Cause.CLOCK in causes:
+    # The search's own record lacks a duration that the budget cuts off, which no run within that budget could pass.
+    is_unmodelled = config.observed.approximations.text(Cause.CLOCK) or findings.covered is None
+    if spec.is_timed and Cause.CLOCK in causes and is_unmodelled:
         further_runs = FALLBACK_RUNS
     is_large = findings.stopped and findings.states >= LARGE_STATES
     if not runs or findings.counterexample or limits.is_aborted:
@@ -93,12 +105,20 @@ def with_second_opinion(
             simulations.run_clusters(runs)
         if (run := simulations.failed_cluster) is not None and simulations.is_within_bounds(run.timeouts):
             further_runs = FALLBACK_RUNS
-        if run is not None or not uses_simulator:
+        if run is not None or not uses_simulator or (goal is not None and findings.uses_timers):
             simulations.run_model(runs, further_runs)
     findings = replace(findings, seen={**findings.seen, "simulations": simulations.count})
     if simulations.unevaluated:
         findings = findings.with_remark(f"Note: a simulation ended beyond the bounds with {simulations.unevaluated}.")
     return _with_failure(findings, simulations, has_default_timers=spec.has_default_timers)
+
+
+def sampled_counterexample(config: Setup, limits: SearchLimits) -> Counterexample | None:
+    """Return a violation of safety that some random runs within the bounds find, or None."""
+    simulations = _Simulations(config, None, limits)
+    simulations.run_model(0, FALLBACK_RUNS, SAMPLING_STEPS)
+    failed = simulations.failed
+    return None if failed is None else (failed.rules, failed.failure)
 
 
 def repeat_simulation(config: Setup, goal: Predicate | None, seed: int, limits: SearchLimits) -> Findings:
@@ -203,10 +223,10 @@ class _Simulations:
             raise error
         self.unevaluated = f"{type(error).__name__}: {error}"
 
-    def run_model(self, runs: int, further_runs: int) -> None:
-        self._own.settled(lambda: self._run_model(runs, further_runs))
+    def run_model(self, runs: int, further_runs: int, steps_max: int = FALLBACK_STEPS) -> None:
+        self._own.settled(lambda: self._run_model(runs, further_runs, steps_max))
 
-    def _run_model(self, runs: int, further_runs: int) -> None:
+    def _run_model(self, runs: int, further_runs: int, steps_max: int) -> None:
         network = Network.of(self._own.channels)
         bounded = self._budget._replace(doubles=DOUBLES * network.is_lossy)
         rules = self._own.rules(network, bounded, EXACT)
@@ -214,13 +234,34 @@ class _Simulations:
         longer = rules if self._searched.seeks_witness else rules.again(network, bounded._replace(timers=TIMERS_MAX))
         first, further, steps = SeededRuns(longer), SeededRuns(rules), 0
         for seed in range(runs + further_runs):
-            if seed >= runs and steps > FALLBACK_STEPS:
+            if seed >= runs and steps > steps_max:
                 return
             run = (first if seed < runs else further).next_run(Random(seed))
             failure = self._failure_of(longer, run)
+            found = None if failure is None else (longer, failure)
+            with suppress(*_UNDEFINED):  # The search has met every such error that a continuation within bounds has.
+                found = found or self._endless_failure(longer, run)
             self.count, steps = seed + 1, steps + len(run.steps)
-            if failure is not None and seed >= self._first_seed and self._keep(seed, longer, failure):
+            if found is not None and seed >= self._first_seed and self._keep(seed, *found):
                 return
+
+    def _endless_failure(self, rules: Rules, run: SimulatedRun) -> Counterexample | None:
+        """Let faults stop at the end of a run that could go on, and return a continuation that misses the goal.
+
+        A run alone would prove little, because it keeps its faults, and a long timeout may still lie ahead.
+        """
+        if self._goal is None or run.is_idle or self.unevaluated or self.failed is not None:
+            return None
+        model = FairModel(rules, self._goal)
+        root, name = model.state_of(run.state), subject_of(argument_of(self._goal), self._goal)
+        if rules.timing is None:
+            cycles = CycleSearch(model, self._limits.check_time, shallow=True, fair_draws=self._own.spec.fair_draws)
+            return None if cycles.counterexample(root) is None else build_counterexample(cycles, run.steps, root, name)
+        # Within the bounds, the search over zones knows better than a run of limited length.
+        if not model.lacks_goal(root) or self.is_within_bounds(_timeouts_in(rules, run.steps)):
+            return None
+        stall = timed_stall(model, run.state, len(run.steps))
+        return None if stall is None else (rules, Failure(stall.describe(name), "eventually", run.steps))
 
     def _failure_of(self, rules: Rules, run: SimulatedRun) -> Failure | None:
         try:
@@ -231,7 +272,7 @@ class _Simulations:
             return self._failure_at_end(rules, run) if run.is_idle else None
         except ViolationFound as error:
             return Failure(str(error), error.kind, run.steps)
-        except (PolicyError, LookupError, ArithmeticError, AttributeError, TypeError, ValueError) as error:
+        except _UNDEFINED as error:
             self._excuse(error, _timeouts_in(rules, run.steps))
         return None
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Awaitable, Callable, Hashable, Iterable
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any, ClassVar, Final, NoReturn
 
@@ -22,6 +23,9 @@ from gostore.protocol.storage import Storage
 from gostore.protocol.tasks import AWAITABLE_TYPES
 
 SIDES: Final = (0, 1)
+
+SEND_OBSERVER: Final[ContextVar[Callable[[int, str, Any], None] | None]] = ContextVar("twin sends", default=None)
+"""Receives (side, receiver, message) for all that a copy addresses to a node, even if that node hears the other."""
 
 _LONG_S: Final = 1e6
 
@@ -65,6 +69,12 @@ class Twins:
         for peer in (*me.peers, *me.predecessors):
             self.side_of(peer)
         self.copies = [self._create(side, copy.deepcopy(parameters)) for side in SIDES]
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise AttributeError(
+            f"a node with twins has no attribute {name!r}: its two objects are in `copies`. It is Byzantine, so leave "
+            "it out of an invariant or predicate"
+        )
 
     def _create(self, side: int, parameters: dict[str, Any]) -> Any:
         twin = self.honest.__new__(self.honest)
@@ -159,6 +169,8 @@ class Twins:
             message = message[-1]
         if not hasattr(receiver, "on_call"):
             return TwinMe(self, side).time_out(None)
+        if sender != self.me.name:
+            _note_send(side, [sender], ("reply",))  # No caller hears both copies, so the value makes no difference.
         return receiver.on_call(sender, message)
 
     def _on_round(self, inbox: list[tuple[str, Any]]) -> bool:
@@ -173,6 +185,12 @@ class Twins:
         for name in _TELLING_CALLBACKS:
             if hasattr(cls.honest, name):
                 setattr(cls, name, getattr(cls, f"_{name}"))
+
+
+def _note_send(side: int, receivers: Iterable[str], message: Any) -> None:
+    if (observer := SEND_OBSERVER.get()) is not None:
+        for to in receivers:
+            observer(side, to, message)
 
 
 class TwinMe:
@@ -202,11 +220,13 @@ class TwinMe:
 
     def send(self, to: str, message: Any) -> None:
         to = self._name_of(to)
+        _note_send(self._side, [to], message)
         if self._reaches(to):
             self._node.me.send(to, self._addressed(to, message))
 
     async def call(self, to: str, message: Any, timeout_s: float | None = None) -> Any:
         to = self._name_of(to)
+        _note_send(self._side, [to], message)
         if not self._reaches(to):
             await self.time_out(timeout_s)
         return await self._node.me.call(to, self._addressed(to, message), timeout_s)
@@ -221,6 +241,7 @@ class TwinMe:
     ) -> dict[str, Any]:
         called = sorted({self.name, *self.peers} if nodes is None else {*map(self._name_of, nodes)})
         needed = len(called) // 2 + 1 if count is None else count
+        _note_send(self._side, called, message)
         replies = {}
         if self.name in called:
             own = self._node.answer(self._side, self.name, copy.deepcopy(message))

@@ -66,8 +66,8 @@ class Gambler(Counter):
     ],
 )
 def test_the_seed_of_a_verdict_repeats_its_failure(properties):
-    first = gs.explore(Gambler, 1, simulations=20, **properties)
-    seed = int(re.search(r'mode="simulation", seed=(\d+)', first.reason)[1])
+    first = gs.explore(Gambler, 1, simulations=20, timers=2, **properties)
+    seed = int(re.search(r'mode="simulation", seed=(\d+)', first.summary)[1])
     *earlier, again = (gs.explore(first.spec, mode="simulation", seed=one) for one in range(seed + 1))
     assert (again.outcome, again.states) == ("violated", 0)
     assert all(one.simulation is None for one in earlier)

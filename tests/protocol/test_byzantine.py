@@ -147,7 +147,7 @@ class Coin(Minimum):
             self.me.send(node, value)
 
 
-@pytest.mark.parametrize(("protocol", "outcome"), [(Minimum, "holds"), (Coin, "violated")])
+@pytest.mark.parametrize(("protocol", "outcome"), [(Minimum, "inconclusive"), (Coin, "violated")])
 def test_twins_in_rounds_on_a_graph_differ_only_by_their_own_draws(protocol, outcome):
     graph = nx.complete_graph(3)
     nx.set_node_attributes(graph, {0: 0, 1: 1, 2: 1}, "input")

@@ -21,8 +21,10 @@ from gostore.explore.liveness.confirmation import LATE_TIMERS, RANDOM_NUMBERS, d
 from gostore.explore.liveness.end_components import Edge, Graph, end_components
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.model.approximations import Remedy
+from gostore.explore.model.call_numbers import watch_calls
 from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import Step, ViolationFound
+from gostore.explore.timing.choice import SUGGESTED_DRIFT
 
 DEPTH_MAX: Final = 10_000
 """The length of an execution without the goal or a repeated state at which the search gives up on a proof.
@@ -33,6 +35,9 @@ It covers a timeout of a minute beside heartbeats of three nodes every 0.1 s.
 SHALLOW_DEPTH: Final = 100
 SHALLOW_STATES: Final = 500
 """A shallow search, which can find a counterexample but prove nothing, visits this many states to ``SHALLOW_DEPTH``."""
+
+CALL_DEPTHS: Final = (2 * SHALLOW_DEPTH, DEPTH_MAX // 5)
+"""The depths at which the search looks whether only call numbers keep the states from repeating."""
 
 EARLY_TESTS_MAX: Final = 8
 """The number of cycles that one search tests before their component is complete."""
@@ -45,7 +50,7 @@ SAMPLED_STATES: Final = 50
 
 _REMEDIES: Final = {
     RANDOM_NUMBERS: Remedy({"fair_draws": True}, "to check it with probability 1"),
-    LATE_TIMERS: Remedy({"clock_drift": 0}, "to let timers expire on time"),
+    LATE_TIMERS: Remedy({"clock_drift": SUGGESTED_DRIFT}, "to let timers expire on time"),
 }
 
 
@@ -81,6 +86,7 @@ class CycleSearch:
         self._circulating = False
         """Whether an unfair cycle has shown that messages can keep timers waiting for ever."""
         self._doubts = 0
+        self._watched_depth = 0
 
     def counterexample(self, root: FairState) -> list[Step] | None:
         """Return steps from ``root`` to a stuck state, once around a cycle, or to a violation of safety; or None."""
@@ -127,6 +133,9 @@ class CycleSearch:
                 boundaries.append(places.setdefault(target, len(open_states)))
                 open_states.append(target)
                 path[target] = self._expand(root, target)
+                if len(path) in CALL_DEPTHS and len(path) > self._watched_depth:
+                    self._watched_depth = len(path)
+                    watch_calls(self.model.rules, ((one.nodes, one.in_flight, one.clients) for one in path))
 
     def _expand(self, root: FairState, state: FairState) -> Iterator[Edge]:
         self.states += 1

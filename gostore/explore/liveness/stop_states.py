@@ -29,6 +29,7 @@ from gostore.explore.search.duplicating_search import DuplicatingSearch
 from gostore.explore.search.selection import AnySearch, can_pack, unpacked_search
 from gostore.explore.search.subsumption_search import Failure, Search
 from gostore.explore.search.turns import Race
+from gostore.explore.walk import watch_calls_along
 
 SLICE_STATES: Final = 200
 """The number of states that each search visits per turn. Each may start a search for cycles."""
@@ -60,7 +61,8 @@ class LivenessSearch:
         self._checked: dict[AnySearch, int] = {}
         """Maps each running search to the number of its states that have been checked."""
         if not rules.network.is_lossy:
-            self._checked[unpacked_search(rules)] = 0
+            has_losses = rules.steering.renumbers_calls and rules.steering.has_lossy_queues
+            self._checked[unpacked_search(rules, has_losses=has_losses)] = 0
         elif not can_pack(rules):
             once = rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES))
             self._checked[unpacked_search(once, has_losses=rules.timing is not None)] = 0
@@ -69,7 +71,8 @@ class LivenessSearch:
             if rules.steering.prune is None:
                 self._checked[DuplicatingSearch(rules.again(Network.GROWING, rules.budget))] = 0
         self._race = Race(SLICE_STATES)
-        self._circulates = rules.rounds is not None  # rounds may go on for ever without any message
+        # Rounds may go on for ever without any message, and a cycle of renumbered calls is none of the transitions.
+        self._circulates = rules.rounds is not None or rules.steering.renumbers_calls
         self._seen: set[tuple[object, ...]] = set()
 
     @property
@@ -89,8 +92,18 @@ class LivenessSearch:
         model = self._model
         return model.has_seen_false or model.must_last or not model.rules.nodes.has_timers
 
-    def run(self) -> tuple[Rules, Failure] | None:
-        """Return a counterexample with its rules, or None if there is none or :attr:`undecided` is set."""
+    @property
+    def size(self) -> int:
+        """The number of states of the complete search, where those that differ only in their timers count as one."""
+        search = next((one for one in self.searches if one.complete), None)
+        states = map(search.state_at, range(search.states)) if search is not None else ()
+        return len({state._replace(left=state.left._replace(timers=0)) for state in states})
+
+    def run(self, allowance: float = math.inf) -> tuple[Rules, Failure] | None:
+        """Return a counterexample with its rules, or None if there is none or :attr:`undecided` is set.
+
+        No further turn begins after ``allowance`` states. A suspected cycle that has begun is followed to its end.
+        """
         exact = self.searches[0]
         if exact.failure is not None:
             return exact.rules, exact.failure
@@ -98,7 +111,7 @@ class LivenessSearch:
         if self.cycles.counterexample(root) is not None:
             return build_counterexample(self.cycles, [], root, self._name)
         self.has_passed_start = True
-        looks, end = list(CIRCULATION_STATES), math.inf
+        looks, end = list(CIRCULATION_STATES), allowance
         while not self.covered and self._limits.states < end:
             for search in self.searches:
                 if search in self._checked and not self.covered and (found := self._take_turn(search, looks)):
@@ -113,6 +126,7 @@ class LivenessSearch:
             return search.rules, search.failure
         if is_look := bool(looks) and search.states >= looks[0]:
             del looks[0]
+            watch_calls_along(self.searches[0].rules, self.searches[0].path_at(self.searches[0].states - 1))
         if (is_look or search.complete) and not self._circulates and not self.cycles.undecided:
             self._look_for_circulation()
         if search not in self._checked:

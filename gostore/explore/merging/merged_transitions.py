@@ -232,6 +232,10 @@ class MergedTransitions(NodeTransitions):
             merged.others = tuple(other.leading_to(self._merge(other.state, unknown)) for other in outcome.others)
         return merged
 
+    def run_again(self, number: int, event: Event) -> None:
+        exact = self._members[number][0] if number in self._members else number
+        self._merger.exact.run(exact, event)
+
     def _merge(self, exact: int, inherited: Unknown) -> int:
         if not self.states[exact].is_up:
             return exact

@@ -13,7 +13,7 @@ from typing import Final
 from gostore.explore.merging.merged_transitions import GuessRefuted, MergedTransitions, StateMerger
 from gostore.explore.model.transitions import NodeTransitions
 
-FIRST_ATTEMPT: Final = ((10_000, 600), (60_000, 0))
+FIRST_ATTEMPT: Final = ((2_000, 600), (60_000, 0))
 """Merging is tried when a search has at least one of these pairs of global states and node states."""
 
 FIRST_QUEUED: Final = 12_000

@@ -12,9 +12,7 @@ from collections.abc import Hashable, Iterator
 from operator import ge
 from typing import Any
 
-from gostore.check.specification import TIMERS_MAX
 from gostore.core.plural import plural
-from gostore.explore.model.approximations import Cause, Remedy
 from gostore.explore.model.durations import longest
 from gostore.explore.model.global_state import GlobalState
 from gostore.explore.model.step import StepKind
@@ -86,29 +84,24 @@ class TimedSearch(ReferenceSearch):
                 self._refused.add((node, states[node].timers[index][0]))
         self._cut_off |= {(one.node, name): None for one in states for name, _ in one.timers}
 
-    def record_stopped_time(self, *, has_default_budget: bool) -> None:
-        """Record a duration of the protocol that the budget of a complete search has kept from passing."""
+    def describe_stopped_time(self, *, compares: bool) -> str:
+        """Describe a duration of the protocol that the budget of a complete search has kept from passing, or return "".
+
+        These are the durations of timers and, if it ``compares``, those with which clock readings are compared.
+        """
         timing, budget = self.rules.timing, self.rules.budget.timers
         seconds, subject = next(self._unexpired_timers(), (0.0, ""))
-        if has_default_budget and isinstance(timing, ContinuousTime):
+        if compares and isinstance(timing, ContinuousTime):
             compared_s, place = timing.longest_comparison
             if compared_s > seconds and self._outlasts_budget(compared_s):
-                seconds, subject = compared_s, f"the {describe_seconds(compared_s)}{place} may never pass"
-        if subject:
-            record = self.rules.nodes.approximations
-            cause = f"time stops when the budget of {plural(budget, 'timeout')} is used up"
-            record.add(Cause.CLOCK, f"{subject}, because {cause}")
-            record.suggest(Remedy({"timers": self._budget_for(seconds)}, "to let more time pass"))
+                subject = f"the {describe_seconds(compared_s)}{place} may never pass"
+        cause = f"time stops when the budget of {plural(budget, 'timeout')} is used up"
+        return subject and f"{subject}, because {cause}; allow more timers, or shorten that duration"
 
     def _outlasts_budget(self, seconds: float) -> bool:
         timing = self.rules.timing
         drift = timing.zones.drift if isinstance(timing, ContinuousTime) else 0
         return seconds >= self.covered_s * (1 - drift)
-
-    def _budget_for(self, seconds: float) -> int:
-        """Estimate the expiries within ``seconds`` and half as much again, from their rate so far."""
-        factor = 1.5 * seconds / self.covered_s if self.covered_s and seconds < math.inf else 2
-        return min(math.ceil((self.rules.budget.timers + 1) * max(factor, 1)), TIMERS_MAX)
 
     def _unexpired_timers(self) -> Iterator[tuple[float, str]]:
         """Yield the duration and a description of each timer that the budget, not the protocol, keeps from expiring.

@@ -22,6 +22,9 @@ TICKS: Final = 5
 LONG_S: Final = 30 * 86_400.0
 """A further default resolution, after which nearly everything has expired."""
 
+SUGGESTED_DRIFT: Final = 0.01
+"""The drift that a remedy names. Perfect clocks would hide every bug that comes from comparing two nodes' clocks."""
+
 NO_PAUSES: Final = "The result assumes no pauses: timers expire on time, and callbacks take no time."
 
 TIME_NOT_MODELLED: Final = "a node's clock is read, but time passes only when one of its timers expires"
@@ -35,7 +38,7 @@ def timing_for(spec: Specification, nodes: NodeTransitions, scales: TimeScales) 
     if not spec.is_timed:
         if nodes.reads_clock:
             record.add(Cause.CLOCK, TIME_NOT_MODELLED)
-            record.suggest(Remedy({"clock_drift": 0}, "to model time with perfect clocks"))
+            record.suggest(Remedy({"clock_drift": SUGGESTED_DRIFT}, "to model time, with clocks that are off by 1 %"))
         return None
     if nodes.answers.kind == EXACT:
         return ExactTime(drift, spec.max_delay_s)

@@ -260,13 +260,16 @@ class _Matrices:
     def widen(self, forgets_past: bool) -> None:
         """Forget the bounds that no comparison can depend on, so that states repeat (extrapolation)."""
         zones = self._zones
+        if zones.drift:
+            self._separate_clocks()
+        if zones.scales is None:
+            self._forget_origin(forgets_past)
+            return
         memories = {
             index: round(zones.memory_s(variable) * NANOSECONDS) * UNIT
             for index, variable in enumerate(self._variables)
             if variable.kind in _PAST_KINDS
         }
-        if zones.drift:
-            self._separate_clocks()
         for matrix in self._matrices:
             has_changed = False
             for past, memory in memories.items():
@@ -277,6 +280,14 @@ class _Matrices:
                         matrix[past][index], has_changed = -memory - 1, True
             if has_changed:
                 _close(matrix)
+
+    def _forget_origin(self, forgets_past: bool) -> None:
+        """Widen a zone in which no clock is read. Removing a whole row or column keeps the other bounds tight."""
+        for matrix in self._matrices:
+            for row in matrix[1:]:
+                row[0] = math.inf
+            if forgets_past:
+                matrix[0][1:] = [math.inf] * (len(matrix) - 1)
 
     def forget_times_of_replies(self) -> None:
         """Keep only which readings precede each reply, so that its time distinguishes no further zones."""
@@ -318,7 +329,8 @@ def _tighten(matrix: Matrix, later: int, earlier: int, bound: float) -> bool:
     for row in matrix:
         if (detour := row[later] + bound) < row[earlier]:
             for column, rest in enumerate(onward):
-                row[column] = min(row[column], detour + rest)
+                if detour + rest < row[column]:  # noqa: PLR1730 - calling min() takes twice as long
+                    row[column] = detour + rest
     return True
 
 

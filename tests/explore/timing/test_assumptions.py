@@ -59,7 +59,7 @@ def test_a_remedy_removes_a_reduction_that_is_in_its_way():
     spec = register(breaks_ties=False, always=lambda nodes: True).replace(ask={"n1": [("write", 1)]})
     roles = {"n": gs.role(textbook.Register, 3, breaks_ties=False)}
     result = gs.explore(spec.replace(protocol=roles), symmetric=["n2", "n3"])
-    assert [remedy.changes for remedy in result.remedies] == [{"clock_drift": 0, "symmetric": None}]
+    assert [remedy.changes for remedy in result.remedies] == [{"clock_drift": 0.01, "symmetric": None}]
 
 
 def test_a_remedy_that_would_be_refused_is_not_printed():

@@ -128,9 +128,10 @@ class Ticking(TimerServer):
 
 def test_a_short_timer_that_uses_up_the_budget_does_not_prove_the_lease():
     spec = lease(Ticking, seconds=12, clock_drift=0, channels="fifo")
-    result = gs.explore(spec)
+    result = gs.explore(spec, timers=2)
     assert result.outcome == "inconclusive"
     assert "never expires" in result.reason
+    assert gs.explore(spec).outcome == "violated"
     assert gs.explore(spec, timers=3).outcome == "violated"
 
 
