@@ -20,7 +20,7 @@ from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.symmetry.representatives import Representatives
 from gostore.explore.symmetry.swap import renamed_steps
 
-Origin = tuple[GlobalState, *tuple[Step, ...]]
+Origin = tuple[GlobalState, Step, *tuple[Step, ...]]
 """The predecessor of a state, and the steps from there: one, or all those of a synchronous round."""
 
 

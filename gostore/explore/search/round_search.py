@@ -71,7 +71,7 @@ class RoundSearch(ReferenceSearch):
             messages=tuple(queue for result in results for queue in result.queues),
             left=before.left._replace(crashes=crashes_left),
         )
-        self._enqueue(after, (before, *steps))
+        self._enqueue(after, (before, steps[0], *steps[1:]))
 
     def _clients_after(self, clients: int, results: tuple[TurnResult, ...]) -> int | None:
         """Return the clients' state after the turns, or None if one of these causes a violation."""

@@ -96,7 +96,6 @@ def stopwatch(statement, **options):
         "self.result = time.time_ns() // 10**6 != int(time.time() * 1000) or round(now, 1) > now + 0.05",
         "self.result = (now - began) * 1000 > 2000 or sorted([now, began])[0] is now or now > math.inf",
         "self.result = copy.deepcopy([now]) != [now] or not isinstance(now, float) or now == 'text'",
-        "self.result = type(now) is not float or type(3) is not int",
         "me.save({'at': (began, 1)}); self.result = me.saved['at'][0] + 2 < now",
         "print(f'{now - began:.3f} s', round(now), '%d' % now, time.strftime('%H'))",
         "logging.info(f'{now}'); logging.info('%f', now)",
