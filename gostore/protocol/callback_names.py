@@ -29,7 +29,8 @@ def checked_callbacks(texts: tuple[str, ...]) -> list[str]:
     A class that makes no calls may be older than ``on_call``, and use that name or a similar one for a helper method.
     """
     makes_calls = any(re.search(r"\bme\.(call|quorum)\b", text) for text in texts)
-    return [name for name in CALLBACKS if makes_calls or name != "on_call"]
+    names = [name for name in CALLBACKS if makes_calls or name != "on_call"]
+    return [*names, "on_unknown_layer"] if uses_layers(texts) else names
 
 
 def uses_layers(texts: tuple[str, ...]) -> bool:

@@ -336,6 +336,7 @@ def _check_parameters(owner: str, cls: type, parameters: list[str]) -> None:
 
 
 def _check_callback(owner: str, name: str, function: Any) -> None:
-    arguments = {"on_start": "", "on_timer": "name", "on_request": "request"}.get(name, "sender, message")
+    own = {"on_start": "", "on_timer": "name", "on_request": "request", "on_unknown_layer": "name"}
+    arguments = own.get(name, "sender, message")
     parameters = NETWORK_CALLBACKS.get(name, f"self, {arguments}".rstrip(", "))
     check_callback(owner, name, function, parameters, "use me.timer to continue later, or `async def` and `await`")

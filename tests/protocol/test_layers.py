@@ -419,6 +419,13 @@ def test_the_callbacks_of_a_layer_are_validated_in_advance():
     with pytest.raises(PolicyError, match=r"Typo\.on_mesage would never be called"):
         prepare(Owner)
 
+    class Lazy(Slots):
+        def on_unkown_layer(self, name):
+            self.open(name)
+
+    with pytest.raises(PolicyError, match="did you mean on_unknown_layer"):
+        prepare(Lazy)
+
 
 def test_a_warning_names_a_layer_that_needs_stronger_channels():
     class Owner:

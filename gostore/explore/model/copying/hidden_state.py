@@ -27,7 +27,7 @@ DEFINITIONS: Final = (type, types.FunctionType, types.ModuleType, property, clas
                       types.GetSetDescriptorType)  # fmt: skip
 """The types of values that are code. A variable that holds one changes only if it is assigned again."""
 
-_IMMUTABLE: Final = (*ATOMS, complex, range, Enum)
+_IMMUTABLE: Final[tuple[type, ...]] = (*ATOMS, complex, range, Enum)
 _LIBRARIES: Final = frozenset({"gostore", "typing", "types", "__future__", "re", "logging", "struct", "_struct"})
 """Objects whose types come from these packages are assumed to hold no state of the protocol."""
 
