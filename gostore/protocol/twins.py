@@ -324,15 +324,15 @@ class TwinLayerMe(LayerMe):
         super().__init__(twin._node.me._core, address, on_deliver)
         self._twin = twin
 
-    def send(self, to: str, message: Any) -> None:
+    def send(self, to: Any, message: Any) -> None:
         self._twin.send(to, self._address.wrap(message))
 
-    def call(self, to: str, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
+    def call(self, to: Any, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
         return self._twin.call(to, self._address.wrap(message), timeout_s)
 
     def quorum(
         self, message: Any, count: int | None = None, timeout_s: float | None = None, *,
-        nodes: Iterable[str] | None = None,
+        nodes: Iterable[Any] | None = None,
     ) -> Awaitable[dict[str, Any]]:  # fmt: skip
         return self._twin.quorum(self._address.wrap(message), count, timeout_s, nodes=nodes)
 
