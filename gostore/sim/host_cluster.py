@@ -313,7 +313,10 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
     async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> NoReturn:
         self._refuse("wait_settled")
 
-    async def _tell_link_ends(self, ends: Iterable[str]) -> NoReturn:
+    async def _change_graph(self, change: object, announcement: object) -> NoReturn:
+        self._graph_state()
+
+    def _name_to_add(self, name: str | None, settings: Mapping[str, Any]) -> NoReturn:
         self._graph_state()
 
     def _graph_state(self) -> NoReturn:

@@ -86,6 +86,15 @@ def _note_creator(cls: type, address: int) -> None:
 _hook: Final = AllocationHook(_note_creator)
 
 
+def _all_classes() -> list[type]:
+    # Each class is taken from its main base only. That needs no id(), which is slow under the audit hook.
+    classes: list[type] = [object]
+    for base in classes:
+        if subclasses := type.__subclasses__(base):
+            classes += [cls for cls in subclasses if cls.__base__ is base]
+    return classes
+
+
 def _with_subclasses(classes: list[type]) -> list[type]:
     found: dict[int, type] = {}
     while classes:
@@ -104,7 +113,7 @@ def _cover(cls: type) -> None:
 
 def cover_classes() -> None:
     """Observe the instances of every existing class that has a ``__del__``. This takes some milliseconds."""
-    definers = [cls for cls in _with_subclasses([object]) if "__del__" in vars(cls)]
+    definers = [cls for cls in _all_classes() if "__del__" in cls.__dict__]
     for cls in _with_subclasses(definers):
         _cover(cls)
 
