@@ -139,13 +139,17 @@ class Watch(SyncTwins):
                     raise Unavailable(f"the watch cannot start: {error.message}") from None
         subscription = Subscription(target, self._timeout_s)
         await hub.subscribe(self, subscription, starts, {shard: state.leader for shard, state in shards.items()})
-        if self._closed or self._subscription is not None:  # Another task has closed or opened it meanwhile.
-            hub.unsubscribe(subscription)
-        self._hub = hub
-        self._subscription = self._subscription or subscription
+        self._adopt(hub, subscription)
         return self
 
     open_sync = sync_twin(open)
+
+    def _adopt(self, hub: WatchHub, subscription: Subscription) -> None:
+        if self._closed or self._subscription is not None:  # Another task has closed or opened it meanwhile.
+            hub.unsubscribe(subscription)
+        if self._subscription is None:
+            self._hub = hub
+            self._subscription = subscription
 
     async def _locate(self) -> tuple[WatchTarget, dict[int, _ShardState]]:
         reply = await self._connection().call("db", "watch", *self._what, repeatable=True, timeout_s=self._timeout_s)
