@@ -40,11 +40,10 @@ def copy_attributes(attributes: Attributes, defaults: Attributes = _EMPTY) -> At
 
 
 def _copy_value(value: Any) -> Any:
-    value = from_numpy_scalar(value)
     if type(value) in ATOMS or not is_sendable(value):  # an object such as a latency function keeps its identity
         return value
     try:
-        return copy.deepcopy(value)
+        return copy.deepcopy(from_numpy_scalar(value))
     except RecursionError:  # the codec accepts deeper values than deepcopy does
         return copy.copy(value)
 

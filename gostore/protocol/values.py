@@ -329,7 +329,8 @@ def _plain(value: Any) -> Any:
             return plain
     if callable(getattr(value, "item", None)) and getattr(value, "shape", None) == ():
         plain = value.item()  # a numpy scalar
-        if type(plain) in (bool, int, float, str, bytes):
+        is_time = getattr(getattr(value, "dtype", None), "kind", "") in ("m", "M")  # it would arrive as nanoseconds
+        if type(plain) in (bool, int, float, str, bytes) and not is_time:
             return plain
     raise UnsupportedValue(f"a value of type {type(value).__name__} cannot be sent: {_instead(value)}")
 

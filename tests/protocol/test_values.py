@@ -102,6 +102,7 @@ REFUSED: dict[str, tuple[Any, str]] = {
     "date": (datetime.date(2026, 1, 1), "isoformat"),
     "array": (np.arange(3), "tolist"),
     "numpy date": (np.datetime64("2026-01-01"), "tolist"),
+    "numpy duration": (np.timedelta64(5, "ns"), "tolist"),
     "two keys that would be one": ({Named("a"): 1, Named("a"): 2}, "does not equal"),
     "deque": (deque([1]), r"send list\(...\)"),
     "range": (range(3), r"send list\(...\)"),

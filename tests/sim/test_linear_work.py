@@ -79,6 +79,7 @@ def calls_on(cluster, *, draws):
     yield "heal", (), {}
     if cluster.topology is not None:
         yield from ((name, ("n7", "n9"), {}) for name in ("add_link", "fail_link", "restore_link"))
+        yield "set_graph", (nx.cycle_graph(cluster.topology.labels.values()),), {}
     if cluster.channels == "synchronous":
         yield "wait_rounds", (1,), {}
     yield "perform", ([(0.1, "loss", 0.1)],), {}
