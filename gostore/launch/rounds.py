@@ -134,9 +134,9 @@ async def run_rounds(cluster: ProtocolProcesses) -> None:
         await _complete(cluster, "flush")
         cluster.note_round(has_ended=False)
         order = list(cluster.nodes)
-        if cluster._graph_of_round is not None:
+        if cluster.has_graph_per_round:
             await _complete(cluster, "accept")
-            await cluster._enter_next_graph(partial(_complete, cluster, "turn", order=order))
+            await cluster.enter_next_graph(partial(_complete, cluster, "turn", order=order))
         await _complete(cluster, "turn", order=order)
         cluster.note_round(has_ended=True)
 

@@ -798,7 +798,7 @@ class Core:
     def name_of(self, node: Any) -> str:
         """Return the name of the node with this name or label. Any other value is returned unchanged."""
         graph = on_graph(self.given_peers)
-        if graph is None or not isinstance(node, Hashable) or node in graph.labels:
+        if graph is None or isinstance(node, list | dict | set) or node in graph.labels:
             return cast(str, node)
         if self._names_by_label is None:
             self._names_by_label = graph.names_by_label((self.name, *graph.predecessors, *destinations(graph)))

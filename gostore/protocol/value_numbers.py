@@ -40,7 +40,7 @@ def integer_from_parts(parts: list[Any]) -> int:
     raise ValueError("an encoded integer is malformed")
 
 
-def is_array(value: object) -> bool:
+def is_array(value: Any) -> bool:
     """Return whether ``value`` is a NumPy array with at least one dimension. A subclass, such as a matrix, is not."""
     numpy = sys.modules.get("numpy")
     return numpy is not None and type(value) is numpy.ndarray and value.ndim > 0

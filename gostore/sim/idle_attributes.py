@@ -44,7 +44,7 @@ def warn_of_idle_attributes(
     """
     of_edges = _keys_of(edges)
     of_nodes = _keys_of(nodes)
-    effective = {key for key in EDGE_ATTRIBUTES if key in of_edges}
+    effective: set[str] = {key for key in EDGE_ATTRIBUTES if key in of_edges}
     if net.latency is not None:
         effective |= {_LATENCY.key, _REGION.key}
     if net.config.link.loss:

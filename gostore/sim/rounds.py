@@ -164,7 +164,7 @@ class SynchronousChannels:
             return
         self._is_ending = True
         cluster.note_round(has_ended=False)
-        if cluster._graph_of_round is None:
+        if not cluster.has_graph_per_round:
             self._post_turns(self._turns)
         else:
             self._is_changing_graph = True
@@ -198,7 +198,7 @@ class SynchronousChannels:
         scheduler.trace.messages += len(outbox) - 1
 
     async def _change_graph_and_post_turns(self) -> None:
-        await self._cluster._enter_next_graph(self._take_turns_of)
+        await self._cluster.enter_next_graph(self._take_turns_of)
         self._is_changing_graph = False
         self._post_turns(self._turns)
         self._end_round_if_done()

@@ -15,7 +15,7 @@ from gostore.client.nodes import ProcessState
 from gostore.core.durations import waiting_time_of
 from gostore.core.errors import ConfigError, NotSupported
 from gostore.core.sync_wrappers import SyncTwins, sync_twin
-from gostore.testbed.node_positions import NodePositions
+from gostore.protocol.node_positions import NodePositions
 from gostore.testbed.sampling import import_pandas
 
 if TYPE_CHECKING:

@@ -17,13 +17,13 @@ from gostore.protocol.graph_change import Ends, GraphChange, GraphNode, change_o
 from gostore.protocol.graph_conversion import names_for, plain_label
 from gostore.protocol.layer_views import HiddenLayers, Hide
 from gostore.protocol.message_labels import attributes_of
+from gostore.protocol.node_positions import NodePositions
 from gostore.protocol.object_attributes import uncopied_attributes
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import EdgeSelector, plain_graph, pointer_graph, shown_state, state_graph
 from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import Cluster, check_number
-from gostore.testbed.node_positions import NodePositions
 
 SETTLED_TIMEOUT_S: Final = 60.0
 
@@ -44,7 +44,7 @@ class Announcement(NamedTuple):
     arguments: Mapping[str, Any]
 
 
-@hidden_members("first_topology", "is_within_round", "note_round")
+@hidden_members("enter_next_graph", "first_topology", "has_graph_per_round", "is_within_round", "note_round")
 class GraphCluster(Cluster):
     """The part of :class:`~gostore.testbed.protocol_cluster.ProtocolCluster` for graphs and synchronous rounds."""
 
@@ -104,7 +104,12 @@ class GraphCluster(Cluster):
 
     set_graph_sync = sync_twin(set_graph)
 
-    async def _enter_next_graph(self, take_turns: Callable[[Sequence[str]], Awaitable[None]]) -> None:
+    @property
+    def has_graph_per_round(self) -> bool:
+        """Whether :meth:`set_graph` has a function, so that each round must call :meth:`enter_next_graph`."""
+        return self._graph_of_round is not None
+
+    async def enter_next_graph(self, take_turns: Callable[[Sequence[str]], Awaitable[None]]) -> None:
         """Apply the graph of the next round. The present round's messages have arrived, and no node has seen them.
 
         The nodes that leave must still receive theirs, so ``take_turns`` first gives them their turn.

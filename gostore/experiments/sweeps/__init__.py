@@ -3,6 +3,7 @@
 - :mod:`gostore.experiments.sweeps.run` runs a sweep and gathers its rows.
 - :mod:`gostore.experiments.sweeps.plan` serializes and hashes the function with its settings.
 - :mod:`gostore.experiments.sweeps.external_inputs` records the files and environment variables that a row reads.
+- :mod:`gostore.experiments.sweeps.code_inputs` finds further inputs in the function's code.
 - :mod:`gostore.experiments.sweeps.reuse` decides which stored rows are still valid.
 - :mod:`gostore.experiments.sweeps.results_file` stores finished rows in a file.
 - :mod:`gostore.experiments.sweeps.worker` computes rows in worker processes.

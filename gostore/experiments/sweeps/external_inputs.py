@@ -3,7 +3,7 @@
 An input has a name such as ``file:data.csv``, and a state, which is a hash of its content. Python's audit events (PEP
 578) report files, folders, processes and connections; tests for existence and ``os.environ`` are wrapped. Only a worker
 process is observed, because neither can be undone. A file that compiled code opens by itself is not seen here;
-:mod:`gostore.experiments.sweeps.named_files` covers those whose names are known.
+:mod:`gostore.experiments.sweeps.code_inputs.named_files` covers those whose names are known.
 """
 
 from __future__ import annotations

@@ -36,7 +36,7 @@ def style_log_axis(axis: Axis) -> None:
     """Replace the ticks of an axis that has matplotlib's default ones for the logarithm to base 10."""
     if type(axis.get_major_locator()) is LogLocator and getattr(axis.get_transform(), "base", None) == 10:
         axis.set_major_locator(_LogTicks())
-        axis.set_major_formatter(FuncFormatter(lambda value, _: _label(value, axis.get_majorticklocs())))
+        axis.set_major_formatter(FuncFormatter(lambda value, _: _label(value, list(axis.get_majorticklocs()))))
         axis.set_minor_formatter(NullFormatter())
 
 

@@ -7,10 +7,10 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from gostore.experiments.resumable import Row
+from gostore.experiments.sweeps.code_inputs.named_files import NamedFiles
+from gostore.experiments.sweeps.code_inputs.omitted_seeds import may_omit_seed
 from gostore.experiments.sweeps.external_inputs import Inputs, find_change, without_outputs
 from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
-from gostore.experiments.sweeps.named_files import NamedFiles
-from gostore.experiments.sweeps.omitted_seeds import may_omit_seed
 from gostore.experiments.sweeps.plan import Plan, PlannedRow, Variant
 from gostore.experiments.sweeps.results_file import SEEDS_ENGINES, VERSION, key_of
 

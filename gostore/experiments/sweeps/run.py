@@ -29,12 +29,12 @@ from gostore.core.replay_token import TokenKind
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.experiments.code_version import commit
 from gostore.experiments.resumable import Row
+from gostore.experiments.sweeps.code_inputs.named_files import NamedFiles
 from gostore.experiments.sweeps.columns import NODE_FAILURES
 from gostore.experiments.sweeps.dask_backend import run_on_dask, states_on_dask
 from gostore.experiments.sweeps.external_inputs import LIBRARY, states_of, without_outputs
 from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
 from gostore.experiments.sweeps.interrupted_script import exit_if_interrupted, note_interrupt
-from gostore.experiments.sweeps.named_files import NamedFiles
 from gostore.experiments.sweeps.plan import Plan, PlannedRow
 from gostore.experiments.sweeps.progress import Progress
 from gostore.experiments.sweeps.results_file import SEEDS_ENGINES, VERSION, Records, python_of

@@ -13,7 +13,7 @@ from gostore import simulate
 from gostore import simulate as start
 from gostore.core.default_seed import seed_of_row
 from gostore.core.errors import ConfigError
-from gostore.experiments.sweeps.omitted_seeds import may_omit_seed
+from gostore.experiments.sweeps.code_inputs.omitted_seeds import may_omit_seed
 from gostore.experiments.sweeps.results_file import SEEDS_ENGINES
 from gostore.usercode.capture.value_identity import ValueIdentity
 

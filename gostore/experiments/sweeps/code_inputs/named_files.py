@@ -11,7 +11,7 @@ import os
 import sys
 import types
 from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 
 from gostore.core.errors import ConfigError
 from gostore.experiments.sweeps.external_inputs import MISSING, SYSTEM_FOLDERS, Inputs, is_content
@@ -83,7 +83,7 @@ def _is_module(value: object) -> bool:
     return type(value) is types.ModuleType
 
 
-def _is_path(value: object) -> bool:
+def _is_path(value: object) -> TypeGuard[str | os.PathLike[str]]:
     return isinstance(value, str | os.PathLike)
 
 
