@@ -109,12 +109,14 @@ class GraphCluster(Cluster):
         """Whether :meth:`set_graph` has a function, so that each round must call :meth:`enter_next_graph`."""
         return self._graph_of_round is not None
 
-    async def enter_next_graph(self, take_turns: Callable[[Sequence[str]], Awaitable[None]]) -> None:
+    def enter_next_graph(self, take_turns: Callable[[Sequence[str]], Awaitable[None]]) -> Awaitable[None]:
         """Apply the graph of the next round. The present round's messages have arrived, and no node has seen them.
 
         The nodes that leave must still receive theirs, so ``take_turns`` first gives them their turn.
         """
-        number = self.rounds + 2
+        return self._enter_graph_of(self.rounds + 2, take_turns)
+
+    async def _enter_graph_of(self, number: int, take_turns: Callable[[Sequence[str]], Awaitable[None]]) -> None:
         try:
             if self._graph_of_round is not None and (graph := self._graph_of_round(number)) is not None:
                 wanted = _topology_of(graph)
