@@ -91,19 +91,20 @@ def stopwatch(statement, **options):
 @pytest.mark.parametrize(
     "statement",
     [
-        "self.result = now - began != 2",
+        "self.result = not 2 <= now - began < 2.001",
         "self.result = int(now) - int(began) != 2 or float(now) < 2 or now // 1 != math.floor(now)",
         "self.result = time.time_ns() // 10**6 != int(time.time() * 1000) or round(now, 1) > now + 0.05",
-        "self.result = (now - began) * 1000 > 2000 or sorted([now, began])[0] is now or now > math.inf",
+        "self.result = (now - began) * 1000 > 2001 or sorted([now, began])[0] is now or now > math.inf",
         "self.result = copy.deepcopy([now]) != [now] or not isinstance(now, float) or now == 'text'",
-        "me.save({'at': (began, 1)}); self.result = me.saved['at'][0] + 2 < now",
+        "me.save({'at': (began, 1)}); self.result = me.saved['at'][0] + 2.001 < now",
         "print(f'{now - began:.3f} s', round(now), '%d' % now, time.strftime('%H'))",
         "logging.info(f'{now}'); logging.info('%f', now)",
         "self.result = (now + began) / 2 > now or now + 2 * began < 1.9",
         "self.began = round(now - began, 3), now % 60",
-        "await me.sleep(began + 5 - now); self.result = me.now() != began + 5",
-        "self.result = now > began + me.random.uniform(2, 3)",
-        "end = now + (s := me.random.uniform(1, 2)); w = me.sleep(s); del s; await w; self.result = me.now() != end",
+        "await me.sleep(began + 5 - now); self.result = not began + 5 <= me.now() < began + 5.001",
+        "self.result = now > began + me.random.uniform(2.001, 3)",
+        "end = now + (s := me.random.uniform(1, 2)); w = me.sleep(s); del s; await w; "
+        "self.result = not end <= me.now() < end + 0.001",
     ],
 )
 def test_modelled_uses_hold(statement):
@@ -114,6 +115,9 @@ def test_modelled_uses_hold(statement):
     "statement",
     [
         "self.result = now - began == 2",
+        "self.result = now - began != 2",  # a timer may also fire just after its deadline
+        "self.result = (now - began) * 1000 > 2000",
+        "await me.sleep(began + 5 - now); self.result = me.now() != began + 5",
         "self.result = 86_400 < now < 86_400.01",
         "self.result = now + began > 1000",
         "self.result = now > began + me.random.uniform(1.999, 3)",
