@@ -313,6 +313,27 @@ def a_leader_within_three_seconds(leader, rng):
         await cluster.faults.heal(between)
         await observer.agreed([*former, follower], observer.hint)
 
+    async def only_deposed(cluster, observer, nodes):
+        """Of three nodes, only two former leaders remain. Both have heard of a third term, but never of its leader."""
+        _, first = await observer.begun(nodes)
+        others = [node for node in nodes if node != first]
+        cut = await cluster.faults.partition([first], others)
+        await observer.watch(2.0)
+        _, second = await observer.agreed(others, SUCCESSOR)
+        third = next(node for node in others if node != second)
+        await cluster.faults.partition([second], [first, third])
+        await cluster.faults.delay(0.05, source=[first, third], target=[first, third])
+        await cluster.faults.heal(cut)
+        known, end_s = len(observer.terms), cluster.sim.now + WITHIN_S
+        while len(observer.terms) == known and cluster.sim.now < end_s:
+            await observer.ask(first)
+            await cluster.sleep(0.01)
+        await cluster.faults.partition([first], [third])
+        await cluster.faults.power_cut(third)
+        await cluster.sleep(0.2)
+        await cluster.faults.heal()
+        await observer.agreed([first, second], observer.hint)
+
     async def long_outage(cluster, observer, nodes):
         """n3 is off, and the other two nodes start without reaching each other, for up to a minute and a half."""
         n1, n2, n3 = nodes
@@ -338,6 +359,7 @@ def a_leader_within_three_seconds(leader, rng):
     )
     play(leader, rng, long_outage, 3, "Two of three nodes are connected again. Did their timeouts grow too long?")
     play(leader, rng, both_deposed, hint=DEPOSED)
+    play(leader, rng, only_deposed, 3, DEPOSED)
 
 
 @check(

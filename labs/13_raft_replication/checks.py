@@ -4,12 +4,13 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
 import gostore as gs
 from gostore.check.deliveries import Delivered
-from gostore.core.errors import GoStoreError
+from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 from gostore.lab.adversary import (
     Adversary,
@@ -43,6 +44,11 @@ ROBUSTNESS = "random faults and cost"
 CALM = "No fault has occurred. Which node replies to the client, when, and with what?"
 DEPOSED = "A leader learns of a later term. Does it become a follower that votes and times out again?"
 ANY_TEXT = "A command may be empty, and may contain any characters."
+BEYOND = "A message carries only some of the missing entries. Does the follower commit only up to the last of them?"
+OLD_BATCH = "A majority has a batch of old entries, but no entry of the leader's own term. Is that batch committed?"
+EARLY_RESTART = "A node restarted during an election, and then got a reply. Does it have all attributes from the start?"
+LONG = 130
+"""More entries than a solution is likely to send in one message."""
 UNUSUAL = ("noop", "no-op", "NOOP", "None", "grüße ✓", "long " * 60 + "a", "long " * 60 + "b")
 
 SYSTEM_MODEL = replace(TROUBLE, max_down=NODES, pauses=True, clock_skew=True)
@@ -199,6 +205,26 @@ async def calm_end(cluster, client, nodes):
     await cluster.sleep(2.0)
 
 
+async def elect_and_cut_off(cluster, candidate, voter, messages):
+    """Restart two nodes, of which ``candidate`` times out first. Cut it off after the voter has sent it ``messages``.
+
+    If that was the last message of the election, only the candidate has the entries of the new term.
+    """
+    for node in (candidate, voter):
+        await cluster.faults.power_cut(node)
+    await cluster.faults.delay(0.05, source=voter, target=candidate)
+    await cluster.faults.restart(candidate)
+    await cluster.sleep(0.4)
+    await cluster.faults.restart(voter)
+    with suppress(Timeout):  # a solution may need fewer messages
+        for _ in range(messages):
+            await cluster.events.wait_for(
+                "send", node=voter, where=lambda event: event.data["to"] == candidate, timeout_s=3.0
+            )
+    await cluster.faults.partition([candidate], [voter], one_way=True)
+    await cluster.sleep(0.1)
+
+
 COMMANDS = {"n1": ["a", "x"], "n2": ["b", "x"], "n3": ["c", "x"]}
 
 
@@ -320,6 +346,27 @@ def any_majority_makes_progress(log, rng):
         await calm_end(cluster, client, nodes)
 
     play(log, rng, long_outage, "No majority existed for two minutes. Did your timeouts grow too long?", nodes=3)
+
+    async def restarted_candidate(cluster, client, nodes, index):
+        """A node restarts as soon as it has saved something for an election, and the replies arrive after that."""
+        leader = await client.append("first", nodes, hint=CALM)
+        rest = [node for node in nodes if node != leader]
+        candidate = rest.pop(index)
+        for node in nodes:
+            await cluster.faults.power_cut(node)
+        slow = await cluster.faults.delay(0.05, source=rest, target=candidate)
+        await cluster.faults.restart(candidate)
+        await cluster.sleep(0.4)
+        await cluster.faults.restart(rest[0])
+        with suppress(Timeout):
+            await cluster.events.wait_for("saved", node=candidate, timeout_s=3.0)
+        await cluster.faults.power_cut(candidate)
+        await cluster.faults.restart(candidate)
+        await cluster.faults.heal(slow)
+        await client.append("second", [candidate, *rest], hint=client.hint)
+
+    for index in (0, 1):
+        play(log, rng, partial(restarted_candidate, index=index), EARLY_RESTART, nodes=3)
 
 
 @check(
@@ -523,6 +570,20 @@ def uncommitted_entries_are_replaced(log, rng):
     play(log, rng, elected, "A new leader finds an entry of the old leader in its log. Is that entry committed?",
          answers=False)  # fmt: skip
 
+    async def long_prefix(cluster, client, nodes):
+        """The old leader's uncommitted entries follow a long common prefix, which a third leader sends it in parts."""
+        old = await client.append("first", nodes)
+        others = [node for node in nodes if node != old]
+        await asyncio.gather(*(client.try_once(old, f"c{number}", WITHIN_S) for number in range(LONG)))
+        await cluster.sleep(0.5)
+        await cluster.faults.partition([old], others)
+        await asyncio.gather(*(client.try_once(old, f"lost {number}") for number in range(2)))
+        await cluster.faults.restart(await client.append("kept", others))
+        await client.append("also kept", others)
+        await calm_end(cluster, client, nodes)
+
+    play(log, rng, long_prefix, BEYOND, answers=False, nodes=3)
+
 
 @check(
     points=2,
@@ -563,6 +624,34 @@ def figure_8(log, rng):
         "An entry of an old term is on a majority. Can it still be overwritten (figure 8 of the Raft paper)?",
         answers=False,
     )
+
+    async def in_batches(cluster, client, nodes, messages):
+        """A leader has so many old entries that a follower acknowledges some of them before the leader's no-op."""
+        old = await client.append("first", nodes)
+        rival, voter = [node for node in nodes if node != old]
+        await cluster.sleep(0.5)
+        await cluster.faults.partition([old], [rival, voter])
+        await asyncio.gather(*(client.try_once(old, f"old {number}") for number in range(LONG)))
+        await elect_and_cut_off(cluster, rival, voter, messages)
+        await client.try_once(rival, "other")
+        for node in nodes:
+            await cluster.faults.power_cut(node)
+        await cluster.faults.heal()
+        await cluster.faults.delay(0.05, source=old, target=voter)
+        for node in (old, voter):
+            await cluster.faults.restart(node)
+        end_s = cluster.sim.now + WITHIN_S
+        while "old" not in repr(cluster.delivered(old)) and cluster.sim.now < end_s:
+            await cluster.sleep(0.02)
+        for node in (old, voter):
+            await cluster.faults.power_cut(node)
+        await cluster.sleep(0.2)  # the messages in flight are lost
+        for node in (rival, voter):
+            await cluster.faults.restart(node)
+        await client.append("new", [rival, voter])
+
+    for messages in (1, 2):  # without and with a pre-vote
+        play(log, rng, partial(in_batches, messages=messages), OLD_BATCH, answers=False, nodes=3)
 
 
 @check(

@@ -4,6 +4,8 @@ from gostore.lab.attacks.search import FORGOTTEN
 from gostore.lab.proof import Mistake
 
 GUIDE = "Gjengset: Students' Guide to Raft (2016)"
+# This change alone is correct. Some bugs show only if a message does not reach the end of the log.
+BATCHES = ("entries = self.log[index:]", "entries = self.log[index : index + 16]")
 
 MISTAKES = [
     Mistake(
@@ -231,5 +233,22 @@ MISTAKES = [
         FORGOTTEN,
         ("save([self.current_term, self.voted_for,", "save([self.current_term, None,"),
         origin="Ongaro and Ousterhout (2014), figure 2: votedFor is persistent state",
+    ),
+    Mistake(
+        "commits to the end of its log",
+        "uncommitted_entries_are_replaced",
+        "A message carries only some of the missing entries. Does the follower commit only up to the last of them?",
+        BATCHES,
+        ("min(index, len(self.log) + 1)", "1"),
+        ("min(message.leader_commit, last_new_index)", "min(message.leader_commit, len(self.log))"),
+        origin="Ongaro and Ousterhout (2014), figure 2: step 5 of AppendEntries",
+    ),
+    Mistake(
+        "commits a batch of old entries before its no-op",
+        "figure_8",
+        "A majority has a batch of old entries, but no entry of the leader's own term. Is that batch committed?",
+        BATCHES,
+        (" and self.term_at(index) == self.current_term", ""),
+        origin="Ongaro and Ousterhout (2014), figure 8",
     ),
 ]

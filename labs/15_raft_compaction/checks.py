@@ -4,6 +4,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
@@ -11,7 +12,7 @@ from itertools import pairwise
 import gostore as gs
 from gostore.check import Outcome
 from gostore.check.models import REFUSED
-from gostore.core.errors import GoStoreError
+from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 from gostore.lab.adversary import (
     Adversary,
@@ -53,6 +54,9 @@ NEW_TOTAL = "Amounts and totals may be negative or 0. Is the reply the new total
 LONGER = "The old leader has the longer log, and the others have the newer one. Which may win an election?"
 OUTAGE = "Two of three nodes are connected after two minutes. Are they a majority, and how long do they wait?"
 TRUNCATED = "An old message of the leader arrives late. Does it remove newer entries from the log?"
+BEYOND = "A message carries only some of the missing entries. Does the follower commit only up to the last of them?"
+OLD_BATCH = "A majority has a batch of old entries, but no entry of the leader's own term. Is that batch committed?"
+STALE_ACK = "A node leads for the second time, and gets an acknowledgement from its first term. Does it count it?"
 HELD = "The count includes the variables of coroutines that are suspended in an await."
 REPLACED = "The entry of this request was replaced. Does a table or a waiting client still refer to it?"
 
@@ -259,6 +263,26 @@ async def all_restart(cluster, nodes):
         await cluster.faults.restart(node)
 
 
+async def elect_and_cut_off(cluster, candidate, voter, messages):
+    """Restart two nodes, of which ``candidate`` times out first. Cut it off after the voter has sent it ``messages``.
+
+    If that was the last message of the election, only the candidate has the entries of the new term.
+    """
+    for node in (candidate, voter):
+        await cluster.faults.power_cut(node)
+    await cluster.faults.delay(0.05, source=voter, target=candidate)
+    await cluster.faults.restart(candidate)
+    await cluster.sleep(0.4)
+    await cluster.faults.restart(voter)
+    with suppress(Timeout):  # a solution may need fewer messages
+        for _ in range(messages):
+            await cluster.events.wait_for(
+                "send", node=voter, where=lambda event: event.data["to"] == candidate, timeout_s=3.0
+            )
+    await cluster.faults.partition([candidate], [voter], one_way=True)
+    await cluster.sleep(0.1)
+
+
 # Each amount has its own decimal digit, so a total shows which requests have counted, and how often.
 ADDS = [("add", "ann", 1, "money", 1), ("add", "bob", 1, "money", 10)]
 TOTALS = (0, 1, 10, 11)
@@ -369,10 +393,10 @@ def a_repeated_request_counts_once(store, rng):
         await clients.repeat(clients.latest["ann"], nodes)
 
     async def varied(cluster, clients, nodes):
-        """Amounts and totals may be negative or 0, names may be similar, and a client may use several keys."""
+        """Amounts and totals may be negative or 0, names may be similar or equal, and a client may use several keys."""
         for client, key, amount in (
             ("ann", "money", 5), ("ann", "Money", 7), ("bob", "money", -5), ("ann", "money", 0), ("bob", "money", -2),
-            ("ann1", "a: b", LARGE), *[("ann", "a: b", 3)] * 9, ("Ann", "money", 9),
+            ("ann1", "a: b", LARGE), *[("ann", "a: b", 3)] * 9, ("Ann", "money", 9), ("bob", "ann", 4),
         ):  # fmt: skip
             await clients.exactly(client, key, amount)
             await clients.repeat(clients.latest[client], clients.nodes)
@@ -709,6 +733,89 @@ def new_leader_continues(store, rng):
         await cluster.faults.heal()
         await clients.add("bob", [one, two, *rest])
 
+    async def long_prefix(cluster, clients, nodes):
+        """The old leader's uncommitted entries follow a long common prefix, which a third leader sends it in parts."""
+        await clients.many(30)
+        old, *others = clients.nodes
+        await cluster.sleep(0.5)
+        await cluster.faults.partition([old], others)
+        await asyncio.gather(*(clients.try_once(old, clients.request(client, "y")) for client in CLIENTS[:2]))
+        await cluster.faults.restart(await clients.add("ann", others))
+        await clients.add("bob", others)
+        await cluster.faults.heal()
+        await cluster.sleep(2.0)
+
+    async def old_batch(cluster, clients, nodes, messages):
+        """A leader has so many old entries that a follower acknowledges some of them before the leader's no-op."""
+        old = await clients.add("ann", nodes)
+        rival, voter = [node for node in nodes if node != old]
+        await cluster.sleep(0.5)
+        await cluster.faults.partition([old], [rival, voter])
+        requests = [clients.request(f"client {number}", "y") for number in range(40)]
+        await asyncio.gather(*(clients.try_once(old, request) for request in requests))
+        await elect_and_cut_off(cluster, rival, voter, messages)
+        await clients.try_once(rival, clients.request("ann"))
+        for node in nodes:
+            await cluster.faults.power_cut(node)
+        await cluster.faults.heal()
+        await cluster.faults.delay(0.05, source=old, target=voter)
+        for node in (old, voter):
+            await cluster.faults.restart(node)
+        end_s = cluster.sim.now + 3.0
+        while "y" not in (shown := await clients.totals(old) or {}) and cluster.sim.now < end_s:
+            await cluster.sleep(0.02)
+        before = cluster.history.latest
+        for node in (old, voter):
+            await cluster.faults.power_cut(node)
+        await cluster.sleep(0.2)  # the messages in flight are lost
+        for node in (rival, voter):
+            await cluster.faults.restart(node)
+        leader = await clients.add("bob", [rival, voter], "y", 0)
+        if (answer := clients.answers[clients.latest["bob"]]).result < shown.get("y", 0):
+            raise Wrong(f"{old} showed {shown['y']} for 'y', and later {leader} answered that it is {answer.result}",
+                        hint=clients.hint, about=[before, answer])  # fmt: skip
+
+    async def stale_acknowledgement(cluster, clients, nodes):
+        """A leader is elected again. One voter acknowledges its old request now, and a follower did so long ago."""
+        old = await clients.add("ann", nodes)
+        follower, *others = [node for node in nodes if node != old]
+        await cluster.sleep(0.5)
+        await cluster.faults.partition([old, follower], others)
+        await cluster.faults.delay(3.0, source=follower, target=old)
+        request, competing = clients.request("ann"), clients.request("bob")
+        await clients.try_once(old, request)
+        await cluster.sleep(1.75)
+        for node in others:
+            await cluster.faults.isolate(node)
+        waited_s = {}
+        for node in others:  # only their leader takes the request, and so does not refuse at once
+            begin_s = cluster.sim.now
+            await clients.try_once(node, competing)
+            waited_s[node] = cluster.sim.now - begin_s
+        voter, witness, rival = sorted(others, key=waited_s.get)
+        for node in nodes:
+            if node != follower:  # its acknowledgements are in flight
+                await cluster.faults.power_cut(node)
+        await cluster.faults.heal()
+        await cluster.faults.pause(follower)
+        await cluster.faults.partition([old, *others], [follower], one_way=True)
+        await cluster.faults.delay(0.05, source=witness, target=old)
+        await cluster.faults.restart(old)
+        await cluster.sleep(0.4)  # its election timeout expires first
+        for node in (voter, witness):
+            await cluster.faults.restart(node)
+        with suppress(Timeout):
+            await cluster.events.wait_for("send", node=witness, where=lambda e: e.data["to"] == old, timeout_s=3.0)
+        await cluster.faults.power_cut(witness)
+        for _ in range(8):
+            await asyncio.gather(clients.try_once(old, request), cluster.sleep(0.25))
+        for node in (old, voter):
+            await cluster.faults.power_cut(node)
+        await cluster.faults.heal()
+        for node in (follower, witness, rival):
+            await cluster.faults.restart(node)
+        await clients.repeat(competing, [rival, witness, follower])
+
     play(store, rng, alone, "The leader was in a minority for a while. Which of its entries are committed?")
     play(
         store,
@@ -737,6 +844,10 @@ def new_leader_continues(store, rng):
     hint = "A node voted, restarted, and then followed the old leader again. Did it save the new term?"
     for messages in (1, 2, 3):
         play(store, rng, partial(restarted_voter, messages=messages), hint)
+    play(store, rng, long_prefix, BEYOND, nodes=3)
+    for messages in (1, 2):  # without and with a pre-vote
+        play(store, rng, partial(old_batch, messages=messages), OLD_BATCH, nodes=3)
+    play(store, rng, stale_acknowledgement, STALE_ACK)
 
 
 class Adds(Target):

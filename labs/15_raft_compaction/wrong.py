@@ -7,6 +7,8 @@ RAFT = "Ongaro and Ousterhout, extended version (2014)"
 GUIDE = "Gjengset: Students' Guide to Raft (2016)"
 # Without this change, a leader and a follower whose committed entries differ would exchange messages for ever.
 NO_LOOP = ("= next_index\n                self.replicate(sender)\n", "= next_index\n")
+# This change alone is correct. Some bugs show only if a message does not reach the end of the log.
+BATCHES = ("self.log[index - self.first_index + 1 :]", "self.log[index - self.first_index + 1 :][:8]")
 
 MISTAKES = [
     Mistake(
@@ -261,5 +263,23 @@ MISTAKES = [
         "new_leader_continues",
         "An old message of the leader arrives late. Does it remove newer entries from the log?",
         ("self.log[start : start + len(entries)] !=", "self.log[start:] !="),
+    ),
+    Mistake(
+        "commits to the end of its log",
+        "new_leader_continues",
+        "A message carries only some of the missing entries. Does the follower commit only up to the last of them?",
+        BATCHES,
+        NO_LOOP,
+        ("AppendRejected(self.current_term, self.last_applied + 1)", "AppendRejected(self.current_term, 1)"),
+        ("min(message.leader_commit, last_new_index)", "min(message.leader_commit, self.last_index())"),
+        origin="Ongaro and Ousterhout (2014), figure 2: step 5 of AppendEntries",
+    ),
+    Mistake(
+        "commits a batch of old entries before its no-op",
+        "new_leader_continues",
+        "A majority has a batch of old entries, but no entry of the leader's own term. Is that batch committed?",
+        BATCHES,
+        (" and self.term_at(index) == self.current_term", ""),
+        origin=f"{RAFT}, figure 8",
     ),
 ]

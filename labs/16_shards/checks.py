@@ -32,6 +32,8 @@ TROUBLE = FaultModel(
 CALM = "No fault has occurred, and no shard moves. Which node replies to the client, and when?"
 UNCOMMITTED = "A leader was cut off and has entries that were never committed. Do they count, or win an election?"
 STALE = "The new leader lacks a committed entry. Do voters compare the candidate's log with theirs?"
+BEYOND = "A message carries only some of the missing entries. Does the follower commit only up to the last of them?"
+OLD_COPY = "A new leader's state was behind its log. Do you check the number of a move when you apply it?"
 AGAIN = "All faults have ended. Which node is still waiting, and for which message?"
 
 SYSTEM_MODEL = replace(TROUBLE, max_down=6, max_partitioned=3, pauses=True, clock_skew=True)
@@ -759,6 +761,39 @@ def any_majority_makes_progress(store, rng):
         await cluster.faults.heal(wall)
         await clients.repeat_move(*move)
 
+    async def unapplied_return(cluster, clients):
+        """A new leader gets a copy of an old move before it has applied the entries with which the shard came back."""
+        old = await clients.add_at_owner("ann")
+        late, other = others = [node for node in GROUPS[1] if node != old]
+        await cluster.faults.power_cut(late)
+        for group in (2, 2, 1):  # the second move is not in the log of group 1
+            await clients.move("a", group)
+        await cluster.faults.restart(late)
+        await cluster.sleep(0.4)  # it receives all entries at once, and saves them before it applies them
+        for node in GROUPS[1]:
+            await cluster.faults.power_cut(node)
+        await cluster.faults.delay(0.05, source=others, target=others)
+        await cluster.faults.restart(late)
+        await cluster.sleep(0.5)  # its election timeout expires first
+        await cluster.faults.restart(other)
+        for _ in range(40):
+            asking = (cluster.ask(node, "move", 2, "a", 2, timeout_s=0.05) for node in others)
+            await asyncio.gather(cluster.sleep(0.05), *asking, return_exceptions=True)
+        await clients.add("bob")
+
+    async def long_prefix(cluster, clients):
+        """The old leader's uncommitted entries follow a long common prefix, which a third leader sends it in parts."""
+        old = await clients.add_at_owner("ann")
+        others = [node for node in GROUPS[1] if node != old]
+        await asyncio.gather(*(clients.add(f"client {number}") for number in range(30)))
+        await cluster.sleep(0.5)
+        await cluster.faults.partition([old])
+        await asyncio.gather(*(clients.try_once(old, clients.request(name, "bananas")) for name in ("cleo", "dan")))
+        await cluster.faults.restart(await clients.add("ann", nodes=others))
+        await clients.add("bob", nodes=others)
+        await cluster.faults.heal()
+        await cluster.sleep(2.0)
+
     play(store, rng, script, "One node of the group is down. Do the other two know of the move?")
     play(store, rng, late, "A node was down for a move and sixty requests. Did it receive and save the whole state?")
     play(store, rng, diverged, UNCOMMITTED)
@@ -775,6 +810,8 @@ def any_majority_makes_progress(store, rng):
     hint = "A node voted, restarted, and then followed the old leader again. Did it save the new term?"
     for messages in (1, 2, 3):
         play(store, rng, partial(restarted_voter, messages=messages), hint)
+    play(store, rng, unapplied_return, OLD_COPY)
+    play(store, rng, long_prefix, BEYOND)
 
 
 class AddsAndMoves(Target):

@@ -8,6 +8,8 @@ UNCOMMITTED = "A leader was cut off and has entries that were never committed. D
 MAJORITY = "any_majority_makes_progress"
 # Without this change, a leader and a follower whose committed entries differ would exchange messages for ever.
 NO_LOOP = ("= next_index\n                self.replicate(sender)\n", "= next_index\n")
+# This change alone is correct. Some bugs show only if a message does not reach the end of the log.
+BATCHES = ("self.log[index - self.first_index + 1 :]", "self.log[index - self.first_index + 1 :][:8]")
 
 MISTAKES = [
     Mistake(
@@ -263,5 +265,15 @@ MISTAKES = [
         "The new leader lacks a committed entry. Do voters compare the candidate's log with theirs?",
         (" and message.last_log >= self.last_log()", ""),
         NO_LOOP,
+    ),
+    Mistake(
+        "commits to the end of its log",
+        MAJORITY,
+        "A message carries only some of the missing entries. Does the follower commit only up to the last of them?",
+        BATCHES,
+        NO_LOOP,
+        ("AppendRejected(self.current_term, self.last_applied + 1)", "AppendRejected(self.current_term, 1)"),
+        ("min(message.leader_commit, last_new_index)", "min(message.leader_commit, self.last_index())"),
+        origin="Ongaro and Ousterhout (2014), figure 2: step 5 of AppendEntries",
     ),
 ]

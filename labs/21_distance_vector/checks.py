@@ -17,6 +17,7 @@ FORMAT = "Reply with a dictionary from each other reachable router to a pair (di
 SHORTEST = "No link has changed. Is each distance the least sum of a link's cost and that neighbour's distance?"
 WORSE = "A link failed or became more expensive. Do you compute the routes again, and accept a longer distance?"
 BETTER = "A link came up or became cheaper. Do both ends use its present cost, and get each other's whole vector?"
+TIE = "A route has another next hop, but the same distance. Do both neighbours learn that your offer has changed?"
 COUNTING = f"The routers offer each other a route that no longer exists. Is it withdrawn at a distance of {INFINITY}?"
 HORIZON = f"A distance of {INFINITY - 1} is a route, and one of {INFINITY} is none."
 BOUNCING = "A router has learned a route from the neighbour that uses it as the next hop. What should that one offer?"
@@ -183,7 +184,17 @@ def routes_follow_changes(router, rng):
         await network.connect("n2", "n4", 1)
         await network.converge(BETTER)
 
+    async def ties(network):
+        """Each link fails in turn. Some routes then move to the other of two paths with the same cost."""
+        for one, other in sorted(network.graph.edges):
+            await network.fail(one, other)
+            await network.converge(TIE)
+            await network.connect(one, other, 1)
+            await network.converge(BETTER)
+
     run(router, rng, square(), script)
+    for count in (4, 6):
+        run(router, rng, weighted(*((number, number % count + 1, 1) for number in range(1, count + 1))), ties)
 
 
 @check(points=3, title="Unreachable routers leave the tables", hint=COUNTING, once=True)

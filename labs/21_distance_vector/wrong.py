@@ -105,4 +105,16 @@ MISTAKES = [
         ("sorted(self.vectors.items())", "[(peer, self.vectors.get(peer, {})) for peer in self.me.peers]"),
         (SEND, f"        if self.sent.get(peer) != distances:\n    {SEND}        self.sent[peer] = distances\n"),
     ),
+    Mistake(
+        "advertises only when a distance changes",
+        FOLLOW,
+        checks.TIE,
+        (
+            "        if routes != self.routes:\n            self.routes = routes\n",
+            "        before = {node: route[0] for node, route in self.routes.items()}\n"
+            "        self.routes = routes\n"
+            "        if before != {node: route[0] for node, route in routes.items()}:\n",
+        ),
+        origin=f"{RIP}: with split horizon, the offer to a neighbour depends on the next hop",
+    ),
 ]

@@ -1,0 +1,94 @@
+"""Lab 13 catches a violation of each rule in figure 2 of the Raft paper, in a solution unlike its reference."""
+
+from pathlib import Path
+
+import pytest
+
+from gostore.lab import grade, load_lab
+from gostore.lab.mutants import NOT_RUN, Mutant, caught_by
+
+pytestmark = pytest.mark.slow
+
+SOURCE = Path(__file__).with_name("batched_raft.py").read_text(encoding="utf-8")
+LABS = Path(__file__).parents[2] / "labs"
+
+BROKEN_RULES = {
+    # State
+    "currentTerm is persistent": ('self.me.storage["term"] = term', "pass"),
+    "votedFor is persistent": ('self.me.storage["vote"] = voted_for', "pass"),
+    "the log is persistent": ("self.me.storage[len(self.log)] = entry", "pass"),
+    "a deletion is persistent": ("self.me.storage.pop(len(self.log), None)", "pass"),
+    "matchIndex starts at 0": ("dict.fromkeys(self.me.peers, 0)", "dict.fromkeys(self.me.peers, len(self.log) - 1)"),
+    "matchIndex is reinitialized": (
+        "dict.fromkeys(self.me.peers, 0)",
+        "self.match_index or dict.fromkeys(self.me.peers, 0)",
+    ),
+    # AppendEntries
+    "an old leader is refused": ("if message.term < self.term:", "if False:"),
+    "prevLogTerm must match": ("if self.log[prev][0] != message.prev_term:", "if False:"),
+    "a conflicting entry is deleted": ("self.truncate(index)\n", "pass\n"),
+    "only a conflict deletes": (" and self.log[index][0] != entry[0]:", ":"),
+    "later entries go with a conflicting one": (
+        "self.truncate(index)\n",
+        "self.log[index] = self.me.storage[index] = entry\n",
+    ),
+    "a follower commits up to the last new entry": ("leader_commit, last_new))", "leader_commit, len(self.log) - 1))"),
+    "a follower commits up to leaderCommit": ("min(message.leader_commit, last_new)", "last_new"),
+    # RequestVote
+    "an old candidate is refused": ("is_current = message.term == self.term", "is_current = True"),
+    "one vote in each term": ("self.voted_for in (None, candidate)", "True"),
+    "the last terms are compared": (
+        "(message.last_term, message.last_index) >= (self.log[-1][0], len(self.log) - 1)",
+        "message.last_index >= len(self.log) - 1",
+    ),
+    "the lengths are compared": (
+        "(message.last_term, message.last_index) >= (self.log[-1][0], len(self.log) - 1)",
+        "message.last_term >= self.log[-1][0]",
+    ),
+    # All servers
+    "a higher term makes a follower": ('self.role, self.waiting = "follower", []', "self.waiting = []"),
+    "a reply's higher term counts": (
+        "if message.term > self.term:",
+        "if message.term > self.term and isinstance(message, Append | RequestVote):",
+    ),
+    "a new term clears the vote": ("self.set_term(message.term, None)", "self.set_term(message.term, self.voted_for)"),
+    # Followers and candidates
+    "a leader's message resets the timer": ("self.reset_timer()  # the leader is alive", "pass"),
+    "a candidate increments its term": (
+        "self.set_term(self.term + 1, self.me.name)",
+        "self.set_term(self.term or 1, self.me.name)",
+    ),
+    "a candidate votes for itself": (
+        "self.set_term(self.term + 1, self.me.name)",
+        "self.set_term(self.term + 1, None)",
+    ),
+    "a candidate tries again": ("self.reset_timer()  # for a further election", "pass"),
+    "a vote belongs to its term": (
+        'self.role == "candidate" and message.term == self.term',
+        'self.role == "candidate"',
+    ),
+    "a leader needs a majority of votes": ("self.is_majority(len(self.votes))", "len(self.votes) >= 2"),
+    # Leaders
+    "a leader sends heartbeats": ('self.me.timer("heartbeat", 0.15)', "pass"),
+    "a client waits for the commit": ("if index <= self.commit_index:", "if True:"),
+    "a refusal lowers nextIndex": ("self.next_index[follower] = message.index\n", "return\n"),
+    "an acknowledgement belongs to its term": (
+        'self.role == "leader" and message.term == self.term',
+        'self.role == "leader"',
+    ),
+    "a commit needs a majority": ("self.is_majority(copies)", "copies >= 2"),
+    "only the current term is counted": (" and self.log[index][0] == self.term", ""),
+}
+
+
+def test_the_solution_has_full_marks():
+    result = grade(load_lab(LABS, "13"), SOURCE, trusted=True)
+    assert [check.message for check in result.checks if check.missing] == []
+
+
+@pytest.mark.parametrize("rule", BROKEN_RULES)
+def test_a_broken_rule_loses_points(rule):
+    lab = load_lab(LABS, "13")
+    old, new = BROKEN_RULES[rule]
+    assert SOURCE.count(old) == 1
+    assert caught_by(lab, Mutant(rule, SOURCE.replace(old, new)), lab.checks) not in ("", NOT_RUN)
