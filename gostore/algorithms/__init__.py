@@ -66,6 +66,13 @@ if TYPE_CHECKING:
     from gostore.algorithms.regions import FIVE_REGIONS as FIVE_REGIONS
 
     # Overlays
+    from gostore.algorithms.push_sum import PushSum as PushSum
+    from gostore.algorithms.swim import SWIM as SWIM
+    from gostore.algorithms.cyclon import Cyclon as Cyclon
+    from gostore.algorithms.hyparview import HyParView as HyParView
+    from gostore.algorithms.plumtree import Plumtree as Plumtree
+    from gostore.algorithms.chord import Chord as Chord
+    from gostore.algorithms.kademlia import Kademlia as Kademlia
 
     # isort: on
 
@@ -119,6 +126,13 @@ MODULES: dict[str, str] = {
     "Nakamoto": "nakamoto",
     "FIVE_REGIONS": "regions",
     # Overlays
+    "PushSum": "push_sum",
+    "SWIM": "swim",
+    "Cyclon": "cyclon",
+    "HyParView": "hyparview",
+    "Plumtree": "plumtree",
+    "Chord": "chord",
+    "Kademlia": "kademlia",
 }
 
 __all__ = list(MODULES)

@@ -1,0 +1,239 @@
+"""Chord: a ring in which a lookup halves its distance to the key with every hop."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.overlays import IDENTIFIER_BITS, IDENTIFIERS, check_size, contact_of, identifier_of
+from gostore.algorithms.parameters import check_seconds
+
+
+@dataclass(frozen=True)
+class FindSuccessor:
+    """Asks for the next hop of a lookup, apart from the nodes that the lookup has found ``silent``."""
+
+    identifier: int
+    silent: list[str]
+
+
+@dataclass(frozen=True)
+class Hop:
+    """The owner of the identifier if ``is_owner``, or else the closest node before it that the sender knows."""
+
+    node: str
+    is_owner: bool
+
+
+@dataclass(frozen=True)
+class GetPointers:
+    """Asks a node for its :class:`Pointers`. It also tells whether that node is alive."""
+
+
+@dataclass(frozen=True)
+class Pointers:
+    """A node's neighbours on the ring."""
+
+    predecessor: str | None
+    successors: list[str]
+
+
+@dataclass(frozen=True)
+class Notify:
+    """Says that the sender takes the receiver for its successor."""
+
+
+def distance(start: int, end: int) -> int:
+    """Return the clockwise distance between two identifiers. From an identifier to itself, it is the whole ring."""
+    return (end - start - 1) % IDENTIFIERS + 1
+
+
+@gs.assumes(channels="reliable", topology="complete", faults="crash-stop")
+class Chord:
+    """A distributed hash table: ``lookup(key)`` replies with the first node at or after the key's hash.
+
+    Finger i of a node is the first node at least 2^i ahead of it. Lookups are iterative: the asked node contacts each
+    hop itself. In each period, a node checks its successor and its predecessor, and renews one finger.
+
+    Assumptions: a reply arrives within ``timeout_s``; each node always has a running node among its successors; the
+    contact runs until the others have joined.
+
+    Guarantee: once joins and crashes stop, the ring becomes correct, and every lookup then finds the key's owner.
+
+    Cost: about (log n) / 2 hops for a lookup, and with high probability O(log n); O(log n) different fingers.
+
+    Left out: storing values, and voluntary departures.
+
+    Source: Stoica, Morris, Liben-Nowell, Karger, Kaashoek, Dabek and Balakrishnan, "Chord: a scalable peer-to-peer
+    lookup protocol for Internet applications", IEEE/ACM ToN 11(1), 2003, figures 5 and 6. A node queries a new
+    successor before it adopts it, as in Zave, "Reasoning about identifier spaces: how to make Chord correct", 2017.
+
+    Args:
+        successors: The length of the successor list.
+        period_s: The pause between two rounds of maintenance.
+        timeout_s: How long a node waits for a reply before it takes the other node for crashed.
+        contact: The name of the node through which the others join. The default is the first node.
+        is_joined: Whether the nodes begin with a correct ring and fingers, instead of joining.
+    """
+
+    def __init__(
+        self,
+        me: gs.Me,
+        successors: int = 8,
+        period_s: float = 0.25,
+        timeout_s: float = 0.5,
+        contact: str | None = None,
+        is_joined: bool = False,
+    ) -> None:
+        self.me = me
+        self.successors_max = check_size("successors", successors)
+        self.period_s = check_seconds("period_s", period_s)
+        self.timeout_s = check_seconds("timeout_s", timeout_s)
+        self.contact = contact_of(me, contact)
+        self.identifier = identifier_of(me.name)
+        self.predecessor: str | None = None
+        self.successors: list[str] = []  # empty until the node has joined
+        self.fingers: dict[int, str] = {}
+        self.next_finger = IDENTIFIER_BITS - 1
+        if is_joined:
+            self.assume_ring(sorted(me.nodes(), key=self.distance_to))
+        elif me.name == self.contact:
+            self.successors = [me.name]
+
+    def distance_to(self, node: str) -> int:
+        return distance(self.identifier, identifier_of(node))
+
+    def assume_ring(self, ring: list[str]) -> None:
+        """Take the pointers from a list of all nodes in clockwise order, which ends with this node."""
+        self.successors = ring[: self.successors_max]
+        self.predecessor = ring[len(ring) - 2]
+        for node in reversed(ring[:-1]):
+            self.fingers[self.distance_to(node).bit_length() - 1] = node
+
+    # Lookups (figure 5)
+
+    def owns(self, successor: str, identifier: int) -> bool:
+        """Return whether an identifier lies after this node, and not after its successor."""
+        return distance(self.identifier, identifier) <= self.distance_to(successor)
+
+    def next_hop(self, identifier: int, silent: list[str]) -> Hop | None:
+        successors = [node for node in self.successors if node not in silent]
+        if not successors:
+            return None
+        if self.owns(successors[0], identifier):
+            return Hop(successors[0], is_owner=True)
+        known = [node for node in (*successors, *self.fingers.values()) if node not in silent]
+        preceding = [node for node in known if self.distance_to(node) < distance(self.identifier, identifier)]
+        return Hop(max(preceding, key=self.distance_to, default=successors[0]), is_owner=False)
+
+    async def find_successor(self, identifier: int, first: str) -> str | None:
+        """Return the owner of an identifier, beginning at the node ``first``, or None if no route is left."""
+        path = [first]
+        silent: list[str] = []
+        while path:  # Each hop is closer to the identifier, and each failed one is excluded, so this ends.
+            hop = await self.call(path[-1], FindSuccessor(identifier, silent))
+            if hop is None or (hop.node in path and not hop.is_owner):
+                silent.append(path.pop())
+            elif hop.is_owner:
+                return str(hop.node)
+            else:
+                path.append(hop.node)
+        return None
+
+    async def call(self, node: str, message: FindSuccessor | GetPointers) -> Any:
+        """Return a node's reply, or forget the node and return None if it does not reply in time."""
+        if node == self.me.name:
+            return self.on_call(node, message)
+        try:
+            return await self.me.call(node, message, self.timeout_s)
+        except TimeoutError:
+            self.fingers = {bit: finger for bit, finger in self.fingers.items() if finger != node}
+            return None
+
+    def on_call(self, sender: str, message: FindSuccessor | GetPointers) -> Hop | Pointers | None:
+        if isinstance(message, FindSuccessor):
+            return self.next_hop(message.identifier, message.silent)
+        return Pointers(self.predecessor, self.successors)
+
+    async def on_request(self, request: gs.Request) -> None:
+        if request.kind != "lookup" or len(request.args) != 1:
+            request.fail("expected lookup(key)")
+        elif owner := await self.find_successor(identifier_of(request.args[0]), self.me.name):
+            request.reply(owner)
+        else:
+            request.fail("this node has no route to the key; it may still be joining")
+
+    # Joining and stabilization (figure 6)
+
+    async def on_start(self) -> None:
+        while True:
+            if not self.successors:
+                await self.join()
+            await self.me.sleep(self.period_s)
+            await self.stabilize()
+            await self.check_predecessor()
+            await self.fix_finger()
+
+    async def join(self) -> None:
+        if successor := await self.find_successor(self.identifier, self.contact):
+            self.successors = [successor]
+
+    async def stabilize(self) -> None:
+        """Follow the first successor that replies, or the closest node that has joined in between."""
+        for successor in list(self.successors):
+            if pointers := await self.call(successor, GetPointers()):
+                break
+        else:
+            return
+        while pointers.predecessor and self.distance_to(pointers.predecessor) < self.distance_to(successor):
+            closer = await self.call(pointers.predecessor, GetPointers())
+            if closer is None:
+                break
+            successor = pointers.predecessor
+            pointers = closer
+        self.successors = self.up_to_this_node([successor, *pointers.successors])[: self.successors_max]
+        self.me.send(successor, Notify())
+
+    def up_to_this_node(self, nodes: Iterable[str]) -> list[str]:
+        """Return the first nodes that are in clockwise order. In a small ring, a list would go round again."""
+        ordered: list[str] = []
+        for node in nodes:
+            if ordered and self.distance_to(node) <= self.distance_to(ordered[-1]):
+                break
+            ordered.append(node)
+        return ordered
+
+    def on_message(self, sender: str, message: Notify) -> None:
+        if self.predecessor in (None, self.me.name) or (
+            sender != self.me.name and self.distance_to(sender) > self.distance_to(str(self.predecessor))
+        ):
+            self.predecessor = sender
+
+    async def check_predecessor(self) -> None:
+        checked = self.predecessor
+        if checked is not None and await self.call(checked, GetPointers()) is None and self.predecessor == checked:
+            self.predecessor = None
+
+    async def fix_finger(self) -> None:
+        """Renew one finger, from the farthest to the nearest. All fingers below the successor's are equal to it."""
+        bit = self.next_finger
+        finger = await self.find_successor((self.identifier + 2**bit) % IDENTIFIERS, self.me.name)
+        if finger is None:
+            return
+        self.fingers[bit] = finger
+        self.next_finger = IDENTIFIER_BITS - 1 if finger == self.successors[0] or bit == 0 else bit - 1
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """A correct ring of four nodes, in which two nodes look up the hash of every node."""
+        names = ["n1", "n2", "n3", "n4"]
+        lookups = [("lookup", name) for name in names]
+        protocol = gs.role(cls, successors=1, is_joined=True)
+        ask = dict.fromkeys(names[:2], lookups)
+        return gs.Specification(protocol, names, ask=ask, timers=0, check=gs.check.replied(each_node_owns_its_name))
+
+
+def each_node_owns_its_name(history: Iterable[Any]) -> bool:
+    return all(operation.result == operation.argument[0] for operation in history if operation.known)

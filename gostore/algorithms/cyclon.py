@@ -1,0 +1,126 @@
+"""Cyclon: each node keeps a small, ever-changing random sample of the other nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+import gostore as gs
+from gostore.algorithms.overlays import check_size, contact_of
+from gostore.algorithms.parameters import check_seconds
+
+
+@dataclass(frozen=True)
+class Shuffle:
+    """Offers some entries of the sender's view, each with its age, and a new entry for the sender itself."""
+
+    entries: dict[str, int]
+
+
+@dataclass(frozen=True)
+class ShuffleReply:
+    """The entries that the receiver of a shuffle gives in return."""
+
+    entries: dict[str, int]
+
+
+@gs.assumes(channels="lossy", topology="complete", faults="crash-stop")
+class Cyclon:
+    """A peer sampling service: the nodes' partial views form an overlay that resembles a random graph.
+
+    In each period, a node swaps some entries with the node of its oldest entry, which it removes. An entry of a crashed
+    node only grows older, so it is soon removed and never renewed. ``view`` maps each known node to the entry's age.
+    The request ``sample`` returns a random node of the view.
+
+    Assumptions: any node can send to any node that it knows; the contact runs until the others have shuffled once.
+
+    Guarantee: with high probability, the running nodes stay connected, and their views forget the crashed ones.
+
+    Cost: 2 messages for each node and period.
+
+    Left out: the join by random walks. A node begins with only the contact in its view, and shuffling spreads it.
+
+    Source: Voulgaris, Gavidia and van Steen, "CYCLON: inexpensive membership management for unstructured P2P overlays",
+    Journal of Network and Systems Management 13(2), 2005, section 2.2.
+
+    Args:
+        view_size: The most entries of a view.
+        shuffle_length: The most entries that a shuffle exchanges.
+        period_s: The time between two shuffles of a node.
+        contact: The name of the node that all others know at first. The default is the first node.
+    """
+
+    def __init__(
+        self, me: gs.Me, view_size: int = 8, shuffle_length: int = 4, period_s: float = 0.2, contact: str | None = None
+    ) -> None:
+        self.me = me
+        self.view_size = check_size("view_size", view_size)
+        self.shuffle_length = check_size("shuffle_length", shuffle_length)
+        self.period_s = check_seconds("period_s", period_s)
+        self.contact = contact_of(me, contact)
+        self.view: dict[str, int] = {}
+        self.offered: list[str] = []  # in this node's latest shuffle
+
+    def on_start(self) -> None:
+        self.me.timer("shuffle", self.period_s)
+
+    def on_timer(self, name: str) -> None:
+        self.me.timer("shuffle", self.period_s)
+        if not self.view:
+            self.merge({self.contact: 0}, replaceable=[])
+        if self.view:
+            self.shuffle()
+
+    def shuffle(self) -> None:
+        self.view = {node: age + 1 for node, age in self.view.items()}
+        oldest = max(self.view, key=self.view.__getitem__)
+        del self.view[oldest]
+        entries = self.random_entries(self.shuffle_length - 1)
+        self.offered = list(entries)
+        self.me.send(oldest, Shuffle(entries | {self.me.name: 0}))
+
+    def random_entries(self, count: int) -> dict[str, int]:
+        nodes = self.me.random.sample(list(self.view), min(count, len(self.view)))
+        return {node: self.view[node] for node in nodes}
+
+    def on_message(self, sender: str, message: Shuffle | ShuffleReply) -> None:
+        if isinstance(message, Shuffle):
+            entries = self.random_entries(self.shuffle_length)
+            self.me.send(sender, ShuffleReply(entries))
+            self.merge(message.entries, replaceable=list(entries))
+        else:
+            self.merge(message.entries, replaceable=self.offered)
+            # The sender has answered, so its entry may return if there is room. In a small group, the views would
+            # otherwise run empty.
+            self.merge({sender: 0}, replaceable=[])
+
+    def accepts(self, node: str) -> bool:
+        return node != self.me.name and node not in self.view
+
+    def merge(self, entries: dict[str, int], replaceable: list[str]) -> None:
+        """Add entries to the view: first into its free places, then in place of the entries that were sent away."""
+        replaceable = [node for node in replaceable if node in self.view]
+        for node, age in entries.items():
+            if not self.accepts(node):
+                continue
+            if len(self.view) == self.view_size and replaceable:
+                del self.view[replaceable.pop()]
+            if len(self.view) < self.view_size:
+                self.view[node] = age
+
+    def on_request(self, request: gs.Request) -> None:
+        if request.kind != "sample":
+            request.fail("expected sample")
+        elif not self.view:
+            request.fail("the view is still empty")
+        else:
+            request.reply(self.me.random.choice(list(self.view)))
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Three nodes, each of which shuffles once."""
+        return gs.Specification(gs.role(cls, view_size=2), 3, timers=1, always=views_are_well_formed)
+
+
+def views_are_well_formed(nodes: Mapping[str, Cyclon]) -> bool:
+    return all(name not in node.view and len(node.view) <= node.view_size for name, node in nodes.items())

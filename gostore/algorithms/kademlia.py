@@ -1,0 +1,224 @@
+"""Kademlia: a hash table whose nodes learn their routes from the messages that they receive."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.overlays import IDENTIFIER_BITS, check_size, contact_of, identifier_of
+from gostore.algorithms.parameters import check_seconds
+
+
+@dataclass(frozen=True)
+class Find:
+    """Asks for the closest nodes to ``target`` that the receiver knows, and for the value if it stores one."""
+
+    lookup: int
+    target: int
+
+
+@dataclass(frozen=True)
+class Found:
+    """The reply to :class:`Find`. ``values`` holds the stored value, or nothing."""
+
+    lookup: int
+    nodes: list[str]
+    values: list[Any]
+
+
+@dataclass(frozen=True)
+class Store:
+    """Asks the receiver to store a value."""
+
+    target: int
+    value: Any
+
+
+@dataclass
+class Lookup:
+    """A search for the closest nodes to ``target``. ``request`` is None if it only refreshes a bucket."""
+
+    target: int
+    request: gs.Request | None
+    candidates: set[str]
+    asked: set[str] = field(default_factory=set)
+    waiting: set[str] = field(default_factory=set)
+    silent: set[str] = field(default_factory=set)
+
+
+@gs.assumes(channels="reliable", topology="complete", faults="crash-stop")
+class Kademlia:
+    """A distributed hash table in which the distance between two identifiers is their exclusive or.
+
+    Bucket i holds up to k nodes at a distance from 2^i to 2^(i+1). A lookup asks the closest nodes that it knows for
+    closer ones, ``alpha`` at a time, until the k closest have all replied. The requests are ``lookup(key)``, which
+    replies with these nodes, ``put(key, value)``, which sends them the value, and ``get(key)``.
+
+    Assumptions: a reply arrives within ``timeout_s``; the contact runs until the others have joined; a key is put once.
+
+    Guarantee: once the buckets are fresh, a lookup finds the k closest running nodes with high probability. A value is
+    found while one of the nodes that store it is among them.
+
+    Cost: O(log n) steps for a lookup, and k messages more to store a value.
+
+    Left out: republishing, caching and expiry of values. A full bucket pings nobody: a node leaves it when it fails to
+    reply to a lookup, which keeps the paper's preference for old contacts.
+
+    Source: Maymounkov and Mazières, "Kademlia: a peer-to-peer information system based on the XOR metric", IPTPS 2002.
+
+    Args:
+        k: The size of a bucket, and the number of replicas of a value.
+        alpha: The number of nodes that a lookup asks at the same time.
+        period_s: The time between two refreshes of a bucket.
+        timeout_s: How long a node waits for a reply before it takes the other node for crashed.
+        contact: The name of the node through which the others join. The default is the first node.
+        is_joined: Whether the nodes begin with full buckets, instead of joining.
+    """
+
+    def __init__(
+        self,
+        me: gs.Me,
+        k: int = 20,
+        alpha: int = 3,
+        period_s: float = 1.0,
+        timeout_s: float = 0.5,
+        contact: str | None = None,
+        is_joined: bool = False,
+    ) -> None:
+        self.me = me
+        self.k = check_size("k", k)
+        self.alpha = check_size("alpha", alpha)
+        self.period_s = check_seconds("period_s", period_s)
+        self.timeout_s = check_seconds("timeout_s", timeout_s)
+        self.contact = contact_of(me, contact)
+        self.identifier = identifier_of(me.name)
+        self.buckets: dict[int, list[str]] = {}
+        self.values: dict[int, Any] = {}
+        self.lookups: dict[int, Lookup] = {}
+        self.count = 0
+        self.next_bucket = IDENTIFIER_BITS  # one beyond the farthest bucket stands for the node's own identifier
+        if is_joined:
+            for node in me.peers:
+                self.remember(node)
+
+    # The routing table (section 2.2)
+
+    def bucket_of(self, node: str) -> list[str]:
+        return self.buckets.setdefault((self.identifier ^ identifier_of(node)).bit_length() - 1, [])
+
+    def remember(self, node: str) -> None:
+        if node != self.me.name and node not in self.bucket_of(node) and len(self.bucket_of(node)) < self.k:
+            self.bucket_of(node).append(node)
+
+    def closest(self, nodes: Iterable[str], target: int) -> list[str]:
+        """Return the k of these nodes that are closest to ``target``, the closest first."""
+        return sorted(nodes, key=lambda node: identifier_of(node) ^ target)[: self.k]
+
+    def known_nodes(self) -> list[str]:
+        return [node for bucket in self.buckets.values() for node in bucket]
+
+    # Lookups (section 2.3)
+
+    def begin_lookup(self, target: int, request: gs.Request | None = None) -> None:
+        self.count += 1
+        # This node is a candidate like the others, and asks itself by a message.
+        self.lookups[self.count] = Lookup(target, request, {self.me.name, *self.known_nodes()})
+        self.continue_lookup(self.count)
+
+    def continue_lookup(self, number: int) -> None:
+        lookup = self.lookups[number]
+        closest = self.closest(lookup.candidates - lookup.silent, lookup.target)
+        for node in closest:
+            if node not in lookup.asked and len(lookup.waiting) < self.alpha:
+                lookup.asked.add(node)
+                lookup.waiting.add(node)
+                self.me.send(node, Find(number, lookup.target))
+                self.me.timer((number, node), self.timeout_s)
+        if self.is_finished(lookup):
+            self.finish(number, closest)
+
+    def is_finished(self, lookup: Lookup) -> bool:
+        return not lookup.waiting
+
+    def finish(self, number: int, closest: list[str], value: Any = None) -> None:
+        lookup = self.lookups.pop(number)
+        for node in sorted(lookup.waiting):
+            self.me.cancel((number, node))
+        if lookup.request is None:
+            return
+        if lookup.request.kind == "put":
+            for node in closest:
+                self.me.send(node, Store(lookup.target, lookup.request.args[1]))
+        lookup.request.reply(value if lookup.request.kind == "get" else closest)
+
+    def on_message(self, sender: str, message: Find | Found | Store) -> None:
+        self.remember(sender)
+        match message:
+            case Find(number, target):
+                values = [self.values[target]] if target in self.values else []
+                self.me.send(sender, Found(number, self.closest(self.known_nodes(), target), values))
+            case Found(number) if number in self.lookups:
+                self.on_found(sender, message)
+            case Store(target, value):
+                self.values[target] = value
+
+    def on_found(self, sender: str, found: Found) -> None:
+        lookup = self.lookups[found.lookup]
+        lookup.waiting.discard(sender)
+        self.me.cancel((found.lookup, sender))
+        if found.values and lookup.request is not None and lookup.request.kind == "get":
+            self.finish(found.lookup, [], found.values[0])
+        else:
+            lookup.candidates.update(found.nodes)
+            self.continue_lookup(found.lookup)
+
+    def on_silence(self, number: int, node: str) -> None:
+        if node != self.me.name and node in self.bucket_of(node):
+            self.bucket_of(node).remove(node)
+        self.lookups[number].waiting.remove(node)
+        self.lookups[number].silent.add(node)
+        self.continue_lookup(number)
+
+    def on_request(self, request: gs.Request) -> None:
+        match request.kind, *request.args:
+            case ("lookup" | "get", key) | ("put", key, _):
+                self.begin_lookup(identifier_of(key), request)
+            case _:
+                request.fail("expected lookup(key), get(key) or put(key, value)")
+
+    # Joining and refreshing (section 2.3)
+
+    def on_start(self) -> None:
+        self.me.timer("refresh", self.period_s if self.buckets else 0)
+
+    def on_timer(self, name: Hashable) -> None:
+        match name:
+            case (int(number), str(node)):
+                self.on_silence(number, node)
+            case "refresh":
+                self.me.timer("refresh", self.period_s)
+                self.refresh()
+
+    def refresh(self) -> None:
+        """Look up this node's own identifier, and in the following periods one in each bucket that can have nodes."""
+        if not self.known_nodes():
+            self.remember(self.contact)
+        if self.next_bucket < min(self.buckets, default=IDENTIFIER_BITS):
+            self.next_bucket = IDENTIFIER_BITS
+        offset = 0 if self.next_bucket == IDENTIFIER_BITS else 2**self.next_bucket
+        self.next_bucket -= 1
+        self.begin_lookup(self.identifier ^ offset)
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Five nodes with buckets of one node, in which n1 looks up the hash of every node."""
+        names = ["n1", "n2", "n3", "n4", "n5"]
+        ask = {"n1": [("lookup", name) for name in names]}
+        protocol = gs.role(cls, k=1, is_joined=True)
+        return gs.Specification(protocol, names, ask=ask, timers=0, check=gs.check.replied(each_node_is_found))
+
+
+def each_node_is_found(history: Iterable[Any]) -> bool:
+    return all(operation.result == list(operation.argument) for operation in history if operation.known)

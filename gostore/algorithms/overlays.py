@@ -1,0 +1,36 @@
+"""What the overlay networks share: the node through which they join, and the identifiers of hash tables."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Final
+
+import gostore as gs
+
+IDENTIFIER_BITS: Final = 160
+IDENTIFIERS: Final = 2**IDENTIFIER_BITS
+
+
+def identifier_of(key: object) -> int:
+    """Return the SHA-1 hash of a key's text, or of a node's name, as a number of 160 bits."""
+    return int.from_bytes(hashlib.sha1(str(key).encode(), usedforsecurity=False).digest())
+
+
+def contact_of(me: gs.Me, contact: str | None) -> str:
+    """Return the name of the node through which the others join. None stands for the first node.
+
+    Raises:
+        ValueError: If no node has the name ``contact``.
+    """
+    if contact is None:
+        return me.nodes()[0]
+    if contact != me.name and contact not in me.peers:
+        raise ValueError(f"contact = {contact!r}: expected the name of a node")
+    return contact
+
+
+def check_size(name: str, size: int, least: int = 1) -> int:
+    """Return the parameter ``size``. Raises ``ValueError`` unless it is a whole number of at least ``least``."""
+    if not isinstance(size, int) or size < least:
+        raise ValueError(f"{name} = {size!r}: expected a whole number of at least {least}")
+    return size

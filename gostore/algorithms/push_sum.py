@@ -1,0 +1,95 @@
+"""Push-sum: every node learns the average of all nodes' values by gossip."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import gostore as gs
+from gostore.algorithms.parameters import check_seconds
+
+
+@dataclass(frozen=True)
+class Share:
+    """A part of the sum of all values, and the part of the total weight that goes with it."""
+
+    total: float
+    weight: float
+
+
+@gs.assumes(channels="reliable", topology="connected", faults="none")
+class PushSum:
+    """Estimates the average of the nodes' values, although no node knows how many nodes there are.
+
+    Each node holds a share, at first its value with the weight 1. In each period, it sends half of its share to a
+    random neighbour. The sums of all totals and of all weights never change, which the paper calls mass conservation.
+    A node's value is its attribute ``value`` in the graph, or else the parameter. The request ``estimate`` returns the
+    estimate, and ``add(amount)`` changes the node's value.
+
+    Assumptions: a connected graph; reliable channels, because a lost message loses mass; no crashes.
+
+    Guarantee: every node's ``estimate`` converges to the average.
+
+    Cost: one message for each node and period. On a complete graph, the error shrinks by a constant factor per period.
+
+    Left out: sums, counts and quantiles, which differ in the initial shares; a rule for when to stop.
+
+    Source: Kempe, Dobra and Gehrke, "Gossip-based computation of aggregate information", FOCS 2003, algorithm 1.
+
+    Args:
+        value: The value of a node that has none in the graph.
+        period_s: The time between two messages of a node.
+    """
+
+    def __init__(self, me: gs.Me, value: float = 0.0, period_s: float = 0.1) -> None:
+        self.me = me
+        self.period_s = check_seconds("period_s", period_s)
+        self.total = float(me.data.get("value", value))
+        self.weight = 1.0
+
+    @property
+    def estimate(self) -> float:
+        """This node's estimate of the average."""
+        return self.total / self.weight
+
+    def on_start(self) -> None:
+        self.me.timer("push", self.period_s)
+
+    def on_timer(self, name: str) -> None:
+        self.me.timer("push", self.period_s)
+        if self.me.peers:
+            self.me.send(self.me.random.choice(self.me.peers), self.split())
+
+    def split(self) -> Share:
+        """Keep half of this node's share, and return the other half."""
+        self.total /= 2
+        self.weight /= 2
+        return Share(self.total, self.weight)
+
+    def on_message(self, sender: str, share: Share) -> None:
+        self.total += share.total
+        self.weight += share.weight
+
+    def on_request(self, request: gs.Request) -> None:
+        match request.kind, *request.args:
+            case ("estimate",):
+                request.reply(self.estimate)
+            case "add", int(amount) | float(amount):
+                self.total += amount
+                request.reply()
+            case _:
+                request.fail("expected estimate() or add(number)")
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Three nodes with the value 1, each of which pushes once."""
+        return gs.Specification(gs.role(cls, value=1.0), 3, timers=1, always=mass_is_conserved)
+
+
+def mass_is_conserved(nodes: Mapping[str, PushSum], in_flight: Sequence[Any]) -> bool:
+    shares = [*nodes.values(), *(share for _, _, share in in_flight)]
+    total = sum(share.total for share in shares)
+    weight = sum(share.weight for share in shares)
+    return math.isclose(total, len(nodes)) and math.isclose(weight, len(nodes))
