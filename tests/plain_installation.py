@@ -121,9 +121,7 @@ def install(place):
 def problems_of(commands):
     for command in filter(None, commands.splitlines()):
         words = ["gostore", *shlex.split(command)]
-        done = subprocess.run(
-            words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
-        )
+        done = subprocess.run(words, input="", capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
         output = done.stdout + done.stderr
         if "Traceback" in output or (done.returncode and "pip install" not in output):
             yield f"gostore {command} has ended with {done.returncode}:\n{output[-1000:]}"

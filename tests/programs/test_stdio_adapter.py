@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 import sys
 from pathlib import Path
 
@@ -60,3 +61,12 @@ def test_a_class_finds_the_services(tmp_path: Path) -> None:
     result = gs.workload("g-counter", command, nodes=1, seconds=2, rate=5)
     assert result.metrics["ok"] > 0
     assert "no such node" not in str(result)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems can watch the null device")
+def test_an_input_that_cannot_be_watched_is_refused(tmp_path):
+    (tmp_path / "node.py").write_text(CLASS)
+    command = [sys.executable, "-m", "gostore.cli", "node", "--stdio", f"{tmp_path}/node.py:Node"]
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode != 0
+    assert "reads from a pipe" in done.stderr

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import queue
+import selectors
 import subprocess
 import sys
 import threading
@@ -38,14 +39,27 @@ async def connect_pipes(process: subprocess.Popen[bytes], line_size_bytes_max: i
 
 
 async def connect_input(line_size_bytes_max: int) -> asyncio.StreamReader:
-    """Return a reader for this process's standard input. On POSIX systems, raises ``ValueError`` if that is a file."""
+    """Return a reader for this process's standard input.
+
+    On POSIX systems, raises ``ValueError`` if the input is a file or a device that the event loop cannot watch.
+    """
     loop, reader = asyncio.get_running_loop(), asyncio.StreamReader(limit=line_size_bytes_max)
     if WINDOWS:
         pipe = open(sys.stdin.fileno(), "rb", buffering=0, closefd=False)  # noqa: ASYNC230, SIM115 - the thread closes it
         threading.Thread(target=_copy_output, args=(pipe, loop, reader), daemon=True).start()
     else:
+        _check_watchable(sys.stdin.fileno())
         await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
     return reader
+
+
+def _check_watchable(descriptor: int) -> None:
+    """asyncio accepts every character device, and then waits for ever if the selector refuses it, as /dev/null."""
+    with selectors.DefaultSelector() as selector:
+        try:
+            selector.register(descriptor, selectors.EVENT_READ)
+        except OSError as error:
+            raise ValueError(f"the input cannot be watched: {error}") from None
 
 
 def _copy_output(pipe: IO[bytes], loop: asyncio.AbstractEventLoop, reader: asyncio.StreamReader) -> None:
