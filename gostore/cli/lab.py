@@ -173,7 +173,7 @@ def lab_wheel(target: Path, folder: str | None, exercises: tuple[str, ...]) -> N
     from gostore import materials
     from gostore.lab.handout import omitted_files
     from gostore.lab.labs import find_labs, labs_folder
-    from gostore.lab.omitted_entries import omitted_entries, omitted_modules
+    from gostore.lab.library.omitted_entries import omitted_entries, omitted_modules
     from gostore.lab.student_wheel import write_student_wheel
 
     own = find_labs(labs_folder(folder)) if folder else []

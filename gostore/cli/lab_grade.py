@@ -25,8 +25,8 @@ from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.system.process.command_line import split_command
 
 if TYPE_CHECKING:
+    from gostore.lab.gradebook.student_records import ClassRecords, Row, StudentRecord, Submitter
     from gostore.lab.labs import Lab
-    from gostore.lab.student_records import ClassRecords, Row, StudentRecord, Submitter
 
 NAMES_MAX: Final = 10
 """The maximum number of files that a warning lists by name."""
@@ -100,10 +100,10 @@ def lab_grade(
     a failure or Ctrl-C, the output files contain only the submissions that were graded.
     """
     from gostore.lab import reports
+    from gostore.lab.gradebook.student_records import ClassRecords, Submitter
     from gostore.lab.grading.break_it import schedules_lab
     from gostore.lab.labs import find_lab
     from gostore.lab.lms.submitter_identity import read_secret, seed_of
-    from gostore.lab.student_records import ClassRecords, Submitter
 
     entry = find_lab(folder, name)
     if schedules:
@@ -158,9 +158,9 @@ def _find_submitters(
 
     A student without a notebook or Python file is included too, so that the table says what was handed in.
     """
+    from gostore.lab.gradebook.student_records import Submitter
     from gostore.lab.lms.submission_folders import left_out, submissions_in
     from gostore.lab.lms.submitter_identity import matched_student, student_of, student_pattern, submitter_key
-    from gostore.lab.student_records import Submitter
 
     pattern = None if pattern_text is None else student_pattern(pattern_text)
     files = submissions_in(paths, entry.name)
@@ -179,7 +179,7 @@ def _find_submitters(
 
 def _is_earlier_output(file: Path) -> bool:
     """Return whether this command has written ``file``, as it has if an instructor keeps the table in the folder."""
-    from gostore.lab.feedback_pages import FEEDBACK_PAGE
+    from gostore.lab.gradebook.feedback_pages import FEEDBACK_PAGE
     from gostore.lab.reports import GRADE_TABLE, JUNIT_REPORT
     from gostore.system.files.output_files import is_of_kind
 
@@ -197,7 +197,7 @@ class _ResultWriter:
     """
 
     def __init__(self, entry: Lab, records: ClassRecords, outputs: _Outputs) -> None:
-        from gostore.lab.feedback_pages import FeedbackFolder
+        from gostore.lab.gradebook.feedback_pages import FeedbackFolder
         from gostore.lab.lms.moodle import read_moodle
         from gostore.lab.lms.nbgrader_gradebook import open_gradebook
         from gostore.lab.reports import GRADE_TABLE, GRADESCOPE_RESULTS, JUNIT_REPORT

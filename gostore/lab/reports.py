@@ -17,12 +17,12 @@ from xml.etree import ElementTree
 from gostore.core.errors import GoStoreError, NotFound, NotSupported
 from gostore.core.glossary import pointer
 from gostore.lab.errors import NO_GRADE, GraderError, GraderUnavailable
+from gostore.lab.gradebook.student_records import Row as Row  # noqa: PLC0414
+from gostore.lab.gradebook.student_records import StudentRecord
 from gostore.lab.grading.grader import grade, zero_grade
 from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import SCHEDULES, Lab, load_lab
 from gostore.lab.results import GradedCheck
-from gostore.lab.student_records import Row as Row  # noqa: PLC0414
-from gostore.lab.student_records import StudentRecord
 from gostore.lab.submissions import extract_class_source, read_submission
 from gostore.system.files.output_files import FileKind, open_output, write_output
 from gostore.system.process_pool import LostJob, Pool

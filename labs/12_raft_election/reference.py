@@ -37,7 +37,7 @@ class Heartbeat(NamedTuple):
 
 
 class Leader:
-    term = property(lambda self: self.current_term)  # its former name, for scripts that inspect the nodes
+    term = property(lambda self: self.current_term)  # a short name, for scripts that inspect the nodes
 
     def __init__(self, me):
         self.me = me

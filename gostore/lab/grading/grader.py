@@ -24,7 +24,7 @@ from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.grading import attribution
 from gostore.lab.grading.break_it import SEED, ScheduleSubject
 from gostore.lab.labs import SCHEDULES, Lab
-from gostore.lab.library_use import copied_entries, refuse_library_use
+from gostore.lab.library.library_use import copied_entries, refuse_library_use
 from gostore.lab.restart_losses import describe_losses, has_restarts
 from gostore.lab.results import NOT_RUN, ON_A_COMPUTER, Grade, GradedCheck
 from gostore.lab.sandbox.reply_decoding import StudentError

@@ -30,7 +30,7 @@ from gostore.core.errors import NotSupported
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.model.copying.frame_state import FRAME_OWNERS, values_in
 from gostore.explore.model.fixed_random import FixedRandom
-from gostore.lab.library_use import close_library
+from gostore.lab.library.library_use import close_library
 from gostore.lab.sandbox import generated_code, library_stand_ins
 from gostore.lab.sandbox.confine import confine
 from gostore.lab.sandbox.remote_search import SearchHost, generator_of

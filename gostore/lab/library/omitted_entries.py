@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import NoReturn
 
 from gostore import algorithms
-from gostore.lab.library_use import FOLDER, entries_by_module
+from gostore.lab.library.library_use import FOLDER, entries_by_module
 from gostore.system.cell_notices import CellNotice, raise_notice
 from gostore.usercode.imported_code import imported_code
 from gostore.usercode.protocol_code import LIBRARY
@@ -32,8 +32,8 @@ def omitted_modules(entries: Iterable[str]) -> list[str]:
 
 def omitted_entries(modules: Iterable[str]) -> list[str]:
     """Return the entries that these modules define."""
-    entries = entries_by_module()
-    return [entries[module] for module in modules if module in entries]
+    omitted = set(modules)
+    return [entry for entry, module in algorithms.MODULES.items() if module in omitted]
 
 
 def replaced_files(modules: list[str]) -> dict[str, bytes]:

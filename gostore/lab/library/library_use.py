@@ -1,4 +1,4 @@
-"""Keeps labs exercises although the library has their answers: finds the entries that a submission uses or copies.
+"""Finds the entries of the library that a submission uses or copies.
 
 A submission may use only the entries that its lab lists under ``may_use``. The grader refuses any other entry that the
 source names, and the sandbox imports none that the source does not name (:func:`close_library`).
@@ -33,8 +33,8 @@ Shape = tuple[str, ...]
 
 
 def entries_by_module() -> dict[str, str]:
-    """Map the name of each module of the library that has an entry, such as ``raft``, to that entry."""
-    return {module: entry for entry, module in algorithms.MODULES.items()}
+    """Map the name of each module of the library that has an entry, such as ``raft``, to its first entry."""
+    return {module: entry for entry, module in reversed(algorithms.MODULES.items())}
 
 
 def refuse_library_use(source: str, may_use: Sequence[str], class_name: str) -> None:

@@ -9,10 +9,10 @@ from html import escape
 from pathlib import Path
 from typing import Final
 
+from gostore.lab.gradebook.student_records import StudentRecord, Submitter
 from gostore.lab.labs import Lab
 from gostore.lab.reports import feedback, glossary_pointer
 from gostore.lab.results import GradedCheck
-from gostore.lab.student_records import StudentRecord, Submitter
 from gostore.system.files.output_files import FileKind, check_kind, open_output
 
 NAME_BYTES_MAX: Final = 100

@@ -1,0 +1,1 @@
+"""Keeps labs exercises although ``gs.algorithms`` has their answers."""

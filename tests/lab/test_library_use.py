@@ -1,0 +1,103 @@
+"""Labs stay exercises although the library has their answers."""
+
+import dataclasses
+import subprocess
+import sys
+import zipfile
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+import gostore as gs
+from gostore.cli import main
+from gostore.core.errors import BadRequest
+from gostore.lab import grade, load_lab
+from gostore.lab.known_bugs import solutions_of
+from gostore.lab.labs import find_labs
+from gostore.lab.library.library_use import FOLDER, copied_entries, refuse_library_use
+
+LABS = Path(__file__).parents[2] / "labs"
+
+USES = [
+    "import gostore as gs\nclass Lock(gs.algorithms.RicartAgrawala): pass",
+    "from gostore.algorithms import RicartAgrawala as Base\nclass Lock(Base): pass",
+    "from gostore.algorithms.ricart_agrawala import *\nclass Lock(RicartAgrawala): pass",
+    "from gostore import algorithms as a\nclass Lock:\n    def on_start(self):\n        self.me.use(a.RicartAgrawala)",
+    "class Lock:\n    def on_start(self):\n        from gostore.algorithms.ricart_agrawala import RicartAgrawala",
+]
+
+
+@pytest.fixture(scope="module")
+def lock_lab():
+    return load_lab(LABS, "07")
+
+
+def graded(lab, folder, source):
+    (folder / "answer.py").write_text(source.replace("class Lock", f"class {lab.class_name}"), encoding="utf-8")
+    words = ["lab", "grade", "07", str(folder / "answer.py"), "--seeds", "1", "--jobs", "1"]
+    return CliRunner().invoke(main, words)
+
+
+@pytest.mark.parametrize("source", USES)
+def test_an_answer_from_the_library_is_refused(lock_lab, tmp_path, source):
+    result = graded(lock_lab, tmp_path, source)
+    assert result.exit_code != 0
+    assert "gs.algorithms.RicartAgrawala, but a lab is an exercise" in result.output
+
+
+@pytest.mark.processes
+def test_an_entry_whose_name_is_computed_cannot_be_imported(lock_lab, tmp_path):
+    source = "import gostore as gs\nclass Lock(getattr(gs.algorithms, 'Ricart' + 'Agrawala')): pass"
+    result = graded(lock_lab, tmp_path, source)
+    assert result.exit_code != 0
+    assert "a lab is an exercise" in result.output
+
+
+def test_a_lab_may_allow_an_entry_with_the_layers_below_it():
+    source = "import gostore as gs\nclass Chat(gs.algorithms.{}): pass"
+    for entry in ("BestEffortBroadcast", "PerfectLinks"):
+        refuse_library_use(source.format(entry), ["BestEffortBroadcast"], "Chat")
+    with pytest.raises(BadRequest, match="allows only BestEffortBroadcast"):
+        refuse_library_use(source.format("CausalBroadcast"), ["BestEffortBroadcast"], "Chat")
+
+
+@pytest.mark.processes
+def test_an_allowed_entry_runs_in_the_sandbox(lock_lab):
+    lab = dataclasses.replace(lock_lab, may_use=("RicartAgrawala",))
+    source = f"import gostore as gs\nclass {lab.class_name}(gs.algorithms.RicartAgrawala): pass"
+    assert grade(lab, source, seeds=1, only=[lab.checks[0].name]).checks[0].message == ""
+
+
+def test_a_renamed_copy_is_named():
+    copy = (FOLDER / "paxos.py").read_text(encoding="utf-8").replace("ballot", "number").replace("Paxos", "Mine")
+    assert copied_entries(copy) == ["Paxos"]
+
+
+def test_no_solution_of_a_lab_counts_as_a_copy_and_each_named_answer_exists():
+    for lab in find_labs(LABS):
+        assert set(lab.solved_by) <= set(gs.algorithms.__all__)
+        assert [name for name, source in solutions_of(lab).items() if copied_entries(source)] == []
+
+
+@pytest.mark.processes
+def test_a_wheel_can_omit_an_answer_and_what_builds_on_it(tmp_path):
+    result = CliRunner().invoke(main, ["lab", "wheel", "--to", str(tmp_path), "--without-answers", "17"])
+    assert "TotalOrderBroadcast" in result.output
+    with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as wheel:
+        assert b"class Paxos" not in wheel.read("gostore/algorithms/paxos.py")
+        wheel.extractall(tmp_path / "installed")
+    program = """
+import gostore as gs
+from IPython.core.interactiveshell import InteractiveShell
+assert "installed" in gs.__file__
+print([getattr(gs.algorithms, name) for name in gs.algorithms.__all__ if name == "Echo" or "Paxos" in name])
+InteractiveShell.instance().run_cell("import gostore as gs; gs.algorithms.TotalOrderBroadcast")
+"""
+    done = subprocess.run(
+        [sys.executable, "-c", program], cwd=tmp_path / "installed", capture_output=True, text=True, check=True
+    )
+    output = done.stdout + done.stderr
+    assert "[<class 'gostore.algorithms.echo.Echo'>]" in output
+    assert "is left out of this installation, because it solves a lab" in output
+    assert "Traceback" not in output
