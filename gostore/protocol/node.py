@@ -846,7 +846,7 @@ class Core:
     def save(self, data: bytes) -> None:
         """Issue a write of its own for a serialized value, or for serialized changes."""
         self._durable_state().apply(unpack_changes(data))
-        self._write(data)
+        self.issue_write(data)
 
     def change(self, changes: Changes) -> None:
         """Add changes of ``me.storage`` to the one write of the running callback."""
@@ -855,7 +855,7 @@ class Core:
         if self._open_write is None:
             # The write takes its place now, so that the messages that follow wait for it. It is filled in later.
             actions = self._waiting if self.is_writing else self.actions
-            self._write(b"")
+            self.issue_write(b"")
             self._open_write = _OpenWrite({}, actions, len(actions) - 1)
         self._open_write.changes.update(changes)
         self._durable_state().apply(changes)
@@ -867,7 +867,8 @@ class Core:
             actions[position] = Write(pack_changes(changes))
             self._open_write = None
 
-    def _write(self, data: bytes) -> None:
+    def issue_write(self, data: bytes) -> None:
+        """Start a write, or queue it behind the one in progress. Every change of the durable state comes here."""
         if self.is_writing:
             self.do_later(Write(data))
         else:

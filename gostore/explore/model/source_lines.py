@@ -29,7 +29,7 @@ class TracedEffect(NamedTuple):
 _ACTS: Final[dict[CodeType, str]] = {
     Me.send.__code__: "send",
     LayerMe.send.__code__: "send",
-    Core._write.__code__: "save",
+    Core.issue_write.__code__: "save",
     Request._answer.__code__: "reply",
     Me.deliver.__code__: "deliver",
 }
