@@ -11,9 +11,11 @@ import json
 import re
 from pathlib import Path
 
+import nbformat
 import pytest
 
 import gostore as gs
+from docs.pictures.notebooks import execute
 from gostore.client.objects import DbHandle
 from gostore.experiments.lessons import find, run_scenario
 from gostore.experiments.simulation import run_seed
@@ -34,6 +36,21 @@ def solutions(number):
     return "\n".join(text.partition("<summary>Solution")[2] for text in cells(number, "markdown")).strip()
 
 
+def code_of_solutions(number):
+    return re.findall(r"```python\n(.*?)```", solutions(number), re.DOTALL)
+
+
+def definitions(number):
+    """Return a notebook's imports, classes, functions and constants, without the experiments that it runs."""
+    sources = [re.sub(r"(?m)^%.*", "", cell) for cell in cells(number, "code")]
+    statements = [statement for source in sources for statement in ast.parse(source).body]
+    return "\n".join(
+        ast.unparse(one)
+        for one in statements
+        if isinstance(one, DEFINITIONS) or re.match(r"[A-Z]+ = ", ast.unparse(one))
+    )
+
+
 def in_event_loop(test):
     @functools.wraps(test)
     def run(notebook):
@@ -48,12 +65,7 @@ def notebook(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(tmp_path)
 
     def load(number, *changes):
-        statements = [statement for cell in cells(number, "code") for statement in ast.parse(cell).body]
-        text = "\n".join(
-            ast.unparse(one)
-            for one in statements
-            if isinstance(one, DEFINITIONS) or re.match(r"[A-Z]+ = ", ast.unparse(one))
-        )
+        text = definitions(number)
         for old, new in changes:
             assert old in text
             text = text.replace(old, new)
@@ -64,9 +76,32 @@ def notebook(tmp_path, monkeypatch):
     return load
 
 
+NUMBERS = sorted(file.name[:2] for file in NOTEBOOKS.glob("*.ipynb"))
+WITH_ASSERTIONS = [number for number in NUMBERS if any("assert " in block for block in code_of_solutions(number))]
+
+
+def test_every_notebook_with_exercises_has_solutions():
+    with_exercises = [number for number in NUMBERS if "## Exercise" in "".join(cells(number, "markdown"))]
+    assert [number for number in with_exercises if not solutions(number)] == []
+
+
 def test_every_notebook_with_solutions_has_tests_here():
-    solved = {file.name[:2] for file in NOTEBOOKS.glob("*.ipynb") if solutions(file.name[:2])}
-    assert solved == {name[5:7] for name in globals() if re.match(r"test_\d\d_", name)}
+    tested = {name[5:7] for name in globals() if re.match(r"test_\d\d_", name)}
+    assert {number for number in NUMBERS if solutions(number)} == tested | set(WITH_ASSERTIONS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", WITH_ASSERTIONS)
+def test_the_code_in_the_solutions_runs_when_it_is_pasted_into_the_notebook(number, tmp_path):
+    sources = [definitions(number), *code_of_solutions(number)]
+    book = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(source) for source in sources])
+    execute(book, str(tmp_path))
+
+
+def test_01_three_neighbours_on_the_ring_hold_all_replicas_of_some_chunks():
+    ring = gs.HashRing(dict.fromkeys(["n1", "n2", "n3", "n4", "n5"], 1.0), replicas=3, tokens_per_node=1)
+    order = [arc.owners[0] for arc in ring.arcs()]
+    assert [list(arc.owners) for arc in ring.arcs()] == [(order * 2)[first : first + 3] for first in range(5)]
 
 
 @pytest.fixture
@@ -86,7 +121,7 @@ def succeeds(cluster, node, function, path, **arguments):
     return True
 
 
-def test_01_two_dead_nodes_lose_no_file_but_make_some_unavailable(store):
+def test_09_two_dead_nodes_lose_no_file_but_make_some_unavailable(store):
     holders = [set(store.fs.stat_sync(path)["place"]["chunks"][0]["held"]) for path in PATHS]
     assert {len(nodes) for nodes in holders} == {3}
     for node in ("n2", "n3"):
@@ -98,7 +133,7 @@ def test_01_two_dead_nodes_lose_no_file_but_make_some_unavailable(store):
     assert [store.fs.read_sync(path, via="n1")[0] for path in PATHS] == list(range(len(PATHS)))
 
 
-def test_01_three_dead_nodes_stop_the_membership(store):
+def test_09_three_dead_nodes_stop_the_membership(store):
     epoch = store.snapshot_sync()["epoch"]
     for node in ("n1", "n2", "n3"):
         store.faults.kill_sync(node)
@@ -106,7 +141,7 @@ def test_01_three_dead_nodes_stop_the_membership(store):
     assert store.snapshot_sync()["epoch"] == epoch
 
 
-def test_01_each_shard_has_its_own_majority_in_a_partition(store):
+def test_09_each_shard_has_its_own_majority_in_a_partition(store):
     before = store.snapshot_sync()
     held = {node["name"]: set(node["shards_held"]) for node in before["nodes"]}
     assert held["n4"] & held["n5"]

@@ -43,7 +43,7 @@ def store_outputs(file: Path) -> None:
     except (OSError, ValueError, nbformat.ValidationError) as error:
         raise NotStored(f"it cannot be read as a notebook: {error}") from None
     with tempfile.TemporaryDirectory() as folder:
-        executed = _execute(copy.deepcopy(book), folder)
+        executed = execute(copy.deepcopy(book), folder)
     book.metadata.pop("widgets", None)
     for number, (cell, result) in enumerate(zip(book.cells, executed.cells, strict=True), 1):
         cell.metadata.pop("execution", None)
@@ -53,7 +53,8 @@ def store_outputs(file: Path) -> None:
     file.write_text(nbformat.writes(book) + "\n", encoding="utf-8", newline="\n")
 
 
-def _execute(book: nbformat.NotebookNode, folder: str) -> nbformat.NotebookNode:
+def execute(book: nbformat.NotebookNode, folder: str) -> nbformat.NotebookNode:
+    """Run a notebook with this Python in ``folder``. Raises :class:`NotStored` if a cell fails."""
     client = NotebookClient(
         book,
         kernel_name="python3",

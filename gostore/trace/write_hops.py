@@ -240,7 +240,7 @@ class _Narrator:
         node, leader, proposal = attempt.node, attempt.leader, attempt.proposal
         commit = self._events.result(proposal, "commit") if proposal else next(iter(attempt.at_leader("commit")), None)
         followers = [name for name in self._events.syncs(proposal) if name != leader] if proposal else []
-        what = "an intent, which protects the new chunks from garbage collection"
+        what = "a note that new chunks are coming, so that nobody deletes them as unused"
         if commit is None or commit.data["container"] != INTENTS:
             what = "a change that prepares the write"
         caption = f"{node} commits {what}, in {attempt.shard} (leader {leader})."

@@ -112,7 +112,7 @@ def test_the_first_page_is_a_running_store(tools: ModuleType, chromium: Any, cou
 def test_the_first_notebook_runs_in_simulation(tools: ModuleType, chromium: Any, course: str) -> None:
     set_window(chromium, 1280, 720)
     page = Notebook(tools, chromium, course, "01_first_cluster.ipynb")
-    page.run(page.code("gs.simulate(5)"))
+    page.run(page.code("gs.simulate(5,"))
     page.run(page.code("cluster.view(dock=True)"))
     view = Controls(tools, chromium, "course", jupyter_theme(tools, chromium))
     view.expect(".gs-to-beside", "Undock")

@@ -1,4 +1,4 @@
-"""The first notebook in a real JupyterLab, from top to bottom."""
+"""The first notebook and the one on files in a real JupyterLab, from top to bottom."""
 
 from __future__ import annotations
 
@@ -33,15 +33,46 @@ WATCHED = (".kill()", ".restart()", "faults.partition", "faults.heal", "view.fol
 """The calls whose effect the reader must see without scrolling."""
 
 
+def code_of(lab, name):
+    return [cell.source for cell in nbformat.read(lab.root / name, as_version=4).cells if cell.cell_type == "code"]
+
+
+def watch(tools, page, source):
+    """Check that the view shows the effect of a cell that has just run, and return the watched calls in that cell."""
+    assert page.errors() == [], source
+    calls = {call for call in WATCHED if call in source}
+    if calls:
+        assert page.script(IN_SIGHT), source
+    if kind := next((kind for kind in ("write", "rumour") if f"view.follow_{kind}" in source), None):
+        tools.wait_for("its steps", lambda: page.find(f".gs-walk[data-kind={kind}]:not([hidden])"))
+        tools.wait_for("arrows", lambda: page.find(".gs-arrow"))
+        assert page.script(IN_SIGHT), source
+    if "gs.predict" in source and "faults.partition" in source:
+        tools.wait_for(
+            "the answer to be hidden", lambda: tools.text(page, DOCK_STORY).startswith("Network partition. ")
+        )
+    return calls
+
+
+def test_the_notebook_on_files_shows_a_write_and_a_partition(tools, lab, chromium):
+    name = "09_files_under_failure.ipynb"
+    set_window(chromium, 1366, 768)
+    page = tools.Page(chromium, lab, name)
+    watched = set()
+    for index, source in enumerate(code_of(lab, name)):
+        page.run_to_end(index, 300)
+        watched |= watch(tools, page, source)
+    assert watched == {"faults.partition", "faults.heal", "view.follow_write"}
+    lab.end_kernel(lab.kernel_of(name))
+
+
 def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chromium: Any, tmp_path: Path) -> None:
-    notebook = nbformat.read(lab.root / NOTEBOOK, as_version=4)
-    sources = [cell.source for cell in notebook.cells if cell.cell_type == "code"]
     set_window(chromium, 1366, 768)
     watched = set()
     page = tools.Page(chromium, lab, NOTEBOOK)
     tools.errors_of(chromium)
     processes: list[psutil.Process] = []
-    for index, source in enumerate(sources):
+    for index, source in enumerate(code_of(lab, NOTEBOOK)):
         if ".kill()" in source:
             tools.wait_for("a ring of five", lambda: tools.owners(page) == ["n1", "n2", "n3", "n4", "n5"])
             processes = lab.processes_of(lab.kernel_of(NOTEBOOK))[1:]
@@ -57,24 +88,13 @@ def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chro
             tools.wait_for("a ring of five again", lambda: tools.owners(page) == ["n1", "n2", "n3", "n4", "n5"])
         else:
             page.run_to_end(index, 300)
-        assert page.errors() == [], f"cell {index}: {source}"
-        if calls := {call for call in WATCHED if call in source}:
-            watched |= calls
-            assert page.script(IN_SIGHT), f"cell {index}: {source}"
-        if kind := next((kind for kind in ("write", "rumour") if f"view.follow_{kind}" in source), None):
-            tools.wait_for("its steps", lambda kind=kind: page.find(f".gs-walk[data-kind={kind}]:not([hidden])"))
-            tools.wait_for("arrows", lambda: page.find(".gs-arrow"))
-            assert page.script(IN_SIGHT), f"cell {index}: {source}"
-        if "gs.predict" in source:
-            tools.wait_for(
-                "the answer to be hidden", lambda: tools.text(page, DOCK_STORY).startswith("Network partition. ")
-            )
-    assert watched == set(WATCHED)
+        watched |= watch(tools, page, source)
+    assert watched == {".kill()", ".restart()", "view.follow_rumour"}
     assert page.script(tools.OVERLAPS) == []
     assert page.script(tools.SMALLEST) >= 11
     assert page.script(tools.OUTSIDE) == []
     page.find("[data-layout=beside] .gs-to-beside")[0].click()
-    page.script("jupyterapp.shell.currentWidget.content.scrollToItem(4, 'start')")
+    page.script("jupyterapp.shell.currentWidget.content.scrollToItem(5, 'start')")
     tools.wait_for("the view in its cell", lambda: page.find("[data-mode=cluster][data-layout=page]"))
     count, cut = page.script(tools.EVENTS_CUT)
     assert 10 * len(cut) < count, cut
