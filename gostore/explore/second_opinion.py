@@ -11,6 +11,7 @@ where the simulator cannot run a scenario, and look for violations behind what t
 from __future__ import annotations
 
 import copy
+import math
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -114,11 +115,17 @@ def with_second_opinion(
 
 
 def sampled_counterexample(config: Setup, limits: SearchLimits) -> Counterexample | None:
-    """Return a violation of safety that some random runs within the bounds find, or None."""
+    """Return a violation of safety within the bounds that some random runs find, or None.
+
+    The runs may have any number of timeouts, since shortening removes those that a violation does not need.
+    """
     simulations = _Simulations(config, None, limits)
-    simulations.run_model(0, FALLBACK_RUNS, SAMPLING_STEPS)
+    simulations.steps_max = SAMPLING_STEPS
+    simulations.run_model(FALLBACK_RUNS, 0)
     failed = simulations.failed
-    return None if failed is None else (failed.rules, failed.failure)
+    if failed is None or not simulations.is_within_bounds(failed.timeouts):
+        return None
+    return failed.rules, failed.failure
 
 
 def repeat_simulation(config: Setup, goal: Predicate | None, seed: int, limits: SearchLimits) -> Findings:
@@ -190,6 +197,8 @@ class _Simulations:
         )
         self._first_seed = first_seed
         self.count = 0
+        self.steps_max = math.inf
+        """The steps after which no further run of the model with unlimited timeouts begins."""
         self.unevaluated = ""
         """An error that has ended a simulation beyond the bounds, or ""."""
         self.failed: _FailedRun | None = None
@@ -223,10 +232,10 @@ class _Simulations:
             raise error
         self.unevaluated = f"{type(error).__name__}: {error}"
 
-    def run_model(self, runs: int, further_runs: int, steps_max: int = FALLBACK_STEPS) -> None:
-        self._own.settled(lambda: self._run_model(runs, further_runs, steps_max))
+    def run_model(self, runs: int, further_runs: int) -> None:
+        self._own.settled(lambda: self._run_model(runs, further_runs))
 
-    def _run_model(self, runs: int, further_runs: int, steps_max: int) -> None:
+    def _run_model(self, runs: int, further_runs: int) -> None:
         network = Network.of(self._own.channels)
         bounded = self._budget._replace(doubles=DOUBLES * network.is_lossy)
         rules = self._own.rules(network, bounded, EXACT)
@@ -234,7 +243,7 @@ class _Simulations:
         longer = rules if self._searched.seeks_witness else rules.again(network, bounded._replace(timers=TIMERS_MAX))
         first, further, steps = SeededRuns(longer), SeededRuns(rules), 0
         for seed in range(runs + further_runs):
-            if seed >= runs and steps > steps_max:
+            if steps > (self.steps_max if seed < runs else FALLBACK_STEPS):
                 return
             run = (first if seed < runs else further).next_run(Random(seed))
             failure = self._failure_of(longer, run)

@@ -326,9 +326,10 @@ class Rules:
                 yield from self.variants(state, step)
             if self.rounds.is_within(state.nodes):
                 return
-        yield from self._steps_outside_rounds(state)
+        yield from self.steps_outside_rounds(state)
 
-    def _steps_outside_rounds(self, state: GlobalState) -> Iterator[Step]:
+    def steps_outside_rounds(self, state: GlobalState) -> Iterator[Step]:
+        """Yield the steps of a state that is not pruned, except for those of a synchronous round."""
         left = state.left
         for node, number in enumerate(state.nodes):
             if not self.nodes.states[number].is_up:

@@ -52,6 +52,10 @@ class LockStep:
                 return [Step(StepKind.ROUND, node)]
         return []
 
+    def is_needed(self, nodes: Iterable[int], *, has_messages: bool) -> bool:
+        """Return whether another round follows a state between two rounds."""
+        return has_messages or any(self._states[number].round_timer_s == NEEDED_S for number in nodes)
+
     def after(self, nodes: Sequence[int], in_flight: Sequence[int], step: Step, state: int) -> tuple[int, ...]:
         """Return the node states after ``step``, whose callback has left its node in ``state``."""
         following = (*nodes[: step.node], state, *nodes[step.node + 1 :])
@@ -68,7 +72,7 @@ class LockStep:
 
     def _turns(self, nodes: Sequence[int], in_flight: Sequence[int]) -> list[Turn]:
         states = [self._states[number] for number in nodes]
-        if self.is_within(nodes) or not (in_flight or any(state.round_timer_s == NEEDED_S for state in states)):
+        if self.is_within(nodes) or not self.is_needed(nodes, has_messages=bool(in_flight)):
             return [state.turn for state in states]
         # The queues of the network are in the order of their senders.
         return [

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import chain, product
 from typing import Any, NamedTuple
 
-from gostore.explore.model.global_state import GlobalState, Step, ViolationFound
+from gostore.explore.model.global_state import Budget, GlobalState, Step, ViolationFound
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Event, Outcome
@@ -39,13 +39,17 @@ class RoundSearch(ReferenceSearch):
         super().__init__(*args, **options)
 
     def _steps(self, state: GlobalState) -> Iterator[Step]:
-        return (step for step in super()._steps(state) if not self.rules.is_round_step(state, step))
+        return iter(()) if self.rules.prunes(state) else self.rules.steps_outside_rounds(state)
 
     def _expand(self, state: GlobalState) -> None:
         super()._expand(state)
         rules = self.rules
         assert rules.rounds is not None
-        if self.failure or rules.prunes(state) or not rules.rounds.steps(state.nodes, rules.in_flight(state)):
+        if (
+            self.failure
+            or rules.prunes(state)
+            or not rules.rounds.is_needed(state.nodes, has_messages=any(state.messages))
+        ):
             return
         turns = []
         for node, number in enumerate(state.nodes):
@@ -60,17 +64,15 @@ class RoundSearch(ReferenceSearch):
         crashes_left = before.left.crashes - sum(result.has_crashed for result in results)
         if crashes_left < 0:
             return
-        steps = tuple(step for result in results for step in result.steps)
+        steps = tuple(chain.from_iterable(result.steps for result in results))
         clients = self._clients_after(before.clients, results)
         if clients is None:
             self._report_violation(before, steps)
             return
-        after = before._replace(
-            nodes=tuple(result.state for result in results),
-            clients=clients,
-            messages=tuple(queue for result in results for queue in result.queues),
-            left=before.left._replace(crashes=crashes_left),
-        )
+        nodes = tuple(result.state for result in results)
+        queues = tuple(chain.from_iterable(result.queues for result in results))
+        left = Budget(before.left.timers, crashes_left)
+        after = GlobalState(nodes, clients, queues, left, before.node_timers)
         self._enqueue(after, (before, steps[0], *steps[1:]))
 
     def _clients_after(self, clients: int, results: tuple[TurnResult, ...]) -> int | None:
