@@ -116,7 +116,7 @@ class Safra:
     @classmethod
     def example(cls) -> gs.Specification:
         """Three nodes, two of which can wake each other behind the token's back."""
-        ask = {
+        ask: dict[str, list[object]] = {
             "n1": ["idle"],
             "n2": [("send", "n3", "a"), "idle", "idle"],
             "n3": ["idle", ("send", "n2", "b"), "idle"],

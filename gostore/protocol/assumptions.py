@@ -44,7 +44,8 @@ _SUFFICIENT_CHANNELS: Final = {
 OVERRIDDEN: Final = "overridden assumptions"
 """The key under which the ``checked.bounds`` of a result list the assumptions that its runs break."""
 
-_ATTRIBUTE: Final = "_gostore_assumptions"
+_ATTRIBUTE: Final = "__assumptions__"
+"""A special name, so that the decorator does not count as a change to its module, which would be sent to the nodes."""
 
 
 class _Default(Enum):

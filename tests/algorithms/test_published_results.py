@@ -18,6 +18,7 @@ def election(seed, nodes):
 
 
 def agreement(table, x, y, theory):
+    assert not table.error.any()
     return list(gs.compare(table, x, y, theory, statistic="mean").agrees)
 
 

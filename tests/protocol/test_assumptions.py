@@ -5,9 +5,11 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import ConfigError
+from gostore.protocol import prepare
 from gostore.protocol.assumptions import AssumptionWarning, assumptions_of
 from gostore.protocol.topology import Topology
 from gostore.protocol.topology_shapes import has_shape
+from gostore.usercode import module_bundle
 
 
 @gs.assumes(channels="fifo", topology="directed ring", nodes_min=4, faults="none")
@@ -142,3 +144,15 @@ def test_a_fault_search_follows_the_fault_model_and_names_an_override():
     assert "assumptions" not in gs.search_faults(spec, seeds=2).summary
     result = gs.search_faults(spec, seeds=2, faults=["kill"], nodes=3)
     assert result.summary.endswith("overridden: at least 4 nodes; no fault of the kinds kill.")
+
+
+def test_the_decorator_does_not_make_a_module_of_the_library_count_as_changed():
+    source = prepare(gs.algorithms.BrachaBroadcast).source.source
+    assert [module.name for module in module_bundle.read(source)] == []
+
+
+def test_a_class_that_was_decorated_by_a_call_keeps_its_assumptions_in_a_simulation():
+    class Later(Relay): ...
+
+    with gs.simulate(gs.assumes(channels="synchronous")(Later)) as cluster:
+        assert cluster.channels == "synchronous"
