@@ -26,6 +26,7 @@ def _create(
     initializer: Callable[..., object] | None = None, initargs: tuple[Any, ...] = (), *,
     max_tasks_per_child: int | None = None,
 ) -> None:  # fmt: skip
+    del mp_context, max_tasks_per_child  # They say how real processes start, and there are none.
     pool._max_workers = os.cpu_count() if max_workers is None else max_workers
     pool._initializer = initializer
     pool._initargs = initargs
