@@ -55,6 +55,8 @@ if TYPE_CHECKING:
     from gostore.algorithms.three_phase_commit import ThreePhaseCommit as ThreePhaseCommit
 
     # Replication
+    from gostore.algorithms.chain_replication import ChainReplication as ChainReplication
+    from gostore.algorithms.pbft import PBFT as PBFT
     from gostore.algorithms.paxos import Paxos as Paxos
     from gostore.algorithms.raft import Raft as Raft
     from gostore.algorithms.multi_paxos import MultiPaxos as MultiPaxos
@@ -116,6 +118,8 @@ MODULES: dict[str, str] = {
     "TwoPhaseCommit": "two_phase_commit",
     "ThreePhaseCommit": "three_phase_commit",
     # Replication
+    "ChainReplication": "chain_replication",
+    "PBFT": "pbft",
     "Paxos": "paxos",
     "Raft": "raft",
     "MultiPaxos": "multi_paxos",

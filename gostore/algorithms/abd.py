@@ -62,12 +62,15 @@ class ABD(QuorumRegister):
 
     Source: Attiya, Bar-Noy and Dolev, "Sharing Memory Robustly in Message-Passing Systems", JACM 42(1), 1995; with
     many writers as in Lynch and Shvartsman, FTCS 1997.
+
+    Args:
+        timeout_s: The time after which a node asks a quorum again.
     """
 
     @classmethod
     def example(cls) -> gs.Specification:
         """Return a write that overlaps two consecutive reads at different nodes."""
-        ask = {"alice": [("n1", "write", 1)], "bob": [("n1", "read"), ("n2", "read")]}
+        ask: dict[str, list[Any]] = {"alice": [("n1", "write", 1)], "bob": [("n1", "read"), ("n2", "read")]}
         return gs.Specification(cls, 3, ask=ask, check="register", timers=0)
 
     def quorum_size(self) -> int:

@@ -77,6 +77,13 @@ class Dynamo(QuorumRegister):
     Left out: Virtual nodes, membership changes, truncated version vectors, and anti-entropy with Merkle trees.
 
     Source: DeCandia and others, "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007, sections 4.2 to 4.6.
+
+    Args:
+        n: The number of nodes that store each key.
+        r: The replies that a read needs, by default a majority of ``n``.
+        w: The replies that a write needs, by default a majority of ``n``.
+        sloppy: Whether other nodes stand in for owners that do not reply.
+        timeout_s: The time after which a node asks a quorum again.
     """
 
     def __init__(
@@ -98,7 +105,7 @@ class Dynamo(QuorumRegister):
     @classmethod
     def example(cls) -> gs.Specification:
         """Return a client that writes at one node and then reads at another."""
-        ask = {"alice": [("n1", "write", 1), ("n2", "read")]}
+        ask: dict[str, list[Any]] = {"alice": [("n1", "write", 1), ("n2", "read")]}
         return gs.Specification(cls, 3, ask=ask, check="register", timers=0, crashes=1)
 
     def preference_list(self, key: str) -> list[str]:

@@ -100,8 +100,8 @@ class MultiPaxos(LeaderReplica[Command | None]):
     ``state_machine``. ``log`` holds the chosen commands, from slot 0 on.
 
     Assumptions: A fixed set of nodes that crash and recover with their disks. Messages may be lost, duplicated,
-    reordered and delayed. Phase 2 needs ``q2`` acceptors, by default a majority, and phase 1 needs ``q1``, by default
-    n - q2 + 1. Safety needs only q1 + q2 > n, so a small ``q2`` buys fast commits with a more demanding election.
+    reordered and delayed. Phase 2 needs ``q2`` acceptors, and phase 1 needs ``q1``. Safety needs only q1 + q2 > n, so
+    a small ``q2`` buys fast commits with a more demanding election.
 
     Guarantee: Requests are linearizable, and a retried request takes effect once. A leader commits while it reaches
     ``q2`` nodes including itself, and can be replaced while ``q1`` nodes communicate within ``timeout_s``.
@@ -113,6 +113,12 @@ class MultiPaxos(LeaderReplica[Command | None]):
 
     Source: Lamport, "Paxos Made Simple", ACM SIGACT News 32(4), 2001, section 3; Howard, Malkhi and Spiegelman,
     "Flexible Paxos: Quorum Intersection Revisited", OPODIS 2016.
+
+    Args:
+        q1: The size of a quorum in phase 1, by default n - q2 + 1.
+        q2: The size of a quorum in phase 2, by default n - q1 + 1, or a majority if neither is given.
+        state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
+        timeout_s: The shortest silence after which a node tries to become the leader.
     """
 
     def __init__(self, me: gs.Me, q1: int | None = None, q2: int | None = None, **parameters: Any) -> None:

@@ -28,7 +28,7 @@ class Nakamoto(Blockchain):
 
     Assumptions: A block reaches all nodes in much less than ``block_interval_s``, the mean time between blocks. Nodes
     crash and recover with their disks. An exponential timer stands for the proof of work, so an attacker may withhold
-    its blocks but not make more of them. ``power`` gives each node's weight in the lottery; a missing node has 1.
+    its blocks but not make more of them.
 
     Guarantee: Requests are linearizable, and a retried request takes effect once, unless a fork outgrows
     ``confirmations``. The probability of that falls exponentially with ``confirmations``, if an attacker has less
@@ -40,6 +40,12 @@ class Nakamoto(Blockchain):
     Left out: Hashing, difficulty adjustment, rewards, and relaying blocks over a sparse network.
 
     Source: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System", 2008, sections 4, 5 and 11.
+
+    Args:
+        confirmations: The depth at which a block is executed.
+        block_interval_s: The mean time between two blocks of all nodes together.
+        power: The weight of each node in the lottery, by name. A missing node has 1.
+        state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
     """
 
     def __init__(

@@ -76,6 +76,9 @@ class Paxos:
     Left out: A distinguished proposer, and the rejections that tell a proposer early that its ballot is too low.
 
     Source: Lamport, "Paxos Made Simple", ACM SIGACT News 32(4), 2001, section 2.
+
+    Args:
+        timeout_s: A bound on a round trip. A proposer retries after two to four times as long.
     """
 
     def __init__(self, me: gs.Me, timeout_s: float = 0.5) -> None:

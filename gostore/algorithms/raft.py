@@ -68,7 +68,7 @@ class Raft(LeaderReplica[Entry]):
     """Raft replicates a state machine through a log that only flows from an elected leader to its followers.
 
     Problem: State machine replication. Any node accepts ``read``, ``write`` and ``cas``, or the requests of
-    ``state_machine``. ``timeout_s`` is the shortest election timeout.
+    ``state_machine``.
 
     Assumptions: A fixed set of nodes that crash and recover with their disks. Messages may be lost, duplicated,
     reordered and delayed.
@@ -83,6 +83,10 @@ class Raft(LeaderReplica[Entry]):
 
     Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", USENIX ATC 2014, Figure 2. Log
     indexes start at 1, as they do there.
+
+    Args:
+        state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
+        timeout_s: The shortest election timeout; the longest is twice that. Five heartbeats are sent in this time.
     """
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
@@ -94,6 +98,7 @@ class Raft(LeaderReplica[Entry]):
         self.votes: set[str] = set()
         self.next_index: dict[str, int] = {}
         self.match_index: dict[str, int] = {}
+        self.refusals: dict[str, AppendReply] = {}  # each follower's latest since the last heartbeat
 
     @classmethod
     def example(cls) -> gs.Specification:
@@ -191,10 +196,12 @@ class Raft(LeaderReplica[Entry]):
 
     def propose(self, command: Command | None) -> None:
         self.append(Entry(self.term, command))
-        self.send_heartbeats()
+        for follower in self.me.peers:
+            self.replicate_to(follower)
         self.advance_commit_index()
 
     def send_heartbeats(self) -> None:
+        self.refusals = {}
         for follower in self.me.peers:
             self.replicate_to(follower)
 
@@ -231,7 +238,8 @@ class Raft(LeaderReplica[Entry]):
         if reply.success:
             self.match_index[follower] = max(self.match_index[follower], reply.index)
             self.advance_commit_index()
-        else:
+        elif self.refusals.get(follower) != reply:  # all pipelined requests behind one gap get the same refusal
+            self.refusals[follower] = reply
             resume = min(self.next_index[follower] - 1, reply.index)
             self.next_index[follower] = max(self.match_index[follower], resume) + 1
         if self.next_index[follower] <= len(self.log):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -34,12 +34,19 @@ class Echo:
     block: Block
 
 
+def one_block_per_epoch(nodes: Mapping[str, Any]) -> bool:
+    """The invariant on which the protocol rests: correct nodes never notarize different blocks for one epoch."""
+    notarized: dict[int, Block] = {}
+    blocks = (block for node in nodes.values() for block in getattr(node, "blocks", {}).values())
+    return all(notarized.setdefault(block.id, block) == block for block in blocks)
+
+
 @gs.assumes(channels="reliable", topology="complete", nodes_min=4, faults="byzantine", tolerates="third")
 class Streamlet(Blockchain):
     """Streamlet votes on one block per epoch, and three notarized blocks of consecutive epochs finalize the second.
 
     Problem: Byzantine state machine replication. Any node accepts ``read``, ``write`` and ``cas``, or the requests of
-    ``state_machine``. An epoch lasts ``timeout_s``.
+    ``state_machine``.
 
     Assumptions: Reliable, authenticated channels, and f < n/3 Byzantine nodes. Nothing is saved, so a restarted node
     counts as one of them. Clients do not sign requests, so a Byzantine node can also act as any client.
@@ -55,6 +62,10 @@ class Streamlet(Blockchain):
     being drawn at random.
 
     Source: Chan and Shi, "Streamlet: Textbook Streamlined Blockchains", AFT 2020, section 3.
+
+    Args:
+        state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
+        timeout_s: The length of an epoch.
     """
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
@@ -69,7 +80,9 @@ class Streamlet(Blockchain):
     def example(cls) -> gs.Specification:
         """Return a leader that equivocates: its two copies propose different writes."""
         ask = {"n1": [("write", 1), ("write", 2)]}
-        return gs.Specification(cls, 4, byzantine={"n1": "twins"}, ask=ask, always=common_prefix, timers=16)
+        invariants = [one_block_per_epoch, common_prefix]
+        timers = {"n1": 6, "n2": 2, "n3": 2, "n4": 2}
+        return gs.Specification(cls, 4, byzantine={"n1": "twins"}, ask=ask, always=invariants, timers=timers)
 
     def quorum_size(self) -> int:
         """Return the size of a quorum. Any two quorums share a correct node."""
@@ -112,9 +125,11 @@ class Streamlet(Blockchain):
                 self.proposals.setdefault(block.id, block)
                 self.vote()
             case Vote(block):
-                self.on_vote(sender, block)
+                self.votes.setdefault(block.id, {}).setdefault(sender, block)
+                self.tally(block)
             case Echo(block):
-                self.on_echo(sender, block)
+                self.echoes.setdefault(block.id, {}).setdefault(sender, block)
+                self.tally(block)
             case _:
                 super().on_message(sender, message)
 
@@ -129,30 +144,25 @@ class Streamlet(Blockchain):
         if block is not None and not has_voted and self.may_vote(block):
             self.announce(Vote(block))
 
-    def on_vote(self, voter: str, block: Block) -> None:
-        votes = self.votes.setdefault(block.id, {})
-        votes.setdefault(voter, block)
-        if list(votes.values()).count(block) >= self.quorum_size():
-            self.echo(block)
+    def may_echo(self, votes: int, echoes: int) -> bool:
+        """Return whether a block is known to have a quorum: from its votes, or from the echo of a correct node."""
+        return votes >= self.quorum_size() or echoes > self.f
 
-    def echo(self, block: Block) -> None:
-        """Tell all nodes, once, that the block has a quorum."""
-        if self.me.name not in self.echoes.get(block.id, {}):
-            self.announce(Echo(block))
-
-    def on_echo(self, sender: str, block: Block) -> None:
-        echoes = self.echoes.setdefault(block.id, {})
-        echoes.setdefault(sender, block)
-        if list(echoes.values()).count(block) > self.f:
-            self.echo(block)  # at least one correct node knows of the quorum
-        # Of 2f + 1 echoes, f + 1 reach every correct node, so all of them will notarize the block too.
-        if list(echoes.values()).count(block) > 2 * self.f and block.id not in self.blocks:
+    def tally(self, block: Block) -> None:
+        """Echo a block, and then notarize it, as soon as enough nodes support it."""
+        votes = list(self.votes.get(block.id, {}).values()).count(block)
+        echoes = list(self.echoes.get(block.id, {}).values()).count(block)
+        has_echoed = self.me.name in self.echoes.get(block.id, {})
+        if not has_echoed and self.may_echo(votes, echoes):
+            self.announce(Echo(block))  # the node's own echo leads back here
+        elif echoes >= self.quorum_size() and block.id not in self.blocks:
+            # At least f + 1 of these echoes reach every correct node, so all of them will notarize the block too.
             self.notarize(block)
 
     def finalizes_parent(self, block: Block) -> bool:
         """The finalization rule: the block, its parent and its grandparent are of consecutive epochs."""
         parent = self.blocks[block.parent]
-        return parent.id == block.id - 1 and parent.parent == block.id - 2
+        return [parent.parent, parent.id] == [block.id - 2, block.id - 1]
 
     def notarize(self, block: Block) -> None:
         """Add a block that has a quorum of votes to the tree."""

@@ -107,6 +107,10 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
     if a majority is recovering at the same time. These replicas write their view and their log to disk instead.
 
     Source: Liskov and Cowling, "Viewstamped Replication Revisited", MIT-CSAIL-TR-2012-021, sections 4.1, 4.2 and 5.
+
+    Args:
+        state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
+        timeout_s: The silence of the primary after which a backup starts a view change.
     """
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
@@ -115,6 +119,7 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
         self.last_normal_view: int = me.storage.get("last_normal_view", 0)
         self.commit_number = 0
         self.logged: dict[str, int] = {}  # the primary's record of each backup's PrepareOk
+        self.early: dict[int, Command | None] = {}  # the operations that have overtaken an earlier Prepare
         self.change = ViewChange()
 
     @classmethod
@@ -195,10 +200,18 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
 
     def on_prepare(self, prepare: Prepare) -> None:
         self.follow(self.primary)
-        if prepare.op_number == len(self.log) + 1:
-            self.append(prepare.command)
-        self.acknowledge(prepare.op_number)
+        self.log_in_order({prepare.op_number: prepare.command})
         self.commit_up_to(prepare.commit_number)
+
+    def log_in_order(self, operations: dict[int, Command | None]) -> None:
+        """Log and confirm operations, by their numbers. Those behind a gap wait until it is filled."""
+        for op_number, command in operations.items():
+            if op_number > len(self.log):
+                self.early[op_number] = command
+        if len(self.log) + 1 in self.early:
+            while len(self.log) + 1 in self.early:
+                self.append(self.early.pop(len(self.log) + 1))
+            self.acknowledge(len(self.log))
 
     def on_commit(self, commit: Commit) -> None:
         self.follow(self.primary)
@@ -242,6 +255,7 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
         self.view = view
         self.save_views()
         self.logged = {}
+        self.early = {}
         self.change = ViewChange()
         self.follow(None)
         self.broadcast(StartViewChange(view))
@@ -316,9 +330,7 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
         is_complete = known + len(commands) == state.total
         self.restart_timer()
         if self.status is Status.NORMAL:
-            for command in commands:
-                self.append(command)
-            self.acknowledge(len(self.log))
+            self.log_in_order(dict(enumerate(commands, known + 1)))
         else:
             # The old log stays until the new one is complete: it may hold the only other copy of a committed operation.
             self.change.suffix.extend(commands)

@@ -1,6 +1,18 @@
 """Variants of the replication protocols that each get one rule wrong."""
 
-from gostore.algorithms import ABD, Dynamo, MultiPaxos, Nakamoto, Paxos, Raft, Streamlet, ViewstampedReplication
+from gostore.algorithms import (
+    ABD,
+    PBFT,
+    ChainReplication,
+    Dynamo,
+    MultiPaxos,
+    Nakamoto,
+    Paxos,
+    Raft,
+    Streamlet,
+    ViewstampedReplication,
+)
+from gostore.algorithms.pbft import PrePrepare
 
 
 class ExecutesDuplicates:
@@ -96,6 +108,43 @@ class ReplicaForgetsLog(NeverSavesLog, ViewstampedReplication):
     pass
 
 
+class ChainReadsAtHead(ChainReplication):
+    """The head serves queries."""
+
+    def server_of(self, command):
+        return self.chain[0]
+
+
+class ChainNeverResends(ChainReplication):
+    def resend(self, successor, received):
+        pass
+
+
+class ChainCommitsOnArrival(ChainReplication):
+    def store(self, command):
+        super().store(command)
+        self.commit_up_to(len(self.log))
+
+    def report(self, command):
+        self.send_result(command.origin, self.results[command.id])
+
+
+class PBFTWithSmallQuorums(PBFT):
+    """Quorums have f + 1 replicas."""
+
+    def quorum_size(self):
+        return self.f + 1
+
+
+class PBFTExecutesDuplicates(ExecutesDuplicates, PBFT):
+    pass
+
+
+class PBFTForgetsPrepared(PBFT):
+    def choose(self, number, changes):
+        return PrePrepare(self.view, number, None)
+
+
 class ABDWithoutWriteBack(ABD):
     """A read does not write its value back."""
 
@@ -121,22 +170,22 @@ class DynamoIgnoresContext(Dynamo):
 
 
 class StreamletWithSmallQuorums(Streamlet):
+    """Half of the nodes are a quorum."""
+
     def quorum_size(self):
         return len(self.me.nodes()) // 2
 
 
 class StreamletFinalizesAtOnce(Streamlet):
-    """A block is final as soon as it is notarized."""
-
     def notarize(self, block):
         for added in self.add(block):
             self.finalize(added)
         self.vote()
 
 
-class StreamletVotesForAnyChain(Streamlet):
-    def may_vote(self, block):
-        return True
+class StreamletNeverRelays(Streamlet):
+    def may_echo(self, votes, echoes):
+        return votes >= self.quorum_size()
 
 
 class NakamotoTrustsOneBlock(Nakamoto):
@@ -152,6 +201,6 @@ class NakamotoPrefersOwnChain(Nakamoto):
         return block.parent == self.tip.id
 
 
-class NakamotoFollowsLatestBlock(Nakamoto):
-    def is_better(self, block):
-        return True
+class NakamotoNeverFetches(Nakamoto):
+    def on_block(self, sender, block):
+        self.accept(block)

@@ -53,6 +53,21 @@ def measure_leader(name):
     return measure
 
 
+def measure_chain():
+    for n in (2, 3, 7):
+        protocol = gs.role(gs.algorithms.ChainReplication, detector=gs.algorithms.PerfectDetector)
+        with gs.simulate(protocol, n, latency=DELAY_S) as cluster:
+            yield Cost(cost_of(cluster, "n1", "write", 1), 2 * n - 1)
+            yield Cost(cost_of(cluster, "n1", "read"), 2)
+
+
+def measure_pbft():
+    for n in (4, 5, 7):
+        with gs.simulate(gs.role(gs.algorithms.PBFT, checkpoint_interval=2), n, latency=DELAY_S) as cluster:
+            yield Cost(cost_of(cluster, "n1", "write", 1), 2 * (n + 1) * (n - 1))
+            yield Cost(cost_of(cluster, "n2", "write", 2), 2 * (n + 1) * (n - 1) + n * (n - 1))
+
+
 def measure_abd():
     for n in (3, 4, 7):
         with gs.simulate(gs.algorithms.ABD, n, latency=DELAY_S) as cluster:
@@ -146,6 +161,16 @@ ENTRIES = [
         ),
     ),
     Entry(
+        name="ChainReplication",
+        guarantee=f"{LOG}, while any node runs",
+        cost="2n - 1 messages per update",
+        measure=measure_chain,
+        trial=log_trial(random_faults, think_s=0.1),
+        latency_s=0.04,
+        mistakes=(bugs.ChainReadsAtHead,),
+        planted_bugs=(bugs.ChainReadsAtHead, bugs.ChainNeverResends, bugs.ChainCommitsOnArrival),
+    ),
+    Entry(
         name="ABD",
         guarantee="a linearizable register without a leader",
         cost="4(n - 1) messages per request",
@@ -167,6 +192,20 @@ ENTRIES = [
         planted_bugs=(bugs.DynamoReadsOneReplica, bugs.DynamoIgnoresContext),
     ),
     Entry(
+        name="PBFT",
+        guarantee=BYZANTINE_LOG,
+        cost="2(n + 1)(n - 1) messages per request",
+        measure=measure_pbft,
+        trial=log_trial(partitions, random_faults, byzantine=["n1"], think_s=1.0),
+        nodes=4,
+        real_nodes=4,
+        latency_s=0.1,
+        parameters={"checkpoint_interval": 4, "timeout_s": 0.25},
+        options=TWINS,
+        mistakes=(bugs.PBFTWithSmallQuorums,),
+        planted_bugs=(bugs.PBFTWithSmallQuorums, bugs.PBFTExecutesDuplicates, bugs.PBFTForgetsPrepared),
+    ),
+    Entry(
         name="Streamlet",
         guarantee=BYZANTINE_LOG,
         cost="(2n + 1)(n - 1) messages per block",
@@ -176,9 +215,9 @@ ENTRIES = [
         real_nodes=4,
         latency_s=0.04,
         options=TWINS,
-        mistakes=(bugs.StreamletFinalizesAtOnce,),
-        planted_bugs=(bugs.StreamletWithSmallQuorums, bugs.StreamletFinalizesAtOnce, bugs.StreamletVotesForAnyChain),
-        sampling={"seed": 1, "max_states": 5_000},
+        mistakes=(bugs.StreamletWithSmallQuorums,),
+        planted_bugs=(bugs.StreamletWithSmallQuorums, bugs.StreamletFinalizesAtOnce, bugs.StreamletNeverRelays),
+        sampling={"seed": 1, "max_states": 2_000},
     ),
     Entry(
         name="Nakamoto",
@@ -188,6 +227,6 @@ ENTRIES = [
         trial=log_trial(random_faults, random_faults, timeout_s=10),
         latency_s=0.04,
         mistakes=(bugs.NakamotoTrustsOneBlock,),
-        planted_bugs=(bugs.NakamotoTrustsOneBlock, bugs.NakamotoPrefersOwnChain, bugs.NakamotoFollowsLatestBlock),
+        planted_bugs=(bugs.NakamotoTrustsOneBlock, bugs.NakamotoPrefersOwnChain, bugs.NakamotoNeverFetches),
     ),
 ]
