@@ -230,3 +230,16 @@ def test_a_graph_of_real_processes_reports_what_it_cannot_copy():
         pytest.warns(RuntimeWarning, match="numbers cannot be copied"),
     ):
         assert cluster.graph().nodes[0]["color"] == "red"
+
+
+@pytest.mark.parametrize("nodes", [3, 150, nx.path_graph([1, 2, 3])], ids=["few", "many", "graph"])
+def test_what_a_node_keeps_of_me_is_copied(nodes):
+    class Keeper:
+        def on_start(self):
+            self.peers, self.storage = self.me.peers, self.me.storage
+            self.storage["term"] = 3
+
+    with gs.simulate(Keeper, nodes) as cluster:
+        node = cluster.instances()["n2"]
+        copy = unpack_attributes(pack_attributes(node), cluster.classes, Keeper)
+        assert (list(copy.peers), copy.storage, copy.me.name) == (list(node.peers), {"term": 3}, "n2")

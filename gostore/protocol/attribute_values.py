@@ -29,6 +29,7 @@ from gostore.protocol.object_attributes import (
     slots_of,
 )
 from gostore.protocol.stand_ins import StandIn
+from gostore.protocol.storage import Storage
 from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.value_walk import ATOMS, is_plain_value
 from gostore.protocol.values import pack, unpack
@@ -123,18 +124,21 @@ class _TableWriter:
         return [self._indexes[id(value)]]
 
     def _row(self, value: Any) -> list[Any]:
+        if isinstance(value, Storage):
+            return self._row(dict(value))
         cls = type(value)
         if callable(value) and (isinstance(value, type) or cls.__module__ in ("builtins", "functools")):
             return ["function", getattr(value, "__name__", cls.__name__)]
         base = next((name for name, kind in _CONTAINERS.items() if isinstance(value, kind)), None)
         has_attributes = hasattr(value, "__dict__") or hasattr(value, "__slots__")
-        if _is_immutable_record(value) or not (base or has_attributes) or isinstance(value, tuple(ATOMS)):
+        is_ours = is_opaque(cls) and not isinstance(value, Me | Request)
+        if _is_immutable_record(value) or is_ours or not (base or has_attributes) or isinstance(value, tuple(ATOMS)):
             try:
                 return ["value", pack(value)]
             except (TypeError, ValueError):
                 if not (base or has_attributes):
                     raise _UncopyableError(f"a {cls.__name__}") from None
-        if is_opaque(cls) and not base and not isinstance(value, Me | Request):
+        if is_ours and not base and not dataclasses.is_dataclass(value):
             raise _UncopyableError(f"a {cls.__name__}")
         items, option = _contents_of(value) if base else ([], None)
         fields = {} if cls in _CONTAINERS.values() else self.fields(_attributes_to_copy(value))
