@@ -39,6 +39,7 @@ class Filming(Steering):
     _film: Film
     _original_film: Film | None = None
     _drawings = 0
+    _shows_past = False
     _had_steps = False
     """Whether the view has shown a simulated protocol, whose film is made by repeating its steps."""
 
@@ -127,7 +128,8 @@ class Filming(Steering):
             self._film = self._film.until(position_of(cluster))
 
     def _record_picture(self, picture: Picture, ring: dict[str, Any]) -> None:
-        if self._navigator is None or self._navigator.rerun is None:
+        self._shows_past = self._navigator is not None and self._navigator.rerun is not None
+        if not self._shows_past:
             self._drawings += 1
             self._film.add_picture(self._position(picture), picture, ring)
 

@@ -187,7 +187,7 @@ class ClusterView(PictureView, LiveViewController):
         with self._drawing:
             frames = list(self._film.frames)
             # While an earlier step is shown, the stored animation still tells the whole run.
-            if self._navigator is None or self._navigator.rerun is None or not frames:
+            if not (self._shows_past and frames):
                 frames.append(self._shot().frame)
         return stored_animation(frames)
 

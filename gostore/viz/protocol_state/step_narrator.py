@@ -53,9 +53,7 @@ class StepNarrator:
                 return  # each real node reports its part of a network fault
             self.latest = Step(event.node, [event])
             self._is_open = True
-        else:
-            return
-        self.has_acted |= event.kind != "node_started"
+            self.has_acted |= event.kind != "node_started"
 
     def _open_step_of(self, event: Event) -> Step | None:
         step = self.latest
