@@ -334,6 +334,8 @@ class LiveViewController(Following, Filming):
     def _tick(self) -> None:
         if self._navigator is not None and self._watch().cluster is not self._navigator.original:
             with self._exclusive():
+                if self._ended:  # stopping a rerun advances it, which would look like the start of a new run
+                    return
                 self._navigator.follow_user()
         advanced = self._clock is not None and self._clock.advance(visible=self.seen)
         if self._clock is not None and self.picture["clock"] not in (None, self._clock.shown()):
@@ -426,7 +428,7 @@ class LiveViewController(Following, Filming):
                 with self._drawing:
                     self._mark = mark if self._locator is locate else self._mark
         with self._drawing:
-            if watch is not self._protocol or self._is_closed:  # the snapshot is of a cluster that is no longer shown
+            if watch is not self._protocol or self._ended:  # the snapshot is of a cluster that is no longer shown
                 return self._snapshot
             self._gauges.add(snapshot)
             self._snapshot, self._note = snapshot, note
@@ -450,7 +452,8 @@ class LiveViewController(Following, Filming):
             self._protocol.close()
         if self._navigator is not None:
             OPEN_VIEWS.discard(self)
-            self._navigator.close()
+            with self._exclusive():
+                self._navigator.close()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
         self._former_tokens |= first_tokens(self._snapshot)
