@@ -16,6 +16,11 @@ from typing import Final
 from gostore.sim.net import Host, Network
 from gostore.sim.tie_breaking import TieBreaker
 
+CERTAIN: Final = 1 - 1e-12
+"""The loss from which a link counts as cut. A partition of a link that also loses messages may be rounded to just
+below 1, and retransmitting until a copy gets through would then never end.
+"""
+
 NEGLIGIBLE_S: Final = 10e-6
 """At the default bandwidth, a shorter transmission takes no time. Messages with equal latencies thus stay simultaneous,
 so that the seed decides their order.
@@ -67,7 +72,7 @@ class ReliableChannels:
         if departs - now < NEGLIGIBLE_S and not net.is_limited(link, source):
             departs = now
         arrives = departs + latency_s
-        while self._retransmits and link.loss < 1 and net.loses(link, source, target, data):
+        while self._retransmits and link.loss < CERTAIN and net.loses(link, source, target, data):
             arrives += net.config.retransmit_s
         queue = self._latest.get((source, target))
         if queue is not None and queue.messages and self._is_ordered:
@@ -104,7 +109,7 @@ class ReliableChannels:
 
     def _is_cut(self, queue: _Queue) -> bool:
         link = self._net.links.get(queue.source.name, queue.target.name)
-        return link.cut or link.loss == 1
+        return link.cut or link.loss >= CERTAIN
 
     def _arrive(self, queue: _Queue) -> None:
         """Deliver the first message of a queue, which is now due. If the link is cut, try again later."""
