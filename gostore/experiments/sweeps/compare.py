@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.confidence_intervals import median_range, proportion_interval, runs_needed, t_quantile
 from gostore.core.errors import BadRequest
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
-from gostore.experiments.sweeps.columns import canonical, name_of
+from gostore.experiments.sweeps.columns import canonical, is_missing, name_of
 from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
@@ -82,7 +82,11 @@ def compare(
     for group_key, group in group_rows(table, every):
         value = group_key[0] if single else group_key[: len(columns)]
         rows, omitted = runs_of(group, y, every)
-        expected, unit = (_theory(published, rows), 0.0) if callable(published) else keys.find(value)
+        expected: float | None
+        if callable(published):  # a group whose runs have all failed keeps its row, which then says so
+            expected, unit = _theory(published, rows if len(rows) else group), 0.0
+        else:
+            expected, unit = keys.find(value)
         if expected is None:
             continue
         unit = max(unit, ROUNDING * abs(expected))
@@ -140,13 +144,16 @@ def _same(key: Any, value: Any) -> bool:
     return math.isclose(key, value, rel_tol=ROUNDING) if numbers else bool(name_of(key) == name_of(value))
 
 
-def _theory(published: Callable[..., float], rows: pd.DataFrame) -> float | None:
-    """Return the value that the formula ``published`` predicts for a parameter sweep's ``rows``, or None without rows.
+def _theory(published: Callable[..., float], rows: pd.DataFrame) -> float:
+    """Return the value that the formula ``published`` predicts for a parameter sweep's ``rows``.
 
-    The formula's arguments are taken from the columns of the first row.
+    The formula's arguments are taken from the columns of the first row. The result is NaN if a failed run lacks one.
     """
     names = accepted_arguments(published, [str(name) for name in rows.columns if name != SAMPLES], "published")
-    return float(published(**{name: rows.iloc[0][name] for name in names})) if len(rows) else None
+    arguments = {name: rows.iloc[0][name] for name in names}
+    has_failed = isinstance(error := rows.iloc[0].get("error"), str) and error != ""
+    is_incomplete = has_failed and any(map(is_missing, arguments.values()))
+    return math.nan if is_incomplete else float(published(**arguments))
 
 
 def _range(

@@ -68,3 +68,10 @@ def test_runs_that_are_all_equal_agree_with_a_theory_but_for_rounding():
 def test_mistakes_are_named(arguments, said):
     with pytest.raises(BadRequest, match=said):
         gs.compare(pd.DataFrame([{"n": 1, "y": 2.0}]), *arguments)
+
+
+def test_a_setting_whose_runs_have_all_failed_is_not_left_out() -> None:
+    rows = [{"n": n, "seed": seed, "y": 2.0 * n, "error": ""} for n in (1, 2) for seed in range(5)]
+    table = pd.DataFrame([row | {"y": None, "error": "KeyError"} if row["n"] == 2 else row for row in rows])
+    compared = gs.compare(table, "n", "y", lambda n: 2 * n, statistic="mean")
+    assert (compared["agrees"].tolist(), compared["published"].tolist()) == ([True, None], [2, 4])
