@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 from heapq import heappush
+from math import floor
 from typing import TYPE_CHECKING, Any
 
 from gostore.protocol.driver import Driver, fields_received, fields_sent
@@ -19,7 +20,7 @@ from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.node import Action, Send, SetTimer
 from gostore.recordings.recorder import MESSAGE, TIMER, RecordingProtocol
 from gostore.sim.handles import PlainTimer, SimTimer
-from gostore.sim.links import Link
+from gostore.sim.links import QUANTILE_SCALE, Link
 from gostore.sim.net import Host, Network
 from gostore.sim.protocol_packets import PORT, Parts, pack_parts, packet_of
 from gostore.sim.scheduler import Entry
@@ -39,7 +40,7 @@ class DirectDriver(Driver):
     _postmark: _Events
     _program: RecordingProtocol
 
-    def _do(self, actions: list[Action], is_stamped: bool = False) -> None:  # noqa: PLR0912  # inlined for speed
+    def _do(self, actions: list[Action], is_stamped: bool = False) -> None:  # noqa: PLR0912, PLR0915  # inlined for speed
         """Perform the actions. ``is_stamped`` says that the logical clock already has the present time."""
         figures, wire = self.figures, self._wire
         scheduler = wire._scheduler
@@ -73,7 +74,13 @@ class DirectDriver(Driver):
                 if link.loss and net.loses(link, source, target, packet):
                     net.dropped("loss", source.index, target.index, packet_of(parts))
                     continue
-                departs, latency_s = net.transit(link, source, target, packet)
+                if link.bandwidth is None and not link.jitter_s:  # Network.transit and Link.draw_s, inlined
+                    start = source.nic_free_at if source.nic_free_at > now else now
+                    source.nic_free_at = departs = start + len(packet) / source.bandwidth
+                    factor = link.quantiles[floor(source.rng.random() * QUANTILE_SCALE)]
+                    latency_s = link.latency_s * factor + link.delay_s
+                else:
+                    departs, latency_s = net.transit(link, source, target, packet)
                 scheduler.seq = seq = scheduler.seq + 1
                 heappush(scheduler.heap, (departs + latency_s, seq, _arrive, (source, target, link, packet, parts)))
             elif type(action) is SetTimer and not wire._node.is_clock_read:

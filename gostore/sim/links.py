@@ -23,7 +23,7 @@ from gostore.faults.link_rules import LinkRule, effect_on
 # The number of precomputed quantiles of the latency distribution. Sampling from this table costs a tenth of generating
 # a log-normal variate. Its largest entry is the 1 - 1/2048 quantile, which bounds the latency without faults.
 _QUANTILES = 1024
-_SCALE = float(_QUANTILES)
+QUANTILE_SCALE = float(_QUANTILES)
 
 # The most faulty links that are cached. Each takes about 400 bytes, and a few microseconds to compute again.
 FAULTY_CACHED_MAX = 100_000
@@ -94,7 +94,7 @@ class Link:
 
     def draw_s(self, rng: random.Random) -> float:
         """Sample the latency of one packet, in seconds."""
-        latency_s = self.latency_s * self.quantiles[floor(rng.random() * _SCALE)] + self.delay_s
+        latency_s = self.latency_s * self.quantiles[floor(rng.random() * QUANTILE_SCALE)] + self.delay_s
         return latency_s + rng.random() * self.jitter_s if self.jitter_s else latency_s
 
     def draw_fault_s(self, rng: random.Random) -> float:
