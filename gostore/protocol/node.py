@@ -633,9 +633,9 @@ class Core:
     def collect(self, messages: list[tuple[str, bytes]]) -> bool:
         """Add all messages of a round to the inbox and return True, if none of them runs a callback or is a call.
 
-        Otherwise return False, and each must be passed to :meth:`message`. A subclass must see each, too.
+        Otherwise return False, and each must be passed to :meth:`message`.
         """
-        if type(self) is not Core or self.failed or self._on_round() is None or hasattr(self.app, "on_message"):
+        if self.failed or self._on_round() is None or hasattr(self.app, "on_message"):
             return False
         for _, data in messages:
             if data[0] >> 1 == _CALL_HEADERS and data.startswith((LAYER_PREFIX, *PREFIXES)):

@@ -96,11 +96,6 @@ class RecordingProtocol:
         self.asked: tuple[int, bytes] = (-1, b"")
 
     @property
-    def is_active(self) -> bool:
-        """Whether the node's inputs are still being logged."""
-        return bool(self._notes.active)
-
-    @property
     def name(self) -> str:
         return self._program.name
 

@@ -310,7 +310,7 @@ class NodeWire:
     def take_round(self, letters: list[Letter]) -> None:
         """Handle the messages of a synchronous round within the running callback of the node's loop."""
         driver = self._driver
-        if not (type(driver) is RoundDriver and not self._noted.is_active and driver.take_all(letters)):
+        if not (type(driver) is RoundDriver and driver.take_all(letters)):
             for letter in letters:
                 self.take_now(letter[0], letter[2:])
 
