@@ -65,7 +65,7 @@ DISPLAYS = {
     "CounterexampleReplay": "found.replay()",
     "TurningPoint": "found.turning_point()",
     "Witness": "gs.explore(Bank, 2, ask={'n1': ['pay']}, sometimes=lambda n: n['n1'].balance < 100).witness",
-    "RecordingReplay": "gs.replay(await cluster.recording())",
+    "RecordingReplay": "gs.replay(await cluster.recording(), Bank)",
     "Player": "gs.play(Bank, 2, ask={'n1': ['pay']})",
     "Situations SituationTable": "found.coverage()",
     "Prediction": "gs.predict('$1 or $2?', ['$1', '$2'], lambda: 1)",

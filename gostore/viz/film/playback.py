@@ -26,7 +26,7 @@ HOP_S: Final = {"write": 3.2, "rumour": 0.8}
 """The time for one step of each kind of walkthrough."""
 STORED_FRAMES_MAX: Final = 10
 
-_WITHOUT_CONTROLS: Final = {
+_WITHOUT_CONTROLS: Final[Picture] = {
     "status": "live",
     "can": [],
     "follows": False,
