@@ -107,7 +107,9 @@ def install(source: str) -> None:
     """
     for module in read(source):
         known = _finder.arrived.get(module.name)
-        if module == known or (known is None and module.name in sys.modules):
+        # gostore.algorithms keeps the classes that it has imported, so a second import would duplicate them.
+        is_replaceable = known is not None and not module.name.startswith("gostore.")
+        if module == known or (module.name in sys.modules and not is_replaceable):
             continue
         _finder.arrived[module.name] = module
         sys.modules.pop(module.name, None)

@@ -9,6 +9,8 @@ import pytest
 
 import gostore as gs
 from gostore.core.policy_slots import PolicySource
+from gostore.usercode import module_bundle
+from gostore.usercode.module_bundle import BundledModule
 from gostore.usercode.protocol_code import is_protocol_class, is_protocol_code
 
 MODULE = """
@@ -234,3 +236,13 @@ def test_libraries_without_protocol_classes_stay_shared():
     assert not is_protocol_class(Handler)
     assert not is_protocol_class(types.SimpleNamespace)
     assert not any(map(is_protocol_code, ["networkx", "json", "gostore.algorithms", "gostore.protocol.twins"]))
+
+
+def test_a_changed_entry_that_arrives_again_is_not_imported_twice(monkeypatch):
+    monkeypatch.setattr(module_bundle._finder, "arrived", {})
+    monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
+    name = "gostore.algorithms.arrived_entry"
+    module_bundle.install(module_bundle.append_bundle("", [BundledModule(name, "entry.py", "", "SIZE = 1")]))
+    first = importlib.import_module(name)
+    module_bundle.install(module_bundle.append_bundle("", [BundledModule(name, "entry.py", "", "SIZE = 2")]))
+    assert sys.modules.pop(name, None) is first
