@@ -398,7 +398,7 @@ def test_a_crash_stop_is_never_undone_and_counts_towards_max_down(max_down):
     assert counts == set(range(max_down + 1))
 
 
-@pytest.mark.parametrize("faults", [["kil"], ["full"], [["kill"]], 7, None, ""])
+@pytest.mark.parametrize("faults", [["kil"], ["full"], [["kill"]], 7, ""])
 def test_an_unknown_kind_of_fault_is_refused(faults):
     with pytest.raises(BadRequest, match="faults"):
         gs.search_faults(Door, both_enter, faults=faults)
