@@ -13,8 +13,15 @@ from typing import Final
 from gostore.explore.merging.merged_transitions import GuessRefuted, MergedTransitions, StateMerger
 from gostore.explore.model.transitions import NodeTransitions
 
-FIRST_ATTEMPT: Final = ((2_000, 600), (60_000, 0))
+FIRST_ATTEMPT: Final = ((10_000, 600), (60_000, 0))
 """Merging is tried when a search has at least one of these pairs of global states and node states."""
+
+EARLY_STATES: Final = 2_000
+EARLY_STATES_PER_NODE_STATE: Final = 12
+"""A search with timers also tries once at that size, if it has so few global states for each node state.
+
+Its callbacks then take most of its time. With fewer node states, early guesses are poor and cost restarts.
+"""
 
 FIRST_QUEUED: Final = 12_000
 """It is also tried when this many states wait in a queue, since many times more usually follow them.
@@ -49,6 +56,7 @@ class MergingSchedule:
         self._factors = list(ATTEMPT_FACTORS) if is_allowed and exact.local_callbacks is not None else []
         self._merger: StateMerger | None = None
         self._guessed_states = 0
+        self._may_try_early = True
 
     def advance(self, states: int, queued: int) -> None:
         """Act on the progress of a search with ``states`` global states and ``queued`` ones, within :meth:`applied`."""
@@ -61,14 +69,23 @@ class MergingSchedule:
                 if states <= min(self._states_max, OUTDATED_STATES_MAX) and self.nodes.is_outdated():
                     self.nodes = MergedTransitions(self._merger)
                     raise TransitionsReplaced
-        elif self._factors and states <= self._states_max and self._is_large(states, queued, self._factors[0]):
-            del self._factors[0]
+        elif self._factors and states <= self._states_max and self._takes_attempt(states, queued):
             self._guessed_states = len(self.exact.states) // 2
             self._merger = StateMerger(self.exact)
             self._begin(())
             if self.nodes is not self.exact:
                 self._factors.clear()
                 raise TransitionsReplaced
+
+    def _takes_attempt(self, states: int, queued: int) -> bool:
+        """Return whether an attempt to merge is due, and count it."""
+        if self._is_large(states, queued, self._factors[0]):
+            del self._factors[0]
+            return True
+        if not self._may_try_early or states < EARLY_STATES:
+            return False
+        self._may_try_early = False
+        return self.exact.has_timers and states <= EARLY_STATES_PER_NODE_STATE * len(self.exact.states)
 
     def _is_large(self, states: int, queued: int, factor: int) -> bool:
         if queued >= factor * FIRST_QUEUED and not self.exact.has_timers:
