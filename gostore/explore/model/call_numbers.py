@@ -75,8 +75,12 @@ def watch_calls(rules: Rules, path: Iterable[tuple[tuple[int, ...], Sequence[int
     """
     if rules.steering.renumbers_calls or not can_renumber(rules):
         return
+    states = list(path)
+    calls = (call_id(rules.nodes.messages[number].data) for _, in_flight, _ in states for number in in_flight)
+    if all(call is None or call.number < 2 * RECURRENCES for call in calls):
+        return  # Renumbering rebuilds suspended callbacks, which is too slow to do for a few calls.
     variants = set()
-    for nodes, in_flight, rest in path:
+    for nodes, in_flight, rest in states:
         new_nodes, new_messages = renumbered(rules.nodes, nodes, in_flight)
         # Late replies may pile up without an effect, so their copies are not counted.
         variants.add(((new_nodes, frozenset(new_messages), rest), nodes))
