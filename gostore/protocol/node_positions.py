@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Any, NamedTuple
@@ -33,7 +33,9 @@ class NodePositions:
         self._positions: dict[str, _Position] = {}
         labels: list[Any] = [*topology.labels.values(), *topology.departed.values()]
         # Protocols compare and compute with numeric labels, so a successor gets one too.
-        self._numbers = count(max(labels) + 1) if all(type(label) is int for label in labels) else None
+        self._numbers: Iterator[int] | None = None
+        if all(type(label) is int for label in labels):
+            self._numbers = count(max(labels) + 1)
 
     def _position_of(self, name: str) -> _Position:
         return self._positions.setdefault(name, _Position(name))
