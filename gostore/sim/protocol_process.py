@@ -32,7 +32,7 @@ from gostore.sim.net import DATAGRAM_OVERHEAD_BYTES, Host
 from gostore.sim.protocol_machine import ProtocolMachine
 from gostore.sim.protocol_packets import PORT, Parts, SimProtocolMessage, packet_of
 from gostore.sim.round_driver import RoundDriver
-from gostore.sim.rounds import Letter, SynchronousChannels
+from gostore.sim.rounds import RoundMessage, SynchronousChannels
 from gostore.sim.scheduler import Scheduler
 from gostore.sim.sockets import SocketAddress
 from gostore.sim.trace import Trace
@@ -307,7 +307,7 @@ class NodeWire:
         """Return the kind of each client request that has arrived, but that the node has not handled yet."""
         return [kind for _, _, kind, _, _ in self._waiting_for("take_request")]
 
-    def take_round(self, letters: list[Letter]) -> None:
+    def take_round(self, letters: list[RoundMessage]) -> None:
         """Handle the messages of a synchronous round within the running callback of the node's loop."""
         driver = self._driver
         if not (type(driver) is RoundDriver and driver.take_all(letters)):

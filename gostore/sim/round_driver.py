@@ -16,7 +16,7 @@ from gostore.protocol.driver import Driver, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.node import Action, Core, Send, SetTimer
 from gostore.protocol.rounds import ROUND_TIMER
-from gostore.sim.rounds import Letter
+from gostore.sim.rounds import RoundMessage
 
 if TYPE_CHECKING:
     from gostore.sim.protocol_process import NodeWire, _Events
@@ -76,7 +76,7 @@ class RoundDriver(Driver):
         number = self.sent
         event = bus._seq
         stamp = bus._clock.sent() - 1  # at one instant, the clock only counts
-        letters: list[Letter] = []
+        letters: list[RoundMessage] = []
         for to, label, data in sends:
             number += 1
             stamp += 1
@@ -97,7 +97,7 @@ class RoundDriver(Driver):
         assert wire._mail.rounds is not None
         wire._mail.rounds.send_in_time(wire._host, letters)
 
-    def take_all(self, letters: list[Letter]) -> bool:
+    def take_all(self, letters: list[RoundMessage]) -> bool:
         """Receive a round's messages together and return True, unless the protocol has a callback for each."""
         # A recorder, a grader's sandbox or a subclass has its own ``message``, which must see each.
         if getattr(self.core.message, "__func__", None) is not Core.message:

@@ -24,7 +24,7 @@ from gostore.sim.unused_generator import skip_draws
 if TYPE_CHECKING:
     from gostore.sim.protocol_cluster import SimProtocolCluster
 
-Letter = tuple[str, str, int, int, float, str, bytes]
+RoundMessage = tuple[str, str, int, int, float, str, bytes]
 """A message: the names of its sender and its receiver, followed by its :data:`~gostore.sim.protocol_packets.Parts`."""
 
 BATCH_MAX: Final = 1_000
@@ -34,7 +34,7 @@ BATCH_S_MAX: Final = 0.001
 _index_of: Final = attrgetter("index")
 
 
-def _packet_of(letter: Letter) -> SimProtocolMessage:
+def _packet_of(letter: RoundMessage) -> SimProtocolMessage:
     return packet_of(letter[2:])
 
 
@@ -48,10 +48,10 @@ class SynchronousChannels:
         self._net = cluster.sim.net
         # A latency function gets a real generator.
         self._net.defers_generators = self._net.latency is None
-        self._outboxes: dict[Host, list[Letter]] = defaultdict(list)
+        self._outboxes: dict[Host, list[RoundMessage]] = defaultdict(list)
         self._timers: dict[Host, float] = {}
         """The duration of the round timer of each node that has set it."""
-        self._turns: dict[Host, list[Letter]] = {}
+        self._turns: dict[Host, list[RoundMessage]] = {}
         """The nodes that have yet to take their turn, with their messages."""
         self._last_arrival_s = self._earliest_end_s = 0.0
         self._is_scheduled = False
@@ -94,7 +94,7 @@ class SynchronousChannels:
         end_s = self._earliest_end_s if self._is_scheduled else now + ROUND_S
         return now + BATCH_S_MAX + link.latency_s * link.quantiles[-1] + link.delay_s <= end_s
 
-    def send_in_time(self, source: Host, letters: list[Letter]) -> None:
+    def send_in_time(self, source: Host, letters: list[RoundMessage]) -> None:
         """Send messages for which :meth:`arrives_in_time` is true."""
         self._outboxes[source] += letters
         skip_draws(source.rng, len(letters))  # later losses and crashes must be those of the general path
@@ -132,7 +132,7 @@ class SynchronousChannels:
             self._turns[source] = []
             self._net.scheduler.after(0.0, self._end_turn, source)
 
-    def _drop(self, reason: str, letter: Letter) -> None:
+    def _drop(self, reason: str, letter: RoundMessage) -> None:
         hosts = self._net.hosts
         self._net.dropped(reason, hosts[letter[0]].index, hosts[letter[1]].index, _packet_of(letter))
 
@@ -170,10 +170,10 @@ class SynchronousChannels:
             self._is_changing_graph = True
             cluster.sim.client().spawn(self._change_graph_and_post_turns(), name="set_graph")
 
-    def _deliver(self) -> dict[Host, list[Letter]]:
+    def _deliver(self) -> dict[Host, list[RoundMessage]]:
         """Empty the outboxes, and return the inbox of each node that takes a turn."""
         hosts, history = self._net.hosts, self._cluster.mail.link_history
-        inboxes: dict[str, list[Letter]] = {host.name: [] for host in self._timers}
+        inboxes: dict[str, list[RoundMessage]] = {host.name: [] for host in self._timers}
         for source in sorted(self._outboxes, key=_index_of):
             outbox = self._outboxes.pop(source)
             self._trace(source, outbox)
@@ -190,7 +190,7 @@ class SynchronousChannels:
                     inbox.append(letter)
         return {hosts[name]: inbox for name, inbox in inboxes.items()}
 
-    def _trace(self, source: Host, outbox: list[Letter]) -> None:
+    def _trace(self, source: Host, outbox: list[RoundMessage]) -> None:
         """Add a node's messages to the trace as one entry, which is several times faster than one for each."""
         scheduler = self._net.scheduler
         data = pack_parts(outbox) if scheduler.trace.is_read else b""
