@@ -15,6 +15,7 @@ from gostore.core.notebook_markup import without_formulas
 SETUP = """
 import networkx as nx
 import gostore as gs
+from gostore.check import History
 from gostore.experiments.lessons import find
 from gostore.experiments.replay import Token
 from gostore.experiments.simulation import run_seed
@@ -47,6 +48,10 @@ cluster = await gs.simulate(Bank, 2, seed=1)
 await cluster.ask("n1", "pay")
 store = await gs.simulate(2, seed=1, db={"shards": 1})
 lesson = find([Step(1.0, 5.5, "partition", {"group": ["n1"]})], replication="primary_backup", say=len)
+skew = History("transactions")
+ada, bea = skew.invoke("Ada", "txn"), skew.invoke("Bea", "txn")
+skew.ok(ada, {"reads": [["y", 1]], "writes": [["x", 2]]})
+skew.ok(bea, {"reads": [["x", 1]], "writes": [["y", 2]]})
 real = await gs.launch(Bank, 2)
 await real.watch("message")
 await real.ask("n1", "pay")
@@ -70,9 +75,9 @@ DISPLAYS = {
     "Situations SituationTable": "found.coverage()",
     "Prediction": "gs.predict('$1 or $2?', ['$1', '$2'], lambda: 1)",
     "Bars": "gs.lab.bars([('Ann', 'write', 1, 1, 9)])",
-    "HistoryDiagram": "lesson.verdict.diagram()",
+    "HistoryDiagram": "gs.check(skew).diagram()",
     "Mistake": "lesson.stale_read_diagram()",
-    "Moment": "gs.replay(str(Token.of(run_seed(1, seconds=0.5, profile='none')))).at(50)",
+    "Moment": "gs.replay(str(Token.of(run_seed(1, seconds=0.5, profile='none'), drawn=True))).at(50)",
     "Classroom": "room = gs.classroom(1)\ndisplay(room)\nawait room.stop()",
     "NotebookGrade Table": "gs.lab('07').grade(Turn, seeds=1)",
     "GradeWatcher": "gs.lab('07').watch(Turn)",

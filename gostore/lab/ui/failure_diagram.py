@@ -29,6 +29,7 @@ SHORT_RUN_EVENTS_MAX: Final = 160
 WHOLE_ROWS_MAX: Final = 2 * EVENTS_MAX
 """The number of events to which a longer run is reduced."""
 
+INACTIVE_STEPS_MAX: Final = 24
 MARKED_GAP: Final = 20
 """If at least this many successive steps are left out, a line in the diagram says so."""
 
@@ -75,6 +76,8 @@ def _draw_run(cluster: Any, wrong: Wrong, options: dict[str, Any]) -> SpaceTime 
     diagram = space_time(cluster.events, selection.events, categories=["fault"], by_steps=True, **options)
     run = diagram.whole_run()
     timers = _silent_timers(diagram)
+    if not wrong.is_minimized:
+        timers = _inactive_steps(diagram) | timers
     run.silent_rows = list(timers)
     steps = sorted({*filter(None, diagram.steps()), *(run.rows[index].step for index in timers)})
     has_all_nodes = {event.node for event in selection.events} <= set(diagram.nodes)
@@ -113,6 +116,18 @@ def _silent_timers(diagram: SpaceTime) -> dict[int, str]:
         if names and gap < len(drawn):
             first.setdefault((gap, f"{row.node} {_timer_words(change.timer)} changes {', '.join(names)}"), index)
     return {index: f"step {run.rows[index].step}: {text}" for (_, text), index in first.items()}
+
+
+def _inactive_steps(diagram: SpaceTime) -> dict[int, str]:
+    """Describe the steps without any event, if they are few, because a bug may be that a node does not act."""
+    run = diagram.whole_run()
+    last = max(filter(None, diagram.steps()), default=0)
+    inactive = {
+        index: f"step {row.step}: {run.history.inputs[row.input]}, and sends nothing"
+        for index, row in enumerate(run.rows)
+        if not row.events and row.input >= 0 and row.step < last and row.node in diagram.nodes
+    }
+    return inactive if len(inactive) <= INACTIVE_STEPS_MAX else {}
 
 
 def _timer_words(timer: str) -> str:
