@@ -78,7 +78,7 @@ DISPLAYS = {
     "HistoryDiagram": "gs.check(skew).diagram()",
     "Mistake": "lesson.stale_read_diagram()",
     "Moment": "gs.replay(str(Token.of(run_seed(1, seconds=0.5, profile='none'), drawn=True))).at(50)",
-    "Classroom": "room = gs.classroom(1)\ndisplay(room)\nawait room.stop()",
+    "Classroom": "room = gs.classroom()\ndisplay(room)\nroom.stop_sync()",
     "NotebookGrade Table": "gs.lab('07').grade(Turn, seeds=1)",
     "GradeWatcher": "gs.lab('07').watch(Turn)",
     "NotebookAxes": "cluster.plot()",
