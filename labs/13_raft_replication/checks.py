@@ -205,6 +205,31 @@ async def calm_end(cluster, client, nodes):
     await cluster.sleep(2.0)
 
 
+def none_is_delivered(cluster, hint):
+    """No node has delivered one of the commands that are called "lost"."""
+    for delivery in cluster.deliveries:
+        if str(delivery.value).find("lost") > 0:
+            raise Wrong(f"{delivery.node} delivered {delivery.value}, which only two of five nodes have",
+                        hint=hint, about=[last_fault(cluster, "partition"), delivery])  # fmt: skip
+
+
+async def shorten_two_logs(cluster, client, nodes):
+    """Replace a long uncommitted tail of a leader and its friend by a few entries, the last of which two nodes lack.
+
+    Return the old leader, its friend, the new leader, and those two nodes.
+    """
+    old = await client.append("first", nodes)
+    friend, *others = [node for node in nodes if node != old]
+    await cluster.faults.partition([old, friend], others)
+    await asyncio.gather(*(client.try_once(old, f"lost {number}") for number in range(12)))
+    new = await client.append("kept", others)
+    behind = [node for node in others if node != new]
+    await cluster.faults.heal()
+    await cluster.faults.partition([new, old, friend], behind)
+    await client.append("ahead", [new, old, friend])
+    return old, friend, new, behind
+
+
 async def elect_and_cut_off(cluster, candidate, voter, messages):
     """Restart two nodes, of which ``candidate`` times out first. Cut it off after the voter has sent it ``messages``.
 
@@ -522,11 +547,7 @@ def uncommitted_entries_are_replaced(log, rng):
         friend, *others = [node for node in nodes if node != leader]
         cut = await cluster.faults.partition([leader, friend], others)
         await asyncio.gather(*(client.try_once(leader, f"lost {number}") for number in range(10)))
-        for delivery in cluster.deliveries:
-            if str(delivery.value).find("lost") > 0:
-                raise Wrong(f"{delivery.node} delivered {delivery.value}, which only two of five nodes have",
-                            hint="This node has the entry. Does it know that the entry is committed?",
-                            about=[last_fault(cluster, "partition"), delivery])  # fmt: skip
+        none_is_delivered(cluster, "This node has the entry. Does it know that the entry is committed?")
         for number in range(4):
             await client.append(f"kept {number}", others)
         await cluster.faults.heal(cut)
@@ -583,6 +604,28 @@ def uncommitted_entries_are_replaced(log, rng):
         await calm_end(cluster, client, nodes)
 
     play(log, rng, long_prefix, BEYOND, answers=False, nodes=3)
+
+    async def leads_again(cluster, client, nodes):
+        old, friend, new, behind = await shorten_two_logs(cluster, client, nodes)
+        await cluster.faults.heal()
+        await cluster.faults.partition([old, *behind], [friend, new])
+        await client.append("again", [old, *behind])
+        await cluster.faults.partition([old, behind[0]], [behind[1]])
+        await client.try_once(old, "lost again")
+        none_is_delivered(cluster, "This node leads for the second time. Does it still use the old matchIndex?")
+
+    async def restarts(cluster, client, nodes):
+        old, friend, new, _ = await shorten_two_logs(cluster, client, nodes)
+        for node in (old, friend, new):
+            await cluster.faults.power_cut(node)
+        await cluster.faults.heal()
+        for node in (old, friend):
+            await cluster.faults.restart(node)
+        await client.append("after the restart", [node for node in nodes if node != new])
+        await calm_end(cluster, client, nodes)
+
+    play(log, rng, leads_again, answers=False)
+    play(log, rng, restarts, "A node has deleted entries, and restarts. Are they gone from its disk too?", answers=False)
 
 
 @check(

@@ -1,4 +1,9 @@
-"""Lab 13 catches a violation of each rule in figure 2 of the Raft paper, in a solution unlike its reference."""
+"""Lab 13 catches a violation of each rule in figure 2 of the Raft paper, in a solution unlike its reference.
+
+Two rules have no test, because breaking one alone violates no guarantee. A vote for a candidate of an older term is
+harmless, since the reply carries the newer term and deposes it. A leader that ignores the newer term in a reply is
+deposed by that node's next request.
+"""
 
 from pathlib import Path
 
@@ -35,7 +40,6 @@ BROKEN_RULES = {
     "a follower commits up to the last new entry": ("leader_commit, last_new))", "leader_commit, len(self.log) - 1))"),
     "a follower commits up to leaderCommit": ("min(message.leader_commit, last_new)", "last_new"),
     # RequestVote
-    "an old candidate is refused": ("is_current = message.term == self.term", "is_current = True"),
     "one vote in each term": ("self.voted_for in (None, candidate)", "True"),
     "the last terms are compared": (
         "(message.last_term, message.last_index) >= (self.log[-1][0], len(self.log) - 1)",
@@ -47,10 +51,6 @@ BROKEN_RULES = {
     ),
     # All servers
     "a higher term makes a follower": ('self.role, self.waiting = "follower", []', "self.waiting = []"),
-    "a reply's higher term counts": (
-        "if message.term > self.term:",
-        "if message.term > self.term and isinstance(message, Append | RequestVote):",
-    ),
     "a new term clears the vote": ("self.set_term(message.term, None)", "self.set_term(message.term, self.voted_for)"),
     # Followers and candidates
     "a leader's message resets the timer": ("self.reset_timer()  # the leader is alive", "pass"),
