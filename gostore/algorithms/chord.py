@@ -236,4 +236,4 @@ class Chord:
 
 
 def each_node_owns_its_name(history: Iterable[Any]) -> bool:
-    return all(operation.result == operation.argument[0] for operation in history if operation.known)
+    return all(operation.result == operation.argument for operation in history if operation.known)

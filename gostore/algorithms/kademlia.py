@@ -221,4 +221,4 @@ class Kademlia:
 
 
 def each_node_is_found(history: Iterable[Any]) -> bool:
-    return all(operation.result == list(operation.argument) for operation in history if operation.known)
+    return all(operation.result == [operation.argument] for operation in history if operation.known)

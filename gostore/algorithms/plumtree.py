@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -146,10 +146,10 @@ class Plumtree(Broadcast):
 
     @classmethod
     def example(cls) -> gs.Specification:
-        """A triangle. The first broadcast prunes one link, or both links of one node, before the second."""
-        ask: dict[Hashable, Any] = {"n1": [("broadcast", "a")], "n2": [("broadcast", "b")]}
-        return gs.Specification(cls, 3, ask=ask, timers=1, eventually=all_have_both)
+        """A triangle. The first broadcast prunes one link, and a crash may break the tree before the second."""
+        ask = {"n1": [("broadcast", "a"), ("broadcast", "b")]}
+        return gs.Specification(cls, 3, ask=ask, timers=2, crashes=1, eventually=all_have_both)
 
 
 def all_have_both(nodes: Mapping[str, Plumtree]) -> bool:
-    return all(len(node.received) == 2 for node in nodes.values())
+    return "n1" not in nodes or all(len(node.received) == 2 for node in nodes.values())

@@ -2,7 +2,8 @@
 
 Two rules have no test, because breaking one alone violates no guarantee. A vote for a candidate of an older term is
 harmless, since the reply carries the newer term and deposes it. A leader that ignores the newer term in a reply is
-deposed by that node's next request.
+deposed by that node's next request. A third rule belongs to lab 12, which checks that a working leader is not replaced:
+a leader's message resets the election timer.
 """
 
 from pathlib import Path
@@ -53,7 +54,6 @@ BROKEN_RULES = {
     "a higher term makes a follower": ('self.role, self.waiting = "follower", []', "self.waiting = []"),
     "a new term clears the vote": ("self.set_term(message.term, None)", "self.set_term(message.term, self.voted_for)"),
     # Followers and candidates
-    "a leader's message resets the timer": ("self.reset_timer()  # the leader is alive", "pass"),
     "a candidate increments its term": (
         "self.set_term(self.term + 1, self.me.name)",
         "self.set_term(self.term or 1, self.me.name)",

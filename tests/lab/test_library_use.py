@@ -77,7 +77,7 @@ def test_a_renamed_copy_is_named():
 def test_no_solution_of_a_lab_counts_as_a_copy_and_each_named_answer_exists():
     for lab in find_labs(LABS):
         assert set(lab.solved_by) <= set(gs.algorithms.__all__)
-        assert [name for name, source in solutions_of(lab).items() if copied_entries(source)] == []
+        assert [name for name, one in solutions_of(lab).items() if copied_entries(one.source)] == []
 
 
 @pytest.mark.processes

@@ -8,7 +8,7 @@ import networkx as nx
 import pytest
 
 import gostore as gs
-from gostore.algorithms import chord, push_sum
+from gostore.algorithms import push_sum
 from tests.algorithms.entry import Cost, Entry, sent
 from tests.algorithms.networks import connected
 
@@ -200,11 +200,11 @@ def chord_costs():
         yield Cost(messages_per_lookup(protocol, size, "FindSuccessor"), math.log2(size) / 2 + 1, is_bound=True)
 
 
-class ExcludesItsSuccessor(gs.algorithms.Chord):
-    """The interval of the successor's keys is open at its end."""
+class GivesAwayItsOwnKey(gs.algorithms.Chord):
+    """The interval of the successor's keys is closed at its start."""
 
     def owns(self, successor, identifier):
-        return chord.distance(self.identifier, identifier) < self.distance_to(successor)
+        return identifier == self.identifier or super().owns(successor, identifier)
 
 
 async def kademlia_trial(trial):
@@ -287,7 +287,7 @@ ENTRIES = [
         cost="at most (log n) / 2 + 1 hops on average",
         measure=chord_costs,
         trial=chord_trial,
-        mistakes=(ExcludesItsSuccessor,),
+        mistakes=(GivesAwayItsOwnKey,),
         nodes=9,
         parameters={"timeout_s": 3.0},
     ),
