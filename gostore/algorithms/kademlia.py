@@ -213,9 +213,9 @@ class Kademlia:
 
     @classmethod
     def example(cls) -> gs.Specification:
-        """Five nodes with buckets of one node, in which n1 looks up the hash of every node."""
+        """Five nodes with buckets of one node. n4 knows only one other, and looks up the hash of every node."""
         names = ["n1", "n2", "n3", "n4", "n5"]
-        ask = {"n1": [("lookup", name) for name in names]}
+        ask = {"n4": [("lookup", name) for name in names]}
         protocol = gs.role(cls, k=1, is_joined=True)
         return gs.Specification(protocol, names, ask=ask, timers=0, check=gs.check.replied(each_node_is_found))
 

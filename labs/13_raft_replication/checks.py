@@ -625,7 +625,7 @@ def uncommitted_entries_are_replaced(log, rng):
         await calm_end(cluster, client, nodes)
 
     play(log, rng, leads_again, answers=False)
-    play(log, rng, restarts, "A node has deleted entries, and restarts. Are they gone from its disk too?", answers=False)
+    play(log, rng, restarts, "A node deletes entries, and restarts. Are they gone from its disk?", answers=False)
 
 
 @check(

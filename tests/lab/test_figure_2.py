@@ -2,8 +2,8 @@
 
 Two rules have no test, because breaking one alone violates no guarantee. A vote for a candidate of an older term is
 harmless, since the reply carries the newer term and deposes it. A leader that ignores the newer term in a reply is
-deposed by that node's next request. A third rule belongs to lab 12, which checks that a working leader is not replaced:
-a leader's message resets the election timer.
+deposed by that node's next request. Two more rules are left to the checks of lab 12: a leader's message resets the
+election timer, and a late vote does not count for a later term.
 """
 
 from pathlib import Path
@@ -63,10 +63,6 @@ BROKEN_RULES = {
         "self.set_term(self.term + 1, None)",
     ),
     "a candidate tries again": ("self.reset_timer()  # for a further election", "pass"),
-    "a vote belongs to its term": (
-        'self.role == "candidate" and message.term == self.term',
-        'self.role == "candidate"',
-    ),
     "a leader needs a majority of votes": ("self.is_majority(len(self.votes))", "len(self.votes) >= 2"),
     # Leaders
     "a leader sends heartbeats": ('self.me.timer("heartbeat", 0.15)', "pass"),

@@ -13,7 +13,6 @@ import gostore as gs
 from gostore.cli import main
 from gostore.core.errors import BadRequest
 from gostore.lab import grade, load_lab
-from gostore.lab.known_bugs import solutions_of
 from gostore.lab.labs import find_labs
 from gostore.lab.library.library_use import FOLDER, copied_entries, refuse_library_use
 
@@ -77,7 +76,8 @@ def test_a_renamed_copy_is_named():
 def test_no_solution_of_a_lab_counts_as_a_copy_and_each_named_answer_exists():
     for lab in find_labs(LABS):
         assert set(lab.solved_by) <= set(gs.algorithms.__all__)
-        assert [name for name, one in solutions_of(lab).items() if copied_entries(one.source)] == []
+        for file in lab.folder.glob("*.py"):
+            assert copied_entries(file.read_text(encoding="utf-8")) == [], file
 
 
 @pytest.mark.processes
