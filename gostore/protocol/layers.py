@@ -201,12 +201,26 @@ class LayerStack:
             self._start(self.layers[path])
             for received in self.early.pop(path, ()):
                 self.early_count -= 1
-                self.core.scheduler().spawn("on_message", self._receive_again(*received), None)
+                self._release(*received)
 
     def _start(self, layer: Any) -> None:
         if self.core.is_synchronous and hasattr(layer, "on_round"):
             self.core.ask_for_round()
         self._call(layer, "on_start")
+
+    def _release(self, sender: str, message: Any) -> None:
+        """Dispatch a message after the running callback, or keep it for a layer further down that is still missing."""
+        path = path_of_message(message[-1] if is_call_message(message) else message)
+        if path in self.layers:
+            self.core.scheduler().spawn("on_message", self._receive_again(sender, message), None)
+        else:
+            # All such messages are kept before the owner can create their layer, so that none overtakes another.
+            missing = self._keep(path, sender, message)
+            self.core.scheduler().spawn("on_unknown_layer", self._tell_owner_later(missing), None)
+
+    async def _tell_owner_later(self, missing: LayerPath) -> None:
+        if missing not in self.layers:
+            self._tell_owner(missing)
 
     async def _receive_again(self, sender: str, message: Any) -> None:
         if is_call_message(message):
@@ -246,6 +260,10 @@ class LayerStack:
 
     def keep_early(self, path: LayerPath, sender: str, message: Any) -> None:
         """Keep a message or call for the missing layer ``path``, and tell the owner that could create it."""
+        self._tell_owner(self._keep(path, sender, message))
+
+    def _keep(self, path: LayerPath, sender: str, message: Any) -> LayerPath:
+        """Keep a message under the outermost missing layer of ``path``, and return that layer."""
         missing = next(path[:length] for length in range(1, len(path) + 1) if path[:length] not in self.layers)
         if self.early_count >= EARLY_MESSAGES_MAX:
             raise Flood(
@@ -254,6 +272,9 @@ class LayerStack:
             )
         self.early.setdefault(missing, []).append((sender, message))
         self.early_count += 1
+        return missing
+
+    def _tell_owner(self, missing: LayerPath) -> None:
         *owner, name = missing
         if not isinstance(name, bytes):  # an unnamed layer has nothing by which its owner could recognize it
             self._call(self.layers[tuple(owner)] if owner else self._outermost(), "on_unknown_layer", name)

@@ -861,7 +861,7 @@ class Core:
         self._durable_state().apply(changes)
 
     def finish_changes(self) -> None:
-        """Complete the write that :meth:`change` has begun, if any. Later changes form another one."""
+        """Complete the write that :meth:`change` has begun, if any."""
         if self._open_write is not None:
             changes, actions, position = self._open_write
             actions[position] = Write(pack_changes(changes))

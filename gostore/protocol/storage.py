@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, MutableMapping
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.protocol.durable_state import SAVED_KEY
+from gostore.protocol.durable_state import SAVED_KEY, pack_changes
 from gostore.protocol.values import pack, short, unpack
 
 if TYPE_CHECKING:
@@ -78,9 +78,7 @@ class Storage(MutableMapping[Any, Any]):
 def save_in_scope(storage: Storage, value: Any) -> None:
     """Implement ``me.save`` for the part of a node that owns ``storage``, such as a layer. It is a write of its own."""
     core = storage._me._core
-    core.finish_changes()
-    core.change({(storage._scope, SAVED_KEY): pack(value, core.classes)})
-    core.finish_changes()
+    core.save(pack_changes({(storage._scope, SAVED_KEY): pack(value, core.classes)}))
 
 
 def saved_in_scope(storage: Storage) -> Any:

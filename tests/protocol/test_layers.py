@@ -17,6 +17,7 @@ from gostore.lab.sandbox.node_proxy import source_for_nodes
 from gostore.lab.submissions import extract_class_source
 from gostore.protocol import layers, prepare
 from gostore.protocol.assumptions import AssumptionWarning
+from gostore.protocol.durable_state import readable_form
 from gostore.protocol.node import Failed, Send
 from gostore.recordings.checkpoints import ModuleVariables, checkpoint_app, restore_app
 from gostore.viz.cluster.networkx_graph import ClusterGraph
@@ -104,6 +105,21 @@ def test_a_save_of_a_layer_holds_back_the_messages_of_its_owner():
     core = started(Owner)
     assert not [action for action in core.request(1, "go", ()) if type(action) is Send]
     assert [action.label for action in core.written() if type(action) is Send] == ["kept"]
+
+
+def test_a_save_of_a_layer_does_not_split_the_changes_of_its_owner():
+    class Term:
+        def advance(self):
+            self.me.save(1)
+
+    class Accounts:
+        def on_request(self, request):
+            self.me.storage["ann"] = -5
+            self.me.use(Term).advance()
+            self.me.storage["bo"] = 5
+
+    (write,) = started(Accounts).request(1, "transfer", ())
+    assert readable_form(write.data) == {"ann": -5, "bo": 5}
 
 
 def test_layers_start_before_their_owner_and_deliver_copies():
@@ -228,6 +244,27 @@ def test_an_owner_can_create_a_layer_when_its_first_message_arrives():
         assert cluster.ask_sync("n1", "call", 8) == 2
         assert cluster.ask_sync("n2", "read") == [(7, "a")]
         assert set(cluster.totals_sync()["messages"]) == {"Slot/BestEffort/a", "Slot/int", "Slot/int reply"}
+
+
+def test_early_messages_keep_their_order_through_two_missing_layers():
+    class Streams:
+        def on_unknown_layer(self, name):
+            self.stream = self.me.use(BestEffort, name=name, on_deliver=self.me.deliver)
+
+    class Late:
+        def on_request(self, request):
+            self.streams = self.me.use(Streams, on_deliver=self.me.deliver)
+            if request.kind == "send":
+                self.streams.on_unknown_layer("news")
+                for number in range(3):
+                    self.streams.stream.me.send("n2", number)
+            request.reply()
+
+    with gs.simulate(Late, 2, channels="fifo") as cluster:
+        cluster.ask_sync("n1", "send")
+        cluster.wait_settled_sync()
+        cluster.ask_sync("n2", "open")
+        assert cluster.delivered("n2") == [0, 1, 2]
 
 
 def test_a_search_loses_no_early_message():
