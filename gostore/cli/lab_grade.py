@@ -112,14 +112,16 @@ def lab_grade(
     if program is not None:
         _grade_program(entry, program, seed, seeds)
     outputs = _Outputs(**written)
+    is_one_student = bool(outputs.gradescope or student)
     if reference:
         submitters = {str(_reference_of(entry)): Submitter("reference", "reference")}
     else:
-        submitters = _find_submitters(entry, files, student_pattern, ignored=[*outputs, secret])
-    if (len(submitters) > 1 and (outputs.gradescope or student)) or (student and not secret):
-        raise BadRequest("--gradescope and --student are for one FILE only, and --student needs --secret")
+        submitters = _find_submitters(entry, files, student_pattern, [*outputs, secret], is_one_student=is_one_student)
     for file, found in submitters.items():
         submitters[file] = Submitter(student or found.name, file if per_file else found.key)
+    keys = {submitter.key for submitter in submitters.values()}
+    if (is_one_student and len(keys) > 1) or (student and not secret):
+        raise BadRequest("--gradescope and --student are for one FILE only, and --student needs --secret")
     student_seeds = None
     if secret is not None:
         secret_value = read_secret(secret)
@@ -152,11 +154,12 @@ def lab_grade(
 
 
 def _find_submitters(
-    entry: Lab, paths: Sequence[Path], pattern_text: str | None, ignored: Sequence[Path | None]
+    entry: Lab, paths: Sequence[Path], pattern_text: str | None, ignored: Sequence[Path | None], *, is_one_student: bool
 ) -> dict[str, Submitter]:
     """Return the submitter of each file to grade. ``ignored`` has the instructor's own files and folders.
 
-    A student without a notebook or Python file is included too, so that the table says what was handed in.
+    A student without a notebook or Python file is included too, so that the table says what was handed in. With
+    ``is_one_student``, such files are that student's notes instead.
     """
     from gostore.lab.gradebook.student_records import Submitter
     from gostore.lab.lms.submission_folders import left_out, submissions_in
@@ -165,7 +168,9 @@ def _find_submitters(
     pattern = None if pattern_text is None else student_pattern(pattern_text)
     files = submissions_in(paths, entry.name)
     own = {path.resolve() for path in ignored if path is not None}
-    for file in left_out(paths, files, pattern):
+    for path in paths:  # an output folder that holds the submissions, as with `--feedback .`, must not hide them
+        own -= {path.resolve(), *path.resolve().parents}
+    for file in () if is_one_student else left_out(paths, files, pattern):
         if own.isdisjoint([file.resolve(), *file.resolve().parents]) and not _is_earlier_output(file):
             files.append(file)
     unmatched = [str(file) for file in files if pattern is not None and not matched_student(file, paths, pattern)]
@@ -248,7 +253,7 @@ class _ResultWriter:
         if outputs.gradescope is not None and failure:
             reports.write_gradescope_failure(failure, outputs.gradescope)
         elif outputs.gradescope is not None:
-            reports.write_gradescope(rows[0], outputs.gradescope)
+            reports.write_gradescope(self._records.so_far()[0].best, outputs.gradescope)
         if outputs.junit is not None:
             reports.write_junit(rows, outputs.junit, failure)
         self._fill_platforms()

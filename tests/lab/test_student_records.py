@@ -106,6 +106,21 @@ def test_outputs_in_the_folder_are_not_students(five, inbox):
     assert [row["student"] for row in rows] == ["ann"]
 
 
+def test_a_feedback_folder_around_the_submissions_hides_no_student(five, inbox):
+    (inbox / "ann.py").write_text(WRONG)
+    (inbox / "bo.pdf").write_bytes(b"%PDF-1.7\n")
+    rows, _ = grade(five, inbox, "--feedback", inbox.parent)
+    assert [row["student"] for row in rows] == ["ann", "bo"]
+
+
+def test_gradescope_gets_the_best_file_of_one_student_who_has_added_notes(five, inbox, tmp_path):
+    zipped(inbox / "work.zip", {"a.py": WRONG, "b.py": GOOD})
+    (inbox / "notes.txt").write_text("Hello")
+    grade(five, inbox, "--gradescope", tmp_path / "results.json")
+    results = json.loads((tmp_path / "results.json").read_text())
+    assert sum(test["score"] for test in results["tests"]) == 4
+
+
 def test_names_stay_text_and_pages_do_not_collide(five, inbox, tmp_path):
     for name in ("=1+1", "a&b", "a b", "A+b", "nul_"):
         (inbox / f"{name}.pdf").write_bytes(b"%PDF")
