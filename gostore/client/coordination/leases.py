@@ -95,6 +95,7 @@ class Lease(SyncTwins):
         """Renew the lease once, for a full ``ttl_s``."""
         self._check_not_lost()
         await self._renew(None)
+        self._check_not_lost()  # The loss may have been reported while this call was retried.
 
     keep_alive_sync = sync_twin(keep_alive)
 

@@ -425,7 +425,9 @@ class WatchHub:
         for key, version, packed in answer.rows:
             feed.append(key, version, packed)
         feed.own_position = answer.position
-        feed.error = None
+        if feed.error is not None:
+            feed.error = None
+            feed.subscription.changed.set()  # A waiting consumer must stop counting toward its timeout.
         if stream.leader == node:
             stream.set_error(None)
 

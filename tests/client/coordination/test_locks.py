@@ -118,6 +118,19 @@ def test_a_reported_loss_is_final(cluster: SimCluster, campaigns_again: bool) ->
     assert successor.campaign_sync("bob", 20) == 2
 
 
+def test_a_renewal_that_began_before_a_reported_loss_does_not_succeed(cluster: SimCluster) -> None:
+    async def main() -> None:
+        lease = await cluster.db.lease(2)
+        await cluster.faults.partition(["n1"], ["n2"], ["n3"])
+        renewal = asyncio.ensure_future(lease.keep_alive())
+        await lease.wait_lost()
+        await cluster.faults.heal()
+        with pytest.raises(LeaseExpired, match="reported lost"):
+            await renewal
+
+    cluster.run(main())
+
+
 def test_a_contender_behind_a_dropped_holder_gets_a_remedy_that_works(cluster: SimCluster) -> None:
     db = cluster.db
     db.lock("a", ttl_s=1).acquire_sync()

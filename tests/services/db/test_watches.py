@@ -698,6 +698,25 @@ def test_a_version_that_several_watched_changes_share_is_warned_of() -> None:
         assert watch.poll_sync() == []
 
 
+def test_an_idle_watch_does_not_fail_after_a_false_claim_of_a_drop(monkeypatch: pytest.MonkeyPatch) -> None:
+    collect = watches.Poll.collect
+    claims = [NotFound("the container 't' was dropped", dropped="t")]
+
+    def claim_once(poll: watches.Poll, shard: Any) -> Any:
+        if claims:
+            raise claims.pop()
+        return collect(poll, shard)
+
+    async def unknown(*_: Any) -> None:
+        raise UnknownFunction("db has no function shared_changes")
+
+    monkeypatch.setattr(watches.Poll, "collect", claim_once)
+    monkeypatch.setattr(shared_polls.SharedPolls, "changes", unknown)  # The watch then asks on its own.
+    with small(nodes=1) as cluster, cluster.db.watch("t", key="k", timeout_s=4.0) as watch:
+        assert watch.poll_sync(6.0) == []
+        assert not claims
+
+
 def test_a_node_that_has_missed_a_shared_poll_does_not_use_its_old_patterns() -> None:
     with small(nodes=1) as cluster:
         cluster.call_sync("n1", "db", "shared_changes", "client", 1, [[0, 0, True, [], []]], 0.0)
