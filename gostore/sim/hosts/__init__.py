@@ -5,4 +5,6 @@ simulator's scheduler. Above them run CPython's own event loop and transports (`
 (``sockets``) and files (``files``). While hosts run, ``patches`` sends the standard library's calls to the running
 process, and ``audit`` refuses whatever would still reach the real machine. Only ``cpython`` knows the interpreter's
 memory layout.
+
+The package is flat because most of its modules are peers: each simulates one part of the system for a ``process``.
 """
