@@ -43,8 +43,8 @@ class BellmanFord:
         self.me = me
         self.is_root = is_root(me, root)
         self.lengths: dict[str, float] = {peer: me.edge(peer).get(weight, 1) for peer in me.peers}
-        if any(length < 0 for length in self.lengths.values()):
-            raise ValueError(f"an edge has a negative {weight}, so no path is the shortest; use lengths of 0 or more")
+        if not all(length >= 0 for length in self.lengths.values()):
+            raise ValueError(f"an edge has a negative or NaN {weight}, so no path is the shortest; use 0 or more")
         self.parent: str | None = None
         self.distance = math.inf
 

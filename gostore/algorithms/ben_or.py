@@ -65,6 +65,8 @@ class BenOr:
 
     def propose(self, bit: int) -> None:
         """Propose 0 or 1. This has no effect once the node takes part."""
+        if bit not in (0, 1):
+            raise ValueError(f"the proposal must be 0 or 1, got {bit!r:.60}")
         if self.round == 0 and self.decision is None:
             self.start_round(bit)
             self.advance()

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import copy
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 import gostore as gs
 from gostore.algorithms.best_effort_broadcast import BestEffortBroadcast
 from gostore.algorithms.broadcast import Broadcast
 from gostore.algorithms.perfect_links import DirectLinks, PerfectLinks
+
+NOT_COMPARABLE: Final = "votes are compared with ==, so a value must equal its copy: no NaN or NumPy array"
 
 
 @dataclass(frozen=True)
@@ -53,6 +56,18 @@ def with_vote(votes: dict[str, Any], sender: str, value: Any) -> dict[str, Any]:
     return dict(sorted([*votes.items(), (sender, value)]))
 
 
+def is_equal(first: Any, second: Any) -> bool:
+    """Comparing NumPy arrays raises an error, with which a Byzantine node could crash the correct ones."""
+    try:
+        return bool(first == second)
+    except ValueError:
+        return False
+
+
+def is_comparable(value: Any) -> bool:
+    return is_equal(value, copy.deepcopy(value))
+
+
 @gs.assumes(channels="lossy", topology="complete", nodes_min=4, faults="byzantine")
 class BrachaBroadcast(Broadcast):
     """Delivers the same value at all correct nodes or at none, even if the origin tells each something else.
@@ -84,9 +99,17 @@ class BrachaBroadcast(Broadcast):
         self.delivered: set[tuple[str, int]] = set()
 
     def broadcast(self, value: Any) -> None:
-        """Send a value to all nodes."""
+        """Send a value to all nodes. Raises ``ValueError`` unless it equals its copy."""
+        if not is_comparable(value):
+            raise ValueError(NOT_COMPARABLE)
         self.count += 1
         self.below.broadcast(Initial(self.count, value))
+
+    def on_request(self, request: gs.Request) -> None:
+        if all(map(is_comparable, request.args)):
+            super().on_request(request)
+        else:
+            request.fail(NOT_COMPARABLE)
 
     def on_vote(self, delivery: tuple[str, object]) -> None:
         sender, message = delivery
@@ -120,8 +143,8 @@ class BrachaBroadcast(Broadcast):
 
     def advance(self, origin: str, number: int, value: Any) -> None:
         votes = self.votes[origin, number]
-        echoes = list(votes.echoes.values()).count(value)
-        readies = list(votes.readies.values()).count(value)
+        echoes = sum(is_equal(vote, value) for vote in votes.echoes.values())
+        readies = sum(is_equal(vote, value) for vote in votes.readies.values())
         if self.me.name not in votes.readies and self.may_be_ready(echoes, readies):
             votes.echoes = {}
             self.below.broadcast(Ready(origin, number, value))  # its own copy leads back here

@@ -92,6 +92,8 @@ class GHS:
         self.weights: dict[str, Weight] = {
             peer: (me.edge(peer).get(weight, 1), min(me.name, peer), max(me.name, peer)) for peer in me.peers
         }
+        if not all(length < math.inf for length, _, _ in self.weights.values()):
+            raise ValueError(f"an edge has an infinite or NaN {weight}; use a finite number, or remove the edge")
         self.branches: set[str] = set()
         self.rejected: set[str] = set()
         self.level = 0

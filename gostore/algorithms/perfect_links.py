@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -18,8 +18,8 @@ class DirectLinks:
     def __init__(self, me: gs.Me) -> None:
         self.me = me
 
-    def send(self, to: str, value: Any) -> None:
-        """Send a value to the node ``to``, which delivers ``(sender, value)``."""
+    def send(self, to: Hashable, value: Any) -> None:
+        """Send a value to the node with the name or label ``to``, which delivers ``(sender, value)``."""
         self.me.send(to, value)
 
     def on_message(self, sender: str, message: Any) -> None:
@@ -81,23 +81,36 @@ class PerfectLinks(DirectLinks):
         self.ahead: set[tuple[str, int]] = set()
         """The delivered messages beyond a sender's first missing one."""
 
-    def send(self, to: str, value: Any) -> None:
-        """Send a value to the node ``to``, which delivers ``(sender, value)``."""
-        number = self.next_number.get(to, 0)
-        self.next_number[to] = number + 1
-        self.unacknowledged[to, number] = copy.deepcopy(value)
-        self.transmit(to, number, self.timeout_s)
+    def send(self, to: Hashable, value: Any) -> None:
+        """Send a value to the node with the name or label ``to``. Raises ``ValueError`` if no link leads there."""
+        name = self.name_of(to)
+        number = self.next_number.get(name, 0)
+        self.me.send(name, Data(number, value))
+        self.next_number[name] = number + 1
+        self.unacknowledged[name, number] = copy.deepcopy(value)
+        self.await_ack((name, number), self.timeout_s)
 
-    def transmit(self, to: str, number: int, wait_s: float) -> None:
-        self.waits_s[to, number] = wait_s
-        self.me.timer((to, number), wait_s)
-        if to == self.me.name or to in self.me.peers:  # a link of a graph may be down
-            self.me.send(to, Data(number, self.unacknowledged[to, number]))
+    def name_of(self, node: Hashable) -> str:
+        """An acknowledgement comes from a name, so a label must be translated."""
+        if isinstance(node, str) and node in self.me.peers:
+            return node
+        label = self.me.label_of(node)
+        names = (name for name in (*self.me.peers, *self.me.nodes()) if self.me.label_of(name) == label)
+        return next(names, str(node))
+
+    def await_ack(self, key: tuple[str, int], wait_s: float) -> None:
+        self.waits_s[key] = wait_s
+        self.me.timer(key, wait_s)
 
     def on_timer(self, name: tuple[str, int]) -> None:
-        self.transmit(*name, min(2 * self.waits_s[name], 8 * self.timeout_s))
+        to, number = name
+        self.await_ack(name, min(2 * self.waits_s[name], 8 * self.timeout_s))
+        if to == self.me.name or to in self.me.peers:  # a link of a graph may be down
+            self.me.send(to, Data(number, self.unacknowledged[name]))
 
-    def on_message(self, sender: str, message: Data | Ack) -> None:
+    def on_message(self, sender: str, message: object) -> None:
+        if not isinstance(message, Data | Ack) or not isinstance(message.number, int):
+            return  # only a Byzantine node sends that, and it must not crash a correct one
         key = (sender, message.number)
         if isinstance(message, Ack):
             self.unacknowledged.pop(key, None)

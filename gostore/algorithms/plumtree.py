@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -101,7 +102,7 @@ class Plumtree(Broadcast):
 
     def broadcast(self, value: Any) -> None:
         self.count += 1
-        self.spread(Gossip((self.me.name, self.count), value), sender=self.me.name)
+        self.spread(Gossip((self.me.name, self.count), copy.deepcopy(value)), sender=self.me.name)
 
     def spread(self, gossip: Gossip, sender: str) -> None:
         self.received[gossip.id] = gossip.value

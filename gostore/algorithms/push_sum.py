@@ -5,10 +5,13 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 import gostore as gs
 from gostore.algorithms.parameters import check_seconds
+
+WEIGHT_MIN: Final = 1e-100
+"""A node with less weight waits for a share. Halving it further would end in an underflow, and lose the estimate."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +62,7 @@ class PushSum:
 
     def on_timer(self, name: str) -> None:
         self.me.timer("push", self.period_s)
-        if self.me.peers:
+        if self.me.peers and self.weight >= WEIGHT_MIN:
             self.me.send(self.me.random.choice(self.me.peers), self.split())
 
     def split(self) -> Share:
