@@ -163,7 +163,9 @@ class Setup:
             for position, ask in enumerate(asks)
         }
         names = list(self.names)
-        ids = RequestIds(() if self.start is None else [operation.process for operation in self.start.history])
+        ids = RequestIds()
+        if self.start is not None:
+            ids = RequestIds([operation.process for operation in self.start.history], self.start.request_ids.base)
         requests = {
             number: (RequestNumber(number, ids.next_of(ask.client)), ask.kind, ask.args)
             for number, ask in numbered.items()

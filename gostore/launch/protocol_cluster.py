@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import time
 import warnings
 import weakref
 from collections import Counter
@@ -30,7 +31,7 @@ from gostore.core.errors import (
     Unreachable,
 )
 from gostore.core.events import Event
-from gostore.launch.cluster_dir import FILES, ClusterDirectory
+from gostore.launch.cluster_dir import FILES, RECORD, ClusterDirectory
 from gostore.launch.process_cluster import ProcessClusterBase
 from gostore.launch.rounds import run_rounds, wait_quiet
 from gostore.protocol import DATAGRAM_CHANNELS, auxiliary_programs, prepare_nodes
@@ -95,7 +96,12 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         self._left: Recording | None = None
         """The recording that was saved when the cluster stopped, or None before that."""
         settings = {"rest": {"port": -1}}
+        is_restarted = (place.root / RECORD).exists()
         super().__init__(place, nodes, name=name, secret=secret, timeout_s=timeout_s, settings=settings)
+        if is_restarted:
+            # The nodes may remember the requests of earlier runs, and would take a new one for a retry. No client sends
+            # a request each microsecond, so its earlier counts are all below this.
+            self.request_ids.base = time.time_ns() // 1000
         self.protocol, self.channels = self._program.name, channels
         self.faults.plain_messages = True
         self._set_topology(topology)

@@ -14,17 +14,21 @@ RequestId = tuple[str, int]
 
 
 class RequestIds:
-    """Gives each request the next identity of its client. ``earlier`` names the client of each request so far."""
+    """Gives each request the next identity of its client. ``earlier`` names the client of each request so far.
 
-    def __init__(self, earlier: Iterable[object] = ()) -> None:
+    Each client counts on from ``base``.
+    """
+
+    def __init__(self, earlier: Iterable[object] = (), base: int = 0) -> None:
+        self.base = base
         self._counts: dict[str, int] = {}
         for client in earlier:
             self.next_of(client)
 
     def next_of(self, client: object) -> RequestId:
-        """Count a request of ``client``, and return its identity. The first has the number 1."""
+        """Count a request of ``client``, and return its identity. The first has the number ``base + 1``."""
         name = str(client)
-        self._counts[name] = self._counts.get(name, 0) + 1
+        self._counts[name] = self._counts.get(name, self.base) + 1
         return name, self._counts[name]
 
 

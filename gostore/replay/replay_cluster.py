@@ -246,7 +246,7 @@ class RecordedCluster(SimProtocolCluster):
             others=replaying, channels="lossy",
         )  # fmt: skip
         self._programs_end += ends
-        self.channels = recording.channels
+        self._adopt_settings(recording)
         self._prepare_debugging()
         self.printed = PRINTED_MAX  # suppress the nodes' printed output; the diagram shows it
         self.reads = RecordedReads(lambda: self.sim.now)
@@ -254,6 +254,10 @@ class RecordedCluster(SimProtocolCluster):
         """The programs of the nodes that have not been added yet, or have been removed."""
         for name in self.membership.joiners:
             self._leave(name)
+
+    def _adopt_settings(self, recording: Recording) -> None:
+        self.channels = recording.channels
+        self.request_ids.base = recording.ids_base
 
     def _prepare_debugging(self) -> None:
         self.round_starts: list[int] = []

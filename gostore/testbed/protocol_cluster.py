@@ -169,6 +169,7 @@ class ProtocolCluster(GraphCluster):
         self.printed = 0
         """Number of the nodes' ``print`` outputs shown so far. Set it to :data:`PRINTED_MAX` to show no more."""
         self._recorder = RequestRecorder()
+        self.request_ids = self._recorder.ids
         self._seed: int | str | None = None
 
     def _new_name(self, name: str | None, settings: Mapping[str, Any], used: Collection[str]) -> str | None:

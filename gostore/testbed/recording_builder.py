@@ -57,6 +57,7 @@ def recording_of(
         {name: dict(values) for name, values in attributes.items()},
         {"gostore": sys.modules["gostore"].__version__, "python": sys.version.split()[0]}, notes,
         tuple(index for index, operation in enumerate(asked) if operation.argument.get("named")),
+        cluster.request_ids.base,
     )  # fmt: skip
 
 
