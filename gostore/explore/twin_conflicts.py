@@ -49,7 +49,7 @@ def _has_conflict(nodes: NodeTransitions, node: int) -> bool:
         if nodes.states[outcome.state].node == node and outcome.failed is None:
             transitions[None if event.kind == "start" else state].append((state, event, outcome))
     # A search from a running simulation has no start.
-    roots = [None] if None in transitions else list(transitions)[:1]
+    roots: list[int | None] = [None] if None in transitions else list(transitions)[:1]
     histories: dict[int | None, frozenset[_Attempt]] = dict.fromkeys(roots, frozenset())
     for before in roots:
         for state, event, outcome in transitions[before]:

@@ -10,7 +10,7 @@ turns it off, and ``tests/sim/test_round_driver.py`` compares the two.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from gostore.protocol.driver import Driver, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES
@@ -19,6 +19,7 @@ from gostore.protocol.rounds import ROUND_TIMER
 from gostore.sim.rounds import RoundMessage
 
 if TYPE_CHECKING:
+    from gostore.sim.clock import SimStamps
     from gostore.sim.protocol_process import NodeWire, _Events
 
 
@@ -109,7 +110,7 @@ class RoundDriver(Driver):
         receiver = bus.node
         now = bus._scheduler.now
         record = bus._journal.append_message
-        clock = bus._clock
+        clock = cast("SimStamps", bus._clock)
         event = bus._seq
         last = clock.sent() - 1  # the wall clock is read once, as it is the same for all
         too_late = clock.first_ignored()

@@ -25,7 +25,8 @@ class UnusedGenerator:
 
     def __getattr__(self, name: str) -> Any:
         host = self._host
-        if isinstance(host.rng, UnusedGenerator):
+        current: object = host.rng  # declared as a Random, for which this object stands in
+        if isinstance(current, UnusedGenerator):
             host.rng = host.new_rng()
             for done in range(0, self.skipped, _DRAWS_AT_ONCE):
                 skip_draws(host.rng, min(_DRAWS_AT_ONCE, self.skipped - done))

@@ -90,7 +90,8 @@ def _all_classes() -> list[type]:
     # Each class is taken from its main base only. That needs no id(), which is slow under the audit hook.
     classes: list[type] = [object]
     for base in classes:
-        if subclasses := type.__subclasses__(base):
+        subclasses: list[type] = type.__subclasses__(base)
+        if subclasses:
             classes += [cls for cls in subclasses if cls.__base__ is base]
     return classes
 

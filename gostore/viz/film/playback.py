@@ -99,7 +99,7 @@ def _duration_s(film: Film, index: int) -> float:
 
 
 def _for_playback(frame: Frame, caption: str) -> Frame:
-    picture = frame.picture | _WITHOUT_CONTROLS | {"caption": caption}
+    picture: Picture = frame.picture | _WITHOUT_CONTROLS | {"caption": caption}
     picture["notices"] = [notice for notice in picture.get("notices", ()) if notice["kind"] == "error"]
     return replace(frame, picture=_without_load(picture))
 
