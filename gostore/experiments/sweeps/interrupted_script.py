@@ -30,7 +30,7 @@ def note_interrupt() -> None:
     """If a script has called the sweep, let it start no further sweep, and exit with :data:`EXIT_STATUS`."""
     if _is_called_by_script():
         _interrupted_process[:] = [os.getpid()]
-        atexit.register(_replace_exit_status)
+        atexit.register(_LastExitHandler())
 
 
 def exit_if_interrupted() -> None:
@@ -54,12 +54,20 @@ def _is_called_by_script() -> bool:
     return False
 
 
+class _LastExitHandler:
+    """Acts when ``atexit`` releases it, which is after every handler has run once, whenever that was registered."""
+
+    def __call__(self) -> None:
+        """Do nothing yet, because the handlers that were registered earlier are still to come."""
+
+    def __del__(self) -> None:
+        _replace_exit_status()
+
+
 def _replace_exit_status() -> None:
     """Exit at once, which is the only way to change the status here, after doing what Python would still have done."""
     if os.getpid() not in _interrupted_process:
         return
-    atexit.unregister(_replace_exit_status)
-    atexit._run_exitfuncs()
     files = [thing for thing in gc.get_objects() if issubclass(type(thing), io.IOBase)]
     for file in (*files, sys.stdout, sys.stderr):
         with contextlib.suppress(Exception):  # it is closed, or cannot be written

@@ -156,6 +156,7 @@ if __name__ == "__main__":
     atexit.register(print, "cleaned up")
     unclosed = open("rows.txt", "w")
     unclosed.write(str(gs.sweep(measure, parent=os.getpid(), seeds=3, jobs=1).attrs["complete"]))
+    atexit.register(print, "saved")
 """
 
 
@@ -165,4 +166,5 @@ if __name__ == "__main__":
 def test_an_interrupted_script_keeps_its_rows_and_exits_with_130(then, tmp_path):
     (tmp_path / "study.py").write_text(STUDY + then)
     done = subprocess.run([sys.executable, "study.py"], cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout, (tmp_path / "rows.txt").read_text()) == (130, "cleaned up\n", "False")
+    assert (done.returncode, done.stdout) == (130, "saved\ncleaned up\n")
+    assert (tmp_path / "rows.txt").read_text() == "False"
