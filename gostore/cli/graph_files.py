@@ -15,7 +15,7 @@ import networkx as nx
 
 from gostore.cli.graph_formats.edge_lists import parse_edge_list
 from gostore.cli.graph_formats.file_text import read_text
-from gostore.cli.graph_formats.labels import labels_of
+from gostore.cli.graph_formats.labels import distinct_labels_of, labels_of
 from gostore.cli.graph_formats.library_formats import find_format
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
@@ -105,7 +105,7 @@ def _parse_file(path: Path, notes: list[str], *, is_directed: bool, **options: A
 
 def _simple_graph(parsed: nx.Graph, *, has_node_order: bool) -> nx.Graph:
     """Return a parsed graph with its final labels and its defaults applied, and without parallel edges."""
-    labels = labels_of(parsed)
+    labels = distinct_labels_of(parsed) if has_node_order else labels_of(parsed)
     given = {node: label for node, label in parsed.nodes(data="label") if isinstance(label, str | int)}
     of_given = labels_of(given.values())
     if len(set(of_given.values())) == len(parsed):

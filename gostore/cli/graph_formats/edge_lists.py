@@ -14,6 +14,8 @@ from gostore.protocol.graph_attributes import EDGE_ATTRIBUTES
 
 _BOOLEANS: Final = {"true": True, "false": False}
 _THOUSANDS: Final = re.compile(r"[+-]?[1-9]\d{0,2}(,\d{3})+")
+_DECIMAL_COMMA: Final = re.compile(r"[+-]?(0,\d+|\d*,(\d{1,2}|\d{4,}))")
+"""Matches a number whose comma cannot group thousands."""
 _EXACT_INTEGERS: Final = range(-(1 << 53), 1 << 53)
 """The integers that a float holds exactly."""
 
@@ -75,6 +77,8 @@ def _values_of(name: str, cells: list[str], separator: str) -> list[Any]:
 def _has_decimal_commas(name: str, cells: list[str], separator: str) -> bool:
     with_commas = [cell for cell in cells if "," in cell]
     if any(cell.rfind(".") > cell.rfind(",") or cell.count(",") > 1 for cell in with_commas):
+        if decimal := next(filter(_DECIMAL_COMMA.fullmatch, with_commas), None):
+            raise ValueError(f"the column {name} has commas that group digits, but a decimal comma in {decimal}")
         return False
     if with_commas and separator != ";" and all(map(_THOUSANDS.fullmatch, with_commas)):
         raise ValueError(f"the comma in the {name} {with_commas[0]} may be decimal or group thousands; use a point")

@@ -4,14 +4,21 @@ from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Hashable, Iterable
+from collections.abc import Collection, Hashable, Iterable
 from decimal import Decimal
 from typing import Final
 
 _WHOLE_NUMBER: Final = re.compile(r"[+-]?[0-9]{1,400}([.,]0*|(\.[0-9]+)?[eE]\+[0-9]{2})?")
 """Matches an integer, also as a spreadsheet or NumPy writes it from a column of floats: ``3.0``, ``3.000e+00``."""
 
-_PADDED: Final = re.compile(r"0[0-9]|\+")
+_PADDED: Final = re.compile(r"0[0-9]|\+|[1-9][0-9]{0,2},000$")
+"""Matches a text that may mean another node than the integer for which it is taken: ``01``, ``+1``, ``1,000``."""
+
+
+def distinct_labels_of(nodes: Collection[Hashable]) -> dict[Hashable, Hashable]:
+    """Like :func:`labels_of`, for a file that declares its nodes. They keep their ids if two would get one label."""
+    labels = labels_of(nodes)
+    return labels if len(set(labels.values())) == len(nodes) else {node: node for node in nodes}
 
 
 def labels_of(nodes: Iterable[Hashable]) -> dict[Hashable, Hashable]:

@@ -26,6 +26,7 @@ _PAIRS: Final = {("u", "v"), ("i", "j"), ("start", "end"), ("tail", "head"), ("p
 """Names of the two ends that are also plausible as nodes, like those that differ only in a final 1 and 2."""
 _INDEXES: Final = frozenset({"", "unnamed0", "index", "id", "row", "no", "nr", "edge", "link", "edgeid", "linkid"})
 _MEASURES: Final = re.compile(r"weight|cost|length|dist|latency|delay|loss|bandwidth|capacity|value|count|time")
+_ARROW: Final = re.compile(r"<?[-=]+>?|[:\u2013\u2014\u2190\u2192\u2194]")
 
 _HEADER_OPTIONS: Final = "pass --header to skip it, or --no-header to read it as an edge"
 
@@ -267,6 +268,8 @@ def _ends_without_header(body: list[Row], width: int, separator: str) -> tuple[i
         return 0, 1
     longest = max(body, key=lambda row: len(row.cells))
     first, second, third = (_column(body, column) for column in range(3))
+    if all(map(_ARROW.fullmatch, second)):
+        raise ValueError(f"its rows have {second[0]} between the nodes; pass --ends 1,3, and --directed for arrows")
     has_numeric_ends = is_numeric(first + second)
     are_numbers = all(is_numeric(row.cells[2:]) for row in body if len(row.cells) > 2)
     if longest.attributes is not None or (separator == SPACE and not are_numbers and not has_numeric_ends):
