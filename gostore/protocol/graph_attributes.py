@@ -99,7 +99,7 @@ def are_equal(one: Any, other: Any) -> bool:
     """Compare attributes, or dictionaries of them. Unlike ``==``, this accepts arrays."""
     try:
         return bool(one is other or one == other)
-    except ValueError:  # NumPy compares element by element
+    except (ValueError, TypeError):  # NumPy compares element by element, and pandas's NA has no truth value
         if isinstance(one, dict) and isinstance(other, dict):
             return one.keys() == other.keys() and all(are_equal(one[key], other[key]) for key in one)
         return is_sendable(one) and is_sendable(other) and pack(one) == pack(other)

@@ -458,6 +458,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     async def _join_with(
         self, name: str, node: GraphNode, links: Mapping[Ends, Attributes], settings: Mapping[str, Any]
     ) -> None:
+        # Invalid links are refused first, or the settings would remain for a later node of this name.
+        links_of_edges(self.sim.net, ((*ends, data) for ends, data in links.items()))
         self.sim.net.placement.override(name, settings.get("region"), settings.get("bandwidth"))
         self.interventions.add("join", {"name": name, "node": node, "links": links, "settings": settings})
         await super()._join_with(name, node, links, settings)

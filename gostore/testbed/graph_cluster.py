@@ -99,8 +99,14 @@ class GraphCluster(Cluster):
         async with self._graph_lock:
             change = self._difference_to(wanted)
             self._note_graph(wanted)
+            before = self.topology
+            graph_of_round = self._graph_of_round
             self._graph_of_round = None
-            await self._change_graph(change, self._announce(change))
+            try:
+                await self._change_graph(change, self._announce(change))
+            finally:
+                if self.topology is before:  # the graph was refused
+                    self._graph_of_round = graph_of_round
 
     set_graph_sync = sync_twin(set_graph)
 

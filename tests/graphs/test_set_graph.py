@@ -5,6 +5,7 @@ import random
 
 import networkx as nx
 import numpy as np
+import pandas as pd
 import pytest
 
 import gostore as gs
@@ -186,6 +187,26 @@ def test_each_round_of_real_processes_runs_on_its_own_graph():
         for label in range(3):
             expected = [sorted(graphs[number % 2][label]) for number in range(first, first + 3)]
             assert cluster.delivered(label)[first - 1 : first + 2] == expected
+
+
+def test_a_refused_change_keeps_the_function_and_leaves_no_settings():
+    with gs.simulate(Listener, nx.path_graph(2), channels="synchronous") as cluster:
+        cluster.set_graph_sync(lambda _: nx.path_graph(3))
+        with pytest.raises(ConfigError, match="loss"):
+            cluster.set_graph_sync(nx.Graph([(0, 1, {"loss": 7})]))
+        with pytest.raises(ConfigError, match="loss"):
+            cluster.add_node_sync(label=2, bandwidth=10, links={0: {"loss": 7}})
+        cluster.wait_rounds_sync(2)
+        assert cluster.delivered(2) == [[1]]
+        assert not cluster.sim.net.placement.bandwidths
+
+
+def test_a_missing_value_of_pandas_can_be_replaced():
+    with pytest.warns(RuntimeWarning, match="leave out"):
+        cluster = gs.simulate(Observer, nx.Graph([(0, 1, {"weight": pd.NA})]))
+    with cluster:
+        cluster.set_graph_sync(nx.Graph([(0, 1, {"weight": 2})]))
+        assert cluster.ask_sync(0, "view")[1] == {1: {"weight": 2}}
 
 
 def test_an_error_of_the_function_is_raised():
