@@ -31,6 +31,7 @@ from gostore.explore.model.call_numbers import can_renumber
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.object_states import NAMES
+from gostore.explore.model.observations import AssumptionRevised
 from gostore.explore.properties import check_properties, simulate_properties, with_all_id_orders, with_covered_time
 from gostore.explore.remedies import SearchOptions
 from gostore.explore.report import build_result
@@ -244,6 +245,9 @@ class _SearchSession:
         if ended.failure is not None:
             return ended, ended.failure
         rules = ended.rules
+        if rules.nodes.has_watches and self._safety_budget != self.budget:
+            self.config.observed.watches_crashes = True
+            raise AssumptionRevised
         if not rules.clients.monitor.checks_end:
             return None
         if rules.skipped_ending:
@@ -279,12 +283,12 @@ class _SearchSession:
     def _safety_budget(self) -> Budget:
         """The fault budget of the search for safety, without final crashes that nothing can tell from a delay."""
         config, spec = self.config, self.config.spec
-        # Time and rounds bound every delay, a function of the nodes sees which of them run, and a client that gives up
-        # on a crashed node may go on at another.
+        # Time and rounds bound every delay, a function of the nodes sees which of them run, a client that gives up on a
+        # crashed node may go on at another, and the oracle reports crashes.
         has_bounded_delays = spec.is_timed or spec.channels == SYNCHRONOUS
         sees_nodes = spec.always is not None or spec.prune is not None
         has_moving_client = any(len({ask.node for ask in asks}) > 1 for asks in config.asks)
-        if spec.restarts or has_bounded_delays or sees_nodes or has_moving_client:
+        if spec.restarts or has_bounded_delays or sees_nodes or has_moving_client or config.observed.watches_crashes:
             return self.budget
         return self.budget._replace(crashes=0)
 
@@ -437,6 +441,8 @@ class _SearchSession:
         if rules.rounds or not (self.budget.crashes and rules.clients.monitor.checks_crash_stop):
             return None
         calm = self._without_faults(rules)
+        if rules.nodes.has_watches:  # The survivors react to a crash, so it cannot be added afterwards.
+            calm = calm.again(calm.network, self.budget)
         search = ExactlyOnceSearch(calm) if can_pack(calm) else unpacked_search(calm)
         while self._finish(search, self.limits.max_states, "the check of agreement under crashes"):
             if isinstance(search, ExactlyOnceSearch) and (early := early_messages(search)):

@@ -12,6 +12,7 @@ its own goal, and its own policy for when timers expire and whether clients go o
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from gostore.explore.model.call_numbers import renumbered
@@ -57,6 +58,7 @@ class Continuations:
     def __init__(self, rules: Rules, stopped: Collection[int] = ()) -> None:
         self.rules = rules
         self._transitions, self._is_fifo, self._stopped = rules.nodes, rules.network is Network.FIFO, stopped
+        self._noticed: dict[tuple[Outcome, int], Outcome] = {}
 
     def state(self, nodes: Sequence[int], clients: int, in_flight: Iterable[int]) -> FairState:
         """Return the state in which faults stop with these nodes, clients and messages."""
@@ -116,7 +118,20 @@ class Continuations:
         if kind == "request":
             what = self.rules.clients.request(state.clients, what)
         event = Event("start" if kind == "restart" else kind, what, step.draws, step.clock)
-        return self._transitions.after(state.nodes[node], event)
+        outcome = self._transitions.after(state.nodes[node], event)
+        return self._with_crash_notices(state, node, outcome) if self._transitions.has_watches else outcome
+
+    def _with_crash_notices(self, state: FairState, node: int, outcome: Outcome) -> Outcome:
+        """Return ``outcome`` with the timers of ``me.watch`` that start at once, since their nodes are down already."""
+        transitions = self._transitions
+        noticed = transitions.with_crash_notices((*state.nodes[:node], outcome.state, *state.nodes[node + 1 :]))[node]
+        if noticed == outcome.state:
+            return outcome
+        if (outcome, noticed) not in self._noticed:
+            started = transitions.states[outcome.state].watches - transitions.states[noticed].watches
+            timers_set = (*outcome.timers_set, *((watch.name, watch.seconds) for watch in sorted(started, key=repr)))
+            self._noticed[outcome, noticed] = replace(outcome, state=noticed, timers_set=timers_set)
+        return self._noticed[outcome, noticed]
 
     def after(self, state: FairState, step: Step, outcome: Outcome | None = None) -> FairState:
         """Return the state that follows ``step``, whose ``outcome`` may be known. Raises :class:`ViolationFound`."""

@@ -70,6 +70,8 @@ class Observations:
     """The nodes that have delivered a value. Agreement does not apply to the others, such as the acceptors of Paxos."""
     calls_recur: bool = False
     """Whether a search has met states that differ only in the numbers of calls, again and again."""
+    watches_crashes: bool = False
+    """Whether a search with crashes has seen a node use ``me.watch``, which tells a crash from a delay."""
     conflicts_last: bool | None = None
     """Whether nodes whose deliveries conflict fail to agree later; None until the first conflict occurs.
 

@@ -3,6 +3,9 @@
 A node that crashes takes no further step, and any of its messages that are still in flight may be lost. Both can be
 decided afterwards: every state of an execution without crashes is tried with each set of nodes that stop there. It is a
 violation if a surviving node lacks a value, and no continuation among the survivors delivers it.
+
+Nodes that use the oracle (``me.watch``) react to a crash. The crashes are then steps of the search, and each state is
+tried with the nodes that are down in it.
 """
 
 from __future__ import annotations
@@ -27,7 +30,8 @@ def find_lost_broadcast(
 ) -> tuple[Failure | None, str]:
     """Return a counterexample with up to ``crashes`` stopped nodes, or None, and the first case that stayed undecided.
 
-    ``search`` must have visited every state without crashes. ``end_s`` is a limit on ``time.monotonic()``.
+    ``search`` must have visited every state without crashes or, with the oracle, every state. ``end_s`` is a limit on
+    ``time.monotonic()``.
     """
     rules, undecided = search.rules, ""
     messages = rules.nodes.messages
@@ -37,6 +41,8 @@ def find_lost_broadcast(
         rescue.end_s = end_s
         for state in search.visited():
             if not clients.at_end(state.clients) or rules.prunes(state):
+                continue
+            if rules.nodes.has_watches and _down_in(rules, state) != crashed:
                 continue
             surviving = [number for number in rules.in_flight(state) if messages[number].sender not in crashed]
             if rescue.is_hopeless(state.nodes, state.clients, surviving):
@@ -48,12 +54,16 @@ def find_lost_broadcast(
     return None, undecided
 
 
+def _down_in(rules: Rules, state: GlobalState) -> tuple[int, ...]:
+    return tuple(node for node, number in enumerate(state.nodes) if not rules.nodes.states[number].is_up)
+
+
 def _crash_and_drain(
     rules: Rules, steps: list[Step], state: GlobalState, crashed: Iterable[int]
 ) -> tuple[list[Step], GlobalState]:
     """Extend the execution ``steps``, which ends in ``state``, by the crashes and by the survivors' messages."""
     down = set(crashed)
-    steps = [*steps, *(Step(StepKind.CRASH, node) for node in sorted(down))]
+    steps = [*steps, *(Step(StepKind.CRASH, node) for node in sorted(down.difference(_down_in(rules, state))))]
     for _ in range(DRAIN_STEPS_MAX):
         arrivals = (step for step in rules.steps(state) if step.kind == StepKind.MESSAGE and step.node not in down)
         if (step := next((one for one in arrivals if rules.nodes.messages[one.what].sender not in down), None)) is None:
