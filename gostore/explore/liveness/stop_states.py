@@ -61,7 +61,8 @@ class LivenessSearch:
         self._checked: dict[AnySearch, int] = {}
         """Maps each running search to the number of its states that have been checked."""
         if not rules.network.is_lossy:
-            has_losses = rules.steering.renumbers_calls and rules.steering.has_lossy_queues
+            has_busy_roots = rules.steering.renumbers_calls or rules.steering.prune is not None
+            has_losses = has_busy_roots and rules.steering.has_lossy_queues
             self._checked[unpacked_search(rules, has_losses=has_losses)] = 0
         elif not can_pack(rules):
             once = rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES))

@@ -167,3 +167,33 @@ def test_an_invariant_in_place_of_a_predicate_is_noticed():
     assert "always returned None" in gs.explore(OneShot, 2, eventually=lambda nodes: None).summary
     with pytest.raises(ConfigError, match="expected a function"):
         gs.explore(OneShot, 2, eventually=True)
+
+
+class SendsOnce:
+    def __init__(self, me):
+        self.me = me
+        self.has_sent = False
+        self.has_received = False
+
+    def on_request(self, request):
+        self.has_sent = True
+        self.me.send("n2", "first")
+        self.me.send("n2", "second")
+        request.reply(None)
+
+    def on_message(self, sender, message):
+        self.has_received |= message == "second"
+
+
+@pytest.mark.parametrize(
+    ("channels", "outcome"), [("fifo", "holds"), ("lossy", "violated"), ("lossy-fifo", "violated")]
+)
+def test_the_messages_of_a_pruned_state_may_be_lost_before_faults_stop(channels, outcome):
+    def has_sent(nodes):
+        return nodes["n1"].has_sent
+
+    def has_received(nodes):
+        return nodes["n2"].has_received
+
+    spec = gs.Specification(SendsOnce, 2, ask={"n1": ["go"]}, channels=channels, eventually=has_received)
+    assert gs.explore(spec, prune=has_sent, simulations=0).outcome == outcome
