@@ -17,7 +17,7 @@ from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
 from gostore.viz.film.playback import excerpt, rewind_data
 from gostore.viz.live.journal_film import film_before_view
 from gostore.viz.live.steering import Steering
-from gostore.viz.live.step_films import film_steps, position_of, steps_to_film
+from gostore.viz.live.step_films import film_steps, has_timing_functions, position_of, steps_to_film
 
 REWIND_S: Final = 300.0
 REWIND_FRAMES_MAX: Final = 600
@@ -107,7 +107,9 @@ class Filming(Steering):
         is_cheap = nodes < simulation.interventions.count_steps() <= PAST_STEPS_MAX and all(
             isinstance(program, Program) for program in simulation.programs().values()
         )
-        if not is_cheap:
+        # Opening a view must not change the run. The user's functions may have a state, such as a random generator or
+        # the highest term so far, so the repetition calls neither a timing function nor an invariant.
+        if not is_cheap or has_timing_functions(simulation):
             return
         frames_max = max(FRAMES_MIN, min(PAST_FRAMES_MAX, PAST_DRAWN_NODES_MAX // nodes))
         # A run that does not repeat has no past here. The user is told on going back, or on saving its film.
@@ -180,7 +182,8 @@ class Filming(Steering):
         with self._exclusive():
             index = self._runs().index()
             steps = steps_to_film(index, frames_max_for(len(self.picture["nodes"])), since_s, until_s)
-            film, _ = film_steps(index, steps, self._watch())
+            watch = self._watch()
+            film, _ = film_steps(index, steps, watch, getattr(watch.cluster, "invariants", ()))
         film.captions = self._film.captions
         if steps.stride > 1:
             _warn(

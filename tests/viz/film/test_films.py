@@ -166,6 +166,44 @@ def test_a_view_that_is_opened_late_has_the_past():
             assert frames_in(film["frames"])[0]["t"] < 1
 
 
+@pytest.mark.parametrize("place", ["latency", "region", "service_time", "edge"])
+def test_a_view_that_is_opened_late_calls_no_timing_function(place):
+    calls = []
+
+    def seconds():
+        calls.append(place)
+        return 0.1
+
+    graph = nx.complete_graph(3)
+    options = {
+        "latency": {"latency": seconds},
+        "region": {"latency": {"eu": {"eu": seconds}}},
+        "service_time": {"service_time": {0: seconds}},
+        "edge": {},
+    }
+    if place == "edge":
+        nx.set_edge_attributes(graph, dict.fromkeys(graph.edges, seconds), "latency_s")
+    with gs.simulate(Relay, graph, **options[place]) as cluster:
+        cluster.sleep_sync(3)
+        before = len(calls)
+        cluster.view().close()
+        assert len(calls) == before > 0
+
+
+def test_a_view_that_is_opened_late_shows_an_invariant_no_earlier_states():
+    totals = []
+
+    def note_total(nodes):
+        totals.append(sum(node.passes for node in nodes.values()))
+
+    with gs.simulate(Relay, 3, latency=0.1) as cluster:
+        cluster.always(note_total)
+        cluster.sleep_sync(3)
+        with closing(cluster.view()) as view:
+            assert totals == sorted(totals)
+            assert "note_total" in str(frames_in(view.film().playback)[0]["picture"]["invariants"])
+
+
 def test_a_gif_has_a_frame_for_each_step_and_keeps_captions_when_thinned(view, tmp_path, monkeypatch):
     view.step(1.5)
     view.caption("look", pause_s=9)
