@@ -69,6 +69,8 @@ class ChainReplication(Replica):
 
     def __init__(self, me: gs.Me, detector: Any = PATIENT_DETECTOR, **parameters: Any) -> None:
         super().__init__(me, **parameters)
+        if isinstance(getattr(self.machine, "reads", ()), str):  # ``in`` would take an update's name for a part of it
+            raise TypeError('reads is a string: expected a tuple of names, as in reads = ("balance",)')
         self.chain = list(me.nodes())
         self.log: list[Command] = []
         self.logged: set[Hashable] = set()

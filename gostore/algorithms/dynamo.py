@@ -50,6 +50,11 @@ def siblings(versions: Iterable[Version]) -> list[Version]:
     return sorted(latest, key=lambda version: sorted(version.clock.items()))
 
 
+def clocks(versions: Iterable[Version]) -> list[dict[str, int]]:
+    """Return the version vectors, which identify the versions even if their values cannot be compared."""
+    return [version.clock for version in versions]
+
+
 def position(name: str) -> bytes:
     """Return the place of a node or a key on the ring."""
     return hashlib.sha256(name.encode()).digest()
@@ -60,9 +65,9 @@ class Dynamo(QuorumRegister):
     """Dynamo stores each key on ``n`` nodes of a ring, and waits for ``r`` of them to read and for ``w`` to write.
 
     Problem: A highly available key-value store. Any node accepts ``read()`` and ``write(value)``, with an optional key
-    as the first argument. By default, (n, r, w) is (3, 2, 2). Concurrent writes become *siblings*, which
-    :meth:`reconcile` merges. With ``sloppy=True``, each timeout adds the next node of the ring as a stand-in, which
-    hands its versions to the owners when they are back.
+    as the first argument. By default, (n, r, w) is (3, 2, 2). Concurrent writes at different nodes become *siblings*,
+    which :meth:`reconcile` merges; at one node, the later one wins. With ``sloppy=True``, each timeout adds the next
+    node of the ring as a stand-in, which hands its versions to the owners when they are back.
 
     Assumptions: A fixed set of nodes that crash and recover with their disks. Messages may be lost, duplicated,
     reordered and delayed.
@@ -127,7 +132,7 @@ class Dynamo(QuorumRegister):
         replies = await self.get(key)
         latest = siblings(version for versions in replies.values() for version in versions)
         for replica, versions in replies.items():
-            if [version.clock for version in versions] != [version.clock for version in latest]:
+            if clocks(versions) != clocks(latest):
                 self.me.send(replica, Put(key, latest))  # read repair
         return self.reconcile([version.value for version in latest]) if latest else None
 
@@ -188,5 +193,5 @@ class Dynamo(QuorumRegister):
         except TimeoutError:
             self.schedule_handoff(key)
             return
-        if self.versions_of(key) == versions:  # a version that has arrived meanwhile has its own handoff
+        if clocks(self.versions_of(key)) == clocks(versions):  # a version that came meanwhile has its own handoff
             self.me.storage.pop(("versions", key), None)

@@ -89,12 +89,19 @@ class Nakamoto(Blockchain):
         match message:
             case Block():
                 self.on_block(sender, message)
-            case GetBlock(None) if self.height:
-                self.me.send(sender, self.tip)
+            case GetBlock(None):
+                self.on_peer_restart(sender)
             case GetBlock(block_id) if block_id in self.blocks:
                 self.me.send(sender, self.blocks[block_id])
             case _:
                 super().on_message(sender, message)
+
+    def on_peer_restart(self, peer: str) -> None:
+        """Send a restarted node the tip, and the commands that wait here, because its pool is not on its disk."""
+        if self.height:
+            self.me.send(peer, self.tip)
+        for command in self.pending.values():
+            self.me.send(peer, command)
 
     def start_mining(self) -> None:
         """Wait for this node's next block. The lottery is memoryless, so a new tip need not restart the timer."""

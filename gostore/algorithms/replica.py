@@ -11,9 +11,11 @@ A protocol implements :meth:`Replica.route`, which starts a command on its way i
 
 from __future__ import annotations
 
+import math
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable
+from dataclasses import fields, is_dataclass
 from itertools import islice
 from typing import Any, Final, Generic, TypeVar
 
@@ -40,6 +42,27 @@ def batch_of(entries: Iterable[T]) -> tuple[T, ...]:
         if characters >= BATCH_CHARACTERS_MAX:
             break
     return tuple(batch)
+
+
+def equals_its_copy(value: object) -> bool:
+    """Return whether ``==`` recognizes a copy of ``value``, which it does not if that contains NaN or an array."""
+    parts = [value]
+    while parts:
+        part = parts.pop()
+        if isinstance(part, dict):
+            parts.extend(part.items())
+        elif isinstance(part, list | tuple | set | frozenset):
+            parts.extend(part)
+        elif is_dataclass(part):
+            parts.extend(getattr(part, field.name) for field in fields(part))
+        elif hasattr(type(part), "__array__") or (isinstance(part, float) and math.isnan(part)):
+            return False
+    return True
+
+
+def unsendable(result: Result, error: Exception) -> Result:
+    """Return the substitute for a result that fits into no message. Its error would crash one leader after another."""
+    return Result(result.id, error=f"the request was executed, but its result is lost: {error}")
 
 
 class Replica(ABC):
@@ -74,11 +97,22 @@ class Replica(ABC):
     # The client's side
 
     def on_request(self, request: gs.Request) -> None:
-        if len(request.kind) + len(ascii(request.args)) > self.request_characters_max:
+        if self.is_too_long(request):
             request.fail(f"a request may have at most {self.request_characters_max:,} characters; split the value")
+            return
+        if not equals_its_copy(request.args):
+            # Replicas compare their copies of a command, so this one would get no quorum and block all later ones.
+            request.fail("a request may not contain NaN or a NumPy array; use None, a list or bytes")
             return
         self.requests[request.id] = request
         self.submit(Command(request.id, self.me.name, request.kind, request.args))
+
+    def is_too_long(self, request: gs.Request) -> bool:
+        """Return whether a request exceeds ``request_characters_max``."""
+        try:
+            return len(request.kind) + len(ascii(request.args)) > self.request_characters_max
+        except ValueError:  # an integer has more digits than Python prints
+            return True
 
     def submit(self, command: Command) -> None:
         """Get ``command`` into the log, and retry until it has a result. The owner of a layer calls this."""
@@ -103,8 +137,11 @@ class Replica(ABC):
             return
         if result.error:
             request.fail(result.error)
-        else:
+            return
+        try:
             request.reply(result.value)
+        except (TypeError, ValueError) as error:
+            request.fail(unsendable(result, error).error)
 
     def on_timer(self, name: Hashable) -> None:
         match name:
@@ -122,7 +159,9 @@ class Replica(ABC):
 
     def execute_backlog(self) -> None:
         """Execute committed commands. A callback's work is limited, so a long log takes several callbacks."""
-        for _ in range(min(len(self.backlog), BATCH_ENTRIES_MAX)):
+        for _ in range(BATCH_ENTRIES_MAX):
+            if not self.backlog:  # the owner of a layer may submit on delivery, and so empty the backlog early
+                return
             self.execute(self.backlog.popleft())
         if self.backlog:
             self.me.timer("execute", 0.001)
@@ -149,7 +188,10 @@ class Replica(ABC):
         if origin == self.me.name:
             self.answer(result)
         elif origin in self.me.peers:
-            self.me.send(origin, result)
+            try:
+                self.me.send(origin, result)
+            except (TypeError, ValueError) as error:
+                self.me.send(origin, unsendable(result, error))
 
 
 class MempoolReplica(Replica):

@@ -43,13 +43,18 @@ class Result:
     error: str = ""
 
 
+def is_request(machine: object, kind: str) -> bool:
+    """Return whether ``kind`` is a public method. This asks the class, because a property of the object could raise."""
+    return not kind.startswith("_") and callable(getattr(type(machine), kind, None))
+
+
 def run_command(machine: object, command: Command) -> Result:
     """Call the method of ``machine`` that ``command`` names, and return the outcome."""
-    method = getattr(machine, command.kind, None)
-    if command.kind.startswith("_") or not callable(method):
-        kinds = [name for name in dir(machine) if not name.startswith("_") and callable(getattr(machine, name))]
+    if not is_request(machine, command.kind):
+        kinds = [name for name in dir(machine) if is_request(machine, name)]
         return Result(command.id, error=f"there is no request {command.kind!r}; use one of {', '.join(kinds)}")
     try:
+        method = getattr(machine, command.kind)
         # Without the copies, the machine could later change a log entry or a stored result that it has kept.
         return Result(command.id, deepcopy(method(*deepcopy(command.args))))
     except Exception as error:

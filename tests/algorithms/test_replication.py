@@ -7,6 +7,7 @@ import asyncio
 import os
 import sys
 
+import numpy as np
 import pytest
 
 import gostore as gs
@@ -28,6 +29,10 @@ class Account:
             raise ValueError("not covered")
         self.payments.append(amount)
         return self.payments
+
+
+class MissingComma:
+    reads = "is_set"
 
 
 def simulate(name, nodes=4, **parameters):
@@ -103,6 +108,62 @@ def test_a_log_is_a_layer():
         assert len({tuple(node.posts) for node in cluster.instances().values()}) == 1
 
 
+def test_the_owner_of_a_log_may_submit_when_it_gets_a_delivery():
+    class Follower:
+        def __init__(self, me):
+            self.log = me.use(gs.algorithms.Raft, on_deliver=self.follow_up)
+
+        def on_start(self):
+            self.log.commit([Command(number, "n1", "write", (number,)) for number in (1, 2)])
+
+        def follow_up(self, command):
+            if command.id == 1:
+                self.log.commit([Command(3, "n1", "write", (3,))])  # as a submit does at a leader that needs no votes
+
+    with gs.simulate(Follower, 1, seed=1) as cluster:
+        cluster.sleep_sync(0.1)
+        assert list(cluster.instances()["n1"].log.results) == [1, 2, 3]
+
+
+def test_a_faulty_state_machine_fails_the_request_and_crashes_no_node():
+    class Faulty:
+        @property
+        def mean(self):
+            return 1 / 0
+
+        def dump(self):
+            return "x" * 2_000_000
+
+        def handle(self):
+            return object()
+
+    failures = {"typo": "use one of dump, handle", "mean": "no request", "dump": "executed", "handle": "executed"}
+    with simulate("ViewstampedReplication", 3, state_machine=Faulty) as cluster:
+        for node in ("n1", "n2"):
+            for kind, message in failures.items():
+                with pytest.raises(RequestFailed, match=message):
+                    cluster.ask_sync(node, kind)
+
+
+@pytest.mark.parametrize("name", ["PBFT", "Streamlet"])
+def test_a_request_that_replicas_cannot_compare_or_measure_is_refused(name):
+    with simulate(name) as cluster:
+        for value in (float("nan"), {"x": [float("nan")]}, np.zeros(2), 10**5000):
+            with pytest.raises(RequestFailed, match="a request may"):
+                cluster.ask_sync("n1", "write", value)
+        assert cluster.ask_sync("n2", "read") is None
+
+
+def test_a_restarted_miner_gets_the_commands_that_still_wait():
+    with simulate("Nakamoto", 3, power={"n2": 0, "n3": 0}, confirmations=1) as cluster:
+        cluster.faults.kill_sync("n1")
+        with pytest.raises(Timeout):
+            cluster.ask_sync("n2", "write", 1, timeout_s=1)
+        cluster.faults.restart_sync("n1")
+        cluster.sleep_sync(1)
+        assert cluster.ask_sync("n3", "read") == 1
+
+
 def test_flexible_quorums_commit_with_two_of_five_nodes_but_elect_with_four():
     with simulate("MultiPaxos", 5, q2=2) as cluster:
         leader = leader_of(cluster)
@@ -119,6 +180,7 @@ def test_flexible_quorums_commit_with_two_of_five_nodes_but_elect_with_four():
         ("MultiPaxos", {"q1": 2, "q2": 2}, "q1 + q2 > 4"),
         ("MultiPaxos", {"q2": 5}, "from 1 to 4"),
         ("Raft", {"timeout_s": 0}, "positive number"),
+        ("ChainReplication", {"state_machine": MissingComma}, "a tuple of names"),
         ("Dynamo", {"r": 4}, "from 1 to 3"),
         ("Nakamoto", {"power": {"n9": 1}}, "names of nodes"),
         ("Nakamoto", {"confirmations": 0}, "at least 1"),
