@@ -2,20 +2,49 @@
 
 from __future__ import annotations
 
+import os
 import re
 from importlib.metadata import PackageNotFoundError, requires
 from typing import Final
 
-_REQUIREMENT: Final = re.compile(r"""([\w.-]+).*;.*\bextra == ['"]([\w-]+)['"]""")
+_REQUIREMENT: Final = re.compile(
+    r"""(?P<package>[\w.-]+)(?P<options>\[.*?\])?.*;.*\bextra == ['"](?P<extra>[\w-]+)['"]"""
+)
 
 _FOR_USERS: Final = ("notebook", "bench", "peers")
 """The extras that features need, smallest first. The others are for developers."""
+
+_NOTEBOOK_SOFTWARE: Final = ("ipykernel", "jupyterlab")
+"""Colab has its own kernel and server, whose dependencies an installation of these packages would replace."""
 
 
 def how_to_install(extra: str = "") -> str:
     """Return the pip instruction that ends an error message. ``extra`` names a dependency group in pyproject.toml."""
     target = f"'.[{extra}]'" if extra else "."
+    if "COLAB_RELEASE_TAG" in os.environ:
+        # The extra's lower bounds would replace packages that Colab pins. Without bounds, pip keeps what is installed.
+        if packages := _packages_for_colab(extra):
+            return f"run in a cell: %pip install {' '.join(packages)}"
+        target = "."
     return f"run in the clone of GoStore's repository: pip install {target}"
+
+
+def _packages_for_colab(extra: str) -> list[str]:
+    """Return the packages of an extra without their versions, and without the notebook software."""
+    return [
+        requirement["package"] + (requirement["options"] or "")
+        for requirement in _optional_requirements()
+        if requirement["extra"] == extra and requirement["package"] not in _NOTEBOOK_SOFTWARE
+    ]
+
+
+def _optional_requirements() -> list[re.Match[str]]:
+    """Return the requirements of all extras, as matches of ``_REQUIREMENT``."""
+    try:
+        requirements = requires("gostore") or []
+    except PackageNotFoundError:  # a source tree that is on the path without being installed
+        return []
+    return [match for requirement in requirements if (match := _REQUIREMENT.match(requirement))]
 
 
 def missing_extra(error: BaseException) -> str:
@@ -23,11 +52,7 @@ def missing_extra(error: BaseException) -> str:
     if not isinstance(error, ModuleNotFoundError) or not error.name:
         return ""
     package = error.name.partition(".")[0]
-    try:
-        matches = [_REQUIREMENT.match(requirement) for requirement in requires("gostore") or ()]
-    except PackageNotFoundError:  # a source tree that is on the path without being installed
-        return ""
-    extras = {match[2] for match in matches if match and match[1].lower() == package.lower()}
+    extras = {match["extra"] for match in _optional_requirements() if match["package"].lower() == package.lower()}
     for extra in _FOR_USERS:
         if extra in extras:
             return f"needs {package}; {how_to_install(extra)}"

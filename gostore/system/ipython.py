@@ -4,6 +4,9 @@ Every kernel of the environment in which GoStore is installed loads it. ``!gosto
 ``import gostore`` does, even if JupyterLab was started by its full path, without the environment's programs in
 ``PATH``. ``pyproject.toml`` installs ``ipython_startup.ipy``, which loads the extension, as a startup file. A
 configuration file would not do: its list of extensions would replace the user's.
+
+The startup file loads this module by its path, so that unrelated notebooks do not import GoStore and get its import
+hooks. The module must therefore import nothing of GoStore.
 """
 
 from __future__ import annotations

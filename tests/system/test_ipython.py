@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 import tomllib
 from pathlib import Path
 
@@ -29,16 +30,22 @@ from ipykernel.kernelapp import IPKernelApp
 
 app = IPKernelApp.instance()
 app.initialize([])
-names = [name for name in app.shell.user_ns if not name.startswith("_")]
-pathlib.Path("found.json").write_text(json.dumps([sorted(app.shell.extension_manager.loaded), names]))
+names = [name for name in app.shell.user_ns if not name.startswith("_") or "gostore" in name]
+found = {
+    "extensions": sorted(app.shell.extension_manager.loaded),
+    "names": names,
+    "modules": [name for name, module in sys.modules.items() if name.startswith("gostore") and module],
+    "hooks": [repr(finder) for finder in sys.meta_path if finder.__module__.startswith("gostore")],
+    "path": os.environ["PATH"].split(os.pathsep),
+}
+pathlib.Path("found.json").write_text(json.dumps(found))
 os._exit(0)
 """
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.parametrize("package", ["installed", "missing"])
-def test_the_installed_files_keep_the_users_extensions_and_startup_files(tmp_path: Path, package: str) -> None:
+def test_the_installed_files_change_only_the_path_of_a_kernel(tmp_path: Path, package: str) -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     for source, target in project["tool"]["hatch"]["build"]["targets"]["wheel"]["shared-data"].items():
         (tmp_path / target).parent.mkdir(parents=True, exist_ok=True)
@@ -48,11 +55,14 @@ def test_the_installed_files_keep_the_users_extensions_and_startup_files(tmp_pat
     (profile / "ipython_config.py").write_text('c.InteractiveShellApp.extensions = ["IPython.extensions.autoreload"]')
     (profile / "startup" / "99-mine.py").write_text("mine = 1")
     variables = {**os.environ, "IPYTHONDIR": str(profile.parent), "JUPYTER_RUNTIME_DIR": str(tmp_path)}
+    variables["PATH"] = str(tmp_path)
     subprocess.run([sys.executable, "-c", START_KERNEL, package], cwd=tmp_path, env=variables, check=True)
-    extensions, names = json.loads((tmp_path / "found.json").read_text())
-    assert "IPython.extensions.autoreload" in extensions
-    assert ("gostore.system.ipython" in extensions) == (package == "installed")
-    assert set(names) - {"In", "Out", "get_ipython", "exit", "quit", "open"} == {"mine"}
+    found = json.loads((tmp_path / "found.json").read_text())
+    assert "IPython.extensions.autoreload" in found["extensions"]
+    assert set(found["names"]) - {"In", "Out", "get_ipython", "exit", "quit", "open"} == {"mine"}
+    assert found["modules"] == []
+    assert found["hooks"] == []
+    assert (sysconfig.get_path("scripts") in found["path"]) == (package == "installed")
 
 
 @pytest.mark.processes
