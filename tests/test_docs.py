@@ -91,7 +91,7 @@ def test_every_example_of_the_readme_shows_a_result() -> None:
     """A notebook displays only what is printed, and the last expression of a cell."""
     examples = find_examples((ROOT / "README.md").read_text(encoding="utf-8"))
     assert len(examples) >= 3
-    assert [one.line for one in examples if not one.output and "\ncluster.view(" not in one.code] == []
+    assert [one.line for one in examples if not one.output and not re.search(r"\n\w+\.view\(", one.code)] == []
 
 
 MARKED = """

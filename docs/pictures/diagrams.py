@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import math
 import textwrap
@@ -16,7 +17,7 @@ from matplotlib.legend import Legend
 
 import gostore as gs
 from docs.generate import GROUPS
-from docs.pictures.readme_example import counterexample
+from docs.pictures.readme_example import counterexample, save_spanning_tree
 from gostore.cluster.ring import TOKENS
 from gostore.core.ring_tokens import token_of
 from gostore.viz.cluster.svg import arc_path
@@ -49,6 +50,7 @@ def pictures() -> dict[str, Callable[[Path], None]]:
         "docs/images/architecture.svg": draw_architecture,
         "docs/images/write-path.svg": draw_write_path,
         "docs/images/counterexample.svg": draw_counterexample,
+        "docs/images/spanning-tree.svg": draw_spanning_tree,
         "docs/images/sweep.svg": draw_sweep,
     }
 
@@ -98,6 +100,10 @@ def draw_ring(target: Path) -> None:
 
 def draw_counterexample(target: Path) -> None:
     target.write_text(counterexample().space_time().svg(), encoding="utf-8", newline="\n")
+
+
+def draw_spanning_tree(target: Path) -> None:
+    asyncio.run(save_spanning_tree(target))
 
 
 def package_layers() -> dict[str, int]:

@@ -1,4 +1,4 @@
-"""The README's model-checking example, which the pictures and the site's landing page also show."""
+"""The README's examples, which the pictures and the site's landing page also show."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from typing import Any
 from docs.examples import Example, find_examples, run_cell
 
 
-def example() -> Example:
-    """Return the README's block that calls the model checker."""
+def example(call: str = "gs.explore(") -> Example:
+    """Return the README's block that contains ``call``, by default the one that calls the model checker."""
     readme = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
-    return next(example for example in find_examples(readme) if "gs.explore(" in example.code)
+    return next(example for example in find_examples(readme) if call in example.code)
 
 
 @cache
@@ -24,3 +24,16 @@ def counterexample() -> Any:
     with tempfile.TemporaryDirectory() as folder:
         asyncio.run(run_cell(example().code, names, Path(folder, "register.py")))
     return names["found"]
+
+
+async def save_spanning_tree(target: Path) -> None:
+    """Run the example of the library, and save a still of the view that it displays."""
+    names: dict[str, Any] = {"__name__": "__main__"}
+    with tempfile.TemporaryDirectory() as folder:
+        await run_cell(example("gs.algorithms.GHS").code, names, Path(folder, "spanning_tree.py"))
+    view = names["_"]
+    try:
+        view.save(target)
+    finally:
+        view.close()
+        await names["ghs"].stop()
