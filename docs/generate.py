@@ -445,7 +445,18 @@ def write_course() -> None:
             sys.stdout.write(f"{file}\n")
 
 
+def write_shared_parameters() -> None:
+    """Copy the descriptions of ``shared_parameters.toml`` into the docstrings."""
+    sys.path.append(str(ROOT))  # as a script, this file is not in the package docs
+    from docs.shared_parameters import outdated_sources
+
+    for file, text in outdated_sources().items():
+        file.write_text(text, encoding="utf-8")
+        sys.stdout.write(f"{file}\n")
+
+
 if __name__ == "__main__":
+    write_shared_parameters()
     for name, page in PAGES.items():
         (DOCS / name).write_text(page(), encoding="utf-8")
         sys.stdout.write(f"{DOCS / name}\n")

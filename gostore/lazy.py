@@ -64,6 +64,8 @@ def callable_package(package: str, function: Callable[..., Any]) -> None:
     class CallablePackage(types.ModuleType):
         # A property, because help would show the signature of a wrapper method instead of the function's.
         __call__: Any = property(lambda self: function)
+        # A property too, so that help() describes the function, and the text is only built when it is read.
+        __doc__: Any = property(lambda self: _help_text(function))
 
         @property
         def __signature__(self) -> Any:
@@ -82,3 +84,15 @@ def callable_package(package: str, function: Callable[..., Any]) -> None:
             return inspect.getdoc(function)
 
     sys.modules[package].__class__ = CallablePackage
+
+
+def _help_text(function: Callable[..., Any]) -> str:
+    """Return the docstring of ``function``, with its parameters and their defaults below the summary."""
+    import inspect
+    import textwrap
+
+    parameters = inspect.signature(function).parameters.values()
+    signature = inspect.Signature([parameter.replace(annotation=parameter.empty) for parameter in parameters])
+    usage = textwrap.fill(f"gs.{function.__name__}{signature}", width=110, subsequent_indent="    ")
+    summary, _, details = (inspect.getdoc(function) or "").partition("\n\n")
+    return f"{summary}\n\n{usage}\n\n{details}"

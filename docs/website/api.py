@@ -6,6 +6,7 @@ import pkgutil
 from typing import Any
 
 from sphinx import addnodes
+from sphinx.ext.napoleon import Config, GoogleDocstring
 from sphinx.pycode import ModuleAnalyzer
 
 import gostore as gs
@@ -13,6 +14,15 @@ import gostore as gs
 
 def skip_blocking_method(_app: Any, _what: str, name: str, _member: Any, _skip: bool, _options: Any) -> bool | None:
     return True if name.endswith("_sync") else None
+
+
+def render_sections(_app: Any, _what: str, _name: str, _member: Any, _options: Any, lines: list[str]) -> None:
+    """Convert the sections ``Args:``, ``Returns:`` and ``Raises:`` to fields.
+
+    As an extension, Napoleon would also take the text before a colon in an attribute's docstring for its type.
+    """
+    if {"Args:", "Returns:", "Yields:", "Raises:"}.intersection(lines):
+        lines[:] = GoogleDocstring(lines, Config(), what="function").lines()
 
 
 def mention_blocking_method(_app: Any, what: str, name: str, _member: Any, _options: Any, lines: list[str]) -> None:
@@ -47,5 +57,6 @@ def hide_overloads(_app: Any) -> None:
 def setup(app: Any) -> None:
     app.connect("builder-inited", hide_overloads)
     app.connect("autodoc-skip-member", skip_blocking_method)
+    app.connect("autodoc-process-docstring", render_sections)
     app.connect("autodoc-process-docstring", mention_blocking_method)
     app.connect("object-description-transform", shorten_name)

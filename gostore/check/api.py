@@ -64,23 +64,36 @@ def check(
       class by node name (see :func:`invariant_violation`). It is evaluated once, on the present state.
     * ``model`` may also be a :class:`Specification`. Both its ``check`` and its invariant are then checked.
 
-    ``consistency`` is ``"linearizable"`` (the default), ``"sequential"``, ``"causal"``, ``"read-your-writes"`` or
-    ``"monotonic-reads"``. For transactions it is ``"strict-serializable"``, ``"serializable"`` (the default),
-    ``"snapshot-isolation"``, ``"repeatable-read"``, ``"read-committed"`` or ``"read-uncommitted"``. With
+    The consistency models are ``"linearizable"``, ``"sequential"``, ``"causal"``, ``"read-your-writes"`` and
+    ``"monotonic-reads"``. Those of transactions are ``"strict-serializable"``, ``"serializable"`` (their default),
+    ``"snapshot-isolation"``, ``"repeatable-read"``, ``"read-committed"`` and ``"read-uncommitted"``. With
     ``"strongest"``, the result holds if any of them does, and its ``consistency`` names the strongest.
 
-    ``kinds`` maps names of requests to operations of the model, for example ``{"grab": "acquire"}``. ``strict``
-    requires transactions to respect real-time order too (strict serializability). ``steps_max`` limits the search.
+    Example::
 
-    ``initial`` is the initial value of every key, for example 0. By default it is inferred from the history: a register
-    may start with any empty value, such as 0 or None, but reading any other value that was never written is a
-    violation.
+        async with gs.simulate(gs.algorithms.ABD, 3) as cluster:
+            await cluster.ask("n1", "write", "x", 5)
+            await cluster.ask("n2", "read", "x")
+            assert gs.check(cluster.history, "register").outcome == "holds"
 
-    Unless it finds a violation, the check is inconclusive if it reaches ``steps_max``, if a node died of an exception,
-    or if there is nothing to judge: no completed operation, no delivery, or no running node.
+    Args:
+        what: A history, ``cluster.deliveries``, or a cluster.
+        model: The property to check, in one of the forms above.
+        consistency: The consistency model of the requests, such as ``"linearizable"`` (the default), ``"sequential"``
+            or ``"causal"``. The description of ``gs.check`` lists all of them.
+        strict: If true, transactions must respect real-time order too (strict serializability).
+        kinds: A mapping from your kinds of requests to the model's operations, such as ``{"grab": "acquire"}``.
+        steps_max: The number of steps at which the search for a valid order gives up.
+        initial: The initial value of every key, such as 0. By default a register may start with any empty value, such
+            as 0 or None, and reading any other value that was never written is a violation.
 
-    Raises :class:`BadRequest` if the history contains operations that the model does not have, if ``what`` lacks what a
-    property needs, for a value that is nested more than 700 levels deep, or for a specification with ``peek``.
+    Returns:
+        The verdict. Unless it is a violation, it is inconclusive if the check reaches ``steps_max``, if a node died of
+        an exception, or if there is no completed operation, no delivery or no running node to judge.
+
+    Raises:
+        BadRequest: The history has operations that the model lacks, ``what`` lacks what a property needs, a value is
+            nested more than 700 levels deep, or a specification has ``peek``.
     """
     is_cluster = hasattr(what, "history") and not isinstance(what, History)
     run = what if is_cluster else getattr(what, "run", None)

@@ -159,7 +159,21 @@ class History:
     def invoke(
         self, process: int | str, kind: str, key: Any = None, argument: Any = None, *, time_s: float | None = None
     ) -> Operation:
-        """Record the start of an operation. Raises :class:`BadRequest` if the history is full."""
+        """Record the start of an operation.
+
+        Args:
+            process: The client that performs the operation.
+            kind: The name of the operation, such as ``"read"``.
+            key: The key on which it operates, if the model has keys.
+            argument: Its argument, such as the value to write.
+            time_s: The time of this event; by default the history's clock gives it.
+
+        Returns:
+            The operation, to be passed to :meth:`ok`, :meth:`fail` or :meth:`info` when it returns.
+
+        Raises:
+            BadRequest: The history is full.
+        """
         if len(self.operations) >= OPERATIONS_MAX:
             raise BadRequest(f"a history holds at most {OPERATIONS_MAX:,} operations; start a new history")
         operation = Operation(len(self), process, kind, key, argument, self._position, self._time_s(time_s))
@@ -170,33 +184,64 @@ class History:
     def ok(self, operation: Operation, result: Any = None, *, time_s: float | None = None) -> None:
         """Record that the operation happened, with this result.
 
-        Raises :class:`BadRequest` if it has already returned.
+        Args:
+            operation: The operation that :meth:`invoke` has returned.
+            result: The value that the operation has returned.
+            time_s: The time of this event; by default the history's clock gives it.
+
+        Raises:
+            BadRequest: The operation has already returned.
         """
         self._finish(operation, Outcome.OK, result, "", time_s)
 
     def fail(self, operation: Operation, error: str = "", *, result: Any = None, time_s: float | None = None) -> None:
         """Record that the operation certainly did not happen.
 
-        ``result``: for a transaction, what it had read and would have written. Raises :class:`BadRequest` if it has
-        already returned.
+        Args:
+            operation: The operation that :meth:`invoke` has returned.
+            error: The text of the error.
+            result: For a transaction, what it had read and would have written.
+            time_s: The time of this event; by default the history's clock gives it.
+
+        Raises:
+            BadRequest: The operation has already returned.
         """
         self._finish(operation, Outcome.FAIL, result, error, time_s)
 
     def info(self, operation: Operation, error: str = "", *, result: Any = None, time_s: float | None = None) -> None:
         """Record that it is unknown whether the operation happened, or still will.
 
-        ``result``: for a transaction, what it had read and would have written. Raises :class:`BadRequest` if it has
-        already returned.
+        Args:
+            operation: The operation that :meth:`invoke` has returned.
+            error: The text of the error.
+            result: For a transaction, what it had read and would have written.
+            time_s: The time of this event; by default the history's clock gives it.
+
+        Raises:
+            BadRequest: The operation has already returned.
         """
         self._finish(operation, Outcome.INFO, result, error, time_s)
 
     def raised(self, operation: Operation, error: BaseException) -> None:
-        """Record that an operation raised: ``fail`` if the error rules out any effect, otherwise ``info`` (unknown)."""
+        """Record that an operation raised: ``fail`` if the error rules out any effect, otherwise ``info`` (unknown).
+
+        Args:
+            operation: The operation that :meth:`invoke` has returned.
+            error: The exception.
+        """
         definite = isinstance(error, GoStoreError) and error.definite
         self._finish(operation, Outcome.FAIL if definite else Outcome.INFO, None, error_text(error), None)
 
     async def record(self, process: int | str, kind: str, key: Any, argument: Any, call: Awaitable[T]) -> T:
-        """Await ``call``, record it as an operation, and return its result or raise its exception."""
+        """Await ``call``, record it as an operation, and return its result or raise its exception.
+
+        Args:
+            process: The client that performs the operation.
+            kind: The name of the operation, such as ``"read"``.
+            key: The key on which it operates, if the model has keys.
+            argument: Its argument, such as the value to write.
+            call: The awaitable that performs the operation.
+        """
         operation = self.invoke(process, kind, key, argument)
         try:
             result = await call
@@ -240,7 +285,15 @@ class History:
             yield _line(stored, f"operation {o.id}")
 
     def save(self, path: str | Path) -> None:
-        """Write the history to a file that ``gostore check`` can read. Raises ``OSError`` or :class:`BadRequest`."""
+        """Write the history to a file that ``gostore check`` can read.
+
+        Args:
+            path: The file to write.
+
+        Raises:
+            OSError: The file cannot be written.
+            BadRequest: The history cannot be stored in this format.
+        """
         write_output(path, FileKind("a history", rb'\s*\{[^\n]*"gostore_history"'), self.dump())
 
     @classmethod

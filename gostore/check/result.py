@@ -147,7 +147,16 @@ class CheckResult(Verdict):
     def space_time(self, **options: Any) -> Any:
         """Return the space-time diagram of the events that led to the violation, or of the run if there is none.
 
-        If no cluster recorded the history, return :meth:`diagram` for a violation, or raise :class:`BadRequest`.
+        If no cluster recorded the history, the result is :meth:`diagram` for a violation.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+
+        Raises:
+            BadRequest: No cluster recorded the history, and there are no conflicting operations to draw.
         """
         if self.run is None and self.outcome == VIOLATED and any(isinstance(fact, Operation) for fact in self.about):
             return self.diagram()

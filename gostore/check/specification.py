@@ -87,52 +87,71 @@ R = TypeVar("R")
 
 @dataclass(frozen=True, slots=True)
 class Specification:
-    """A scenario and its properties: ``gs.Specification(Turn, 3, ask={"n1": ["enter"]}, check="lock")``.
+    """A scenario and the properties that must hold in it, which every engine accepts in place of a class.
 
-    The scenario:
+    Example::
 
-    * ``protocol`` is the class that the nodes run, and ``others`` maps single nodes to other classes. A lab leaves
-      ``protocol`` out, and supplies the student's class with :meth:`replace`.
-    * ``byzantine`` maps each Byzantine node to its behaviour: a class, ``"silent"`` (it sends nothing) or ``"twins"``
-      (two honest copies, which share out the peers and take requests in turn). ``check`` covers the other nodes.
-    * ``nodes`` is the number of nodes, which are then called ``n1``, ``n2``, ..., or a list of their names.
-      It may be a networkx graph, whose labels can then stand for names in the other fields.
-    * A mapping of roles as ``protocol`` gives both: ``{"server": gs.role(Server, 3), "client": Client}``. A lab writes
-      None for the student's class, and :meth:`replace` fills it in.
-    * ``ask`` lists the requests of each client, in order: ``{"n1": ["enter", ("add", 5)], "n1/2": [...]}``. A request
-      that begins with the name of a node goes to that node: ``{"alice": [("n1", "write", 5), ("n2", "read")]}``.
-    * ``timers`` and ``crashes`` are the fault budget: how many timers may expire, and how many power cuts may occur, on
-      all nodes together. ``channels`` is ``"lossy"``, ``"reliable"`` (exactly once, in any order), ``"fifo"``,
-      ``"lossy-fifo"`` (in order, but any may be lost) or ``"synchronous"`` (rounds, with crashed nodes that stay down).
-    * ``restarts=False`` lets crashed nodes stay down on any channels (the crash-stop model). The functions of the
-      nodes then receive the surviving ones. It is the default for a class that assumes no crash-recovery.
-    * ``timers={"n1": 2, "n3": 1}`` gives each node a budget of its own; the timers of the other nodes do not expire.
-    * ``partition`` lists groups of nodes between which no message arrives, as for ``cluster.faults.partition``.
-    * ``prune`` is a predicate over the nodes. A search checks a state in which it is true, but does not continue there.
-    * ``clock_drift`` makes a search model real time: timers expire on time, and the rate of each clock is off by at
-      most this fraction. ``max_delay_s`` does so too, and lets each message arrive within that time unless it is lost.
-      ``clock_ticks`` ticks of ``clock_resolution_s`` replace continuous time for a class that reads its clock.
-    * ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. An
-      exhaustive search verifies the symmetry, and visits one of the states that differ only in these names.
-    * By default there are 3 nodes and lossy channels, unless the class declares other assumptions with ``gs.assumes``.
+        spec = gs.Specification(gs.algorithms.ABD, 3, ask={"n1": [("write", "x", 5)]}, check="register")
+        with_crash = spec.replace(crashes=1)
 
-    The properties:
+    Args:
+        protocol: The class that the nodes run, or a mapping of roles such as ``{"server": gs.role(Server, 3), "client":
+            Client}``, which also gives the nodes. A lab writes None for the student's class, and :meth:`replace` fills
+            it in.
+        nodes: The number of nodes, which are named ``n1``, ``n2``, ..., or a list of names, or a networkx graph, whose
+            labels can then stand for names. The default is 3, unless the class declares otherwise with ``gs.assumes``.
+        ask: The requests that each node's client sends, one after the other, as in ``{"n1": ["enter", ("add", 5)]}``.
+            Further clients of a node are named ``"n1/2"``, ``"n1/3"`` and so on. A request that begins with the name of
+            a node goes to that node, so ``{"alice": [("n1", "write", 5), ("n2", "read")]}`` is one client of two nodes.
+        check: The property of the replies or deliveries, as for ``gs.check``. It is a model of the requests
+            (``"lock"``, ``"register"``, ..., or a class with ``step``), or a check of deliveries (``"causal"``,
+            ``"consensus"``, ...). A plain function counts as ``always``.
+        always: An invariant, or a list of them. It receives the nodes' objects by name, and returns a description of
+            the violation, or None. If it has a second parameter, it also receives the messages in flight, as a list of
+            ``(sender, receiver, value)``.
+        eventually: A predicate that must become true in every fair execution once faults stop, or a list of them. The
+            manual states the fairness assumption.
+        sometimes: A predicate that must be true in some reachable state, or a list of them. A predicate receives the
+            same arguments as ``always``, but returns True if its condition holds.
+        timers: How many timers may expire, on all nodes together. A mapping such as ``{"n1": 2, "n3": 1}`` gives these
+            nodes their own budgets, and the others none.
+        crashes: How many crashes (power cuts) may occur, on all nodes together.
+        channels: The guarantee of the network. ``"lossy"`` channels may lose, duplicate and reorder messages; they are
+            the default, unless the class assumes others. The alternatives are ``"reliable"`` (exactly once, in any
+            order), ``"fifo"`` (also in order), ``"lossy-fifo"`` (in order, but with losses) and ``"synchronous"``
+            (rounds).
+        others: Other classes for single nodes, such as ``{"n4": Observer}``.
+        byzantine: The behaviour of each Byzantine node, by name. It is a class, ``"silent"`` (the node sends nothing)
+            or ``"twins"`` (two honest copies, which share out the peers and take requests in turn). Checks cover the
+            other nodes.
+        restarts: Whether a crashed node restarts. If not (the crash-stop model), invariants and predicates receive only
+            the surviving nodes. The default is True, unless the class assumes otherwise. With synchronous channels, no
+            node restarts.
+        consistency: The consistency model of the requests, such as ``"linearizable"`` (the default), ``"sequential"``
+            or ``"causal"``. The description of ``gs.check`` lists all of them.
+        initial: The initial value of every key, such as 0. By default a register may start with any empty value, such
+            as 0 or None, and reading any other value that was never written is a violation.
+        kinds: A mapping from your kinds of requests to the model's operations, such as ``{"grab": "acquire"}``.
+        peek: The kind of a request. Invariants and predicates then receive each node's reply to it instead of its
+            object.
+        eventually_always: Like ``eventually``, but the predicate must also stay true from some point on, as convergence
+            and self-stabilization require.
+        partition: Groups of nodes between which no message passes, such as ``[["n1"], ["n2", "n3"]]``.
+        prune: A predicate. A search checks a state in which it is true, but does not continue from there.
+        symmetric: Interchangeable nodes, given as a role, a list of nodes, or a list of such groups. An exhaustive
+            search visits only one of the states that differ in these names, and verifies that the code treats the nodes
+            alike.
+        clock_drift: The fraction by which the rate of each clock may be off, such as 0.05. With it, a search models
+            real time, so timers expire on time and leases can be verified.
+        clock_resolution_s: The length of a tick, if clocks are to advance in ticks, not continuously. It needs
+            ``clock_drift``.
+        clock_ticks: The number of such ticks that a search covers. It needs ``clock_drift``.
+        max_delay_s: The longest delay of a message that is not lost. With it, a search models real time too.
+        fair_draws: If true, ``eventually`` need only hold with probability 1 over the nodes' random draws.
+        deadlock: If false, a request may wait for ever, so that only the safety of ``check`` is verified.
 
-    * ``check`` is a model of the requests or a check of deliveries, with ``consistency``, ``initial`` and ``kinds``
-      as for ``gs.check``.
-    * ``always`` is an invariant: a function that receives the nodes' objects by name, and describes a violation or
-      returns None. With ``peek``, it receives each node's reply to that request instead. A function that is given as
-      ``check`` becomes ``always``. With a second parameter, it also receives the messages in flight, as a list of
-      ``(sender, receiver, value)``.
-    * ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
-      their condition holds. ``sometimes`` must be true in some reachable state. ``eventually`` must become true once
-      faults stop; with ``fair_draws``, it must do so with probability 1, whatever the order of the steps is.
-      ``eventually_always`` must also stay true from some point on, as convergence and self-stabilization require.
-    * Each of these four may be a list of functions, which are checked separately. Every predicate, ``prune`` included,
-      may have a second parameter for the messages in flight.
-    * ``deadlock=False`` checks the safety of ``check`` alone: a request may then wait for ever.
-
-    Raises :class:`ConfigError` for an invalid argument.
+    Raises:
+        ConfigError: An argument is invalid.
     """
 
     protocol: Any = None
@@ -542,7 +561,14 @@ class Specification:
         return self if isinstance(self.timers, Mapping) else self.replace(timers=min(timers, BUDGET_MAX))
 
     def replace(self, **changes: Any) -> Self:
-        """Return a copy in which the given fields are changed. A class as ``protocol`` fills roles that have none."""
+        """Return a copy in which the given fields are changed.
+
+        Args:
+            **changes: The new values by field. A class as ``protocol`` fills the roles that have none.
+
+        Raises:
+            ConfigError: A value is invalid.
+        """
         if "protocol" in changes and any(role.protocol is None for role in roles_in(self.protocol).values()):
             given = changes["protocol"]
             changes["protocol"] = given if isinstance(given, Mapping) else _filled(self.protocol, given)

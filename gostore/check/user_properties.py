@@ -40,9 +40,13 @@ def as_calls(history: History, kinds: Mapping[str, str | None] | None) -> Histor
 def delivered(function: Callable[[Mapping[str, list[Any]]], object]) -> Delivered:
     """Make a function over the deliveries a property for ``gs.check``, ``gs.explore``, ``gs.replay`` and labs.
 
-    ``function`` receives a dictionary from the name of each node that has delivered to its values, in order. Like an
-    invariant, it returns what is wrong, or is a predicate. A search evaluates it after every delivery, so it must state
-    a safety property. Raises :class:`ConfigError` if ``function`` is not callable.
+    Args:
+        function: It receives a dictionary from the name of each node that has delivered to its values, in order. Like
+            an invariant, it returns what is wrong, or is a predicate. A search evaluates it after every delivery, so it
+            must state a safety property.
+
+    Raises:
+        ConfigError: ``function`` is not callable.
     """
     _require_function("delivered", function)
     violation = update_wrapper(partial(invariant_violation, function), function, updated=())
@@ -53,10 +57,14 @@ def delivered(function: Callable[[Mapping[str, list[Any]]], object]) -> Delivere
 def replied(function: Callable[[History], object]) -> Replied:
     """Make a function over the history of requests a property for ``gs.check``, ``gs.explore``, ``gs.replay`` and labs.
 
-    ``function`` receives the :class:`History`. Each of its operations has ``process`` (the client), ``kind``,
-    ``argument``, ``result``, ``known`` (whether it completed), and the positions ``invoked`` and ``returned``. Like an
-    invariant, the function returns what is wrong, or is a predicate. A search evaluates it after every reply, so it
-    must state a safety property. Raises :class:`ConfigError` if ``function`` is not callable.
+    Args:
+        function: It receives the :class:`History`. Each of its operations has ``process`` (the client), ``kind``,
+            ``argument``, ``result``, ``known`` (whether it completed), and the positions ``invoked`` and ``returned``.
+            Like an invariant, the function returns what is wrong, or is a predicate. A search evaluates it after every
+            reply, so it must state a safety property.
+
+    Raises:
+        ConfigError: ``function`` is not callable.
     """
     _require_function("replied", function)
     return Replied(function)

@@ -130,13 +130,29 @@ class FsHandle(SyncTwins):
     ) -> Header:
         """Write a whole file atomically and return its metadata (header). Missing parent directories are created.
 
-        ``content``: bytes; text, stored as UTF-8; a ``pathlib.Path`` of a local file; or an open binary file. ``type``:
-        MIME type; by default guessed from the name. ``if_match``: an ``etag``; write only if the file still has it,
-        otherwise raise :class:`PreconditionFailed`. ``if_none_match="*"``: write only if the file does not exist.
-        ``mode`` (permission bits) and ``modified_ns``: by default those of the local file, if it is given by its path.
-        ``meta``: your own names and values. ``keep``: number of previous versions to keep from now on.
-
         After a :class:`Timeout`, read the file to find out whether it was written.
+
+        Example::
+
+            async with gs.simulate(3) as cluster:
+                header = await cluster.fs.write("/notes/a.txt", "first")
+                await cluster.fs.write("/notes/a.txt", "second", if_match=header["etag"])
+                assert await cluster.fs.read("/notes/a.txt") == b"second"
+
+        Args:
+            path: The absolute path in the cluster.
+            content: Bytes, a text (stored as UTF-8), a ``pathlib.Path`` of a local file, or an open binary file.
+            type: The MIME type; by default guessed from the name.
+            via: The name of the node that the client asks. By default the client chooses one.
+            if_match: An ``etag`` from a header. The call raises ``PreconditionFailed`` unless the file still has it.
+            if_none_match: With ``"*"``, the file is written only if it does not exist.
+            mode: The permission bits; by default those of the local file, if it is given by its path.
+            modified_ns: The time of the last modification, with the same default.
+            meta: Your own metadata, as names and values.
+            keep: The number of previous versions to keep from now on.
+
+        Raises:
+            PreconditionFailed: The condition of ``if_match`` or ``if_none_match`` does not hold.
         """
         source = open_source(content)
         try:
@@ -156,6 +172,11 @@ class FsHandle(SyncTwins):
         """Append to a file atomically and return its metadata (header). A missing file is created.
 
         Several clients may append concurrently: each content appears exactly once and is not interleaved with others.
+
+        Args:
+            path: The absolute path in the cluster.
+            content: Bytes, a text (stored as UTF-8), a ``pathlib.Path`` of a local file, or an open binary file.
+            via: The name of the node that the client asks. By default the client chooses one.
         """
         return await self._patch(path, None, False, content, via)
 
@@ -164,14 +185,26 @@ class FsHandle(SyncTwins):
     async def write_at(self, path: str, offset: int, content: Content, *, via: str | None = None) -> Header:
         """Overwrite a file's bytes from ``offset`` on, atomically, and return its new metadata (header).
 
-        The rest of the file is unchanged. If ``offset`` is beyond the end, the gap is filled with zeros.
+        The rest of the file is unchanged.
+
+        Args:
+            path: The absolute path in the cluster.
+            offset: The position of the first byte to write. If it is beyond the end, the gap is filled with zeros.
+            content: Bytes, a text (stored as UTF-8), a ``pathlib.Path`` of a local file, or an open binary file.
+            via: The name of the node that the client asks. By default the client chooses one.
         """
         return await self._patch(path, offset, False, content, via)
 
     write_at_sync = sync_twin(write_at)
 
     async def truncate(self, path: str, size: int = 0, *, via: str | None = None) -> Header:
-        """Truncate a file to ``size`` bytes, or extend it with zeros. Returns its new metadata (header)."""
+        """Truncate a file to ``size`` bytes, or extend it with zeros. Returns its new metadata (header).
+
+        Args:
+            path: The absolute path in the cluster.
+            size: The new size in bytes.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         return await self._patch(path, size, True, b"", via, if_match="*")
 
     truncate_sync = sync_twin(truncate)
@@ -196,12 +229,18 @@ class FsHandle(SyncTwins):
         local: bool = False,
         via: str | None = None,
     ) -> bytes:
-        """Read ``size`` bytes of a file from ``offset`` on (None: up to the end).
+        """Return the bytes of a file, or of a part of it.
 
-        Returns fewer if the file ends before.
+        Args:
+            path: The absolute path in the cluster.
+            offset: The position of the first byte.
+            size: The number of bytes, or None to read up to the end. Fewer are returned if the file ends before.
+            version: The version to read, or 0 for the newest.
+            local: If true, only the node ``via`` is read. The call raises ``NotFound`` if that node holds no replica.
+            via: The name of the node that the client asks. By default the client chooses one.
 
-        ``version``: read this version; raises :class:`Conflict` if the file has a newer one and this one was not kept.
-        ``local``: read only from the node ``via``; raises :class:`NotFound` if it holds no replica.
+        Raises:
+            Conflict: The file has a newer version than ``version``, and that one was not kept.
         """
         for attempt in range(1, trees.GET_ATTEMPTS_MAX + 1):
             try:
@@ -214,9 +253,15 @@ class FsHandle(SyncTwins):
     read_sync = sync_twin(read)
 
     async def stream(self, path: str, *, version: int = 0, via: str | None = None) -> AsyncIterator[bytes]:
-        """Yield a file's content in blocks of a few MiB, all from one version. See :meth:`read` for ``version``.
+        """Yield a file's content in blocks of a few MiB, all from one version.
 
-        Raises :class:`Conflict` if the file is replaced during the read. Concurrent appends do no harm.
+        Args:
+            path: The absolute path in the cluster.
+            version: The version to read, or 0 for the newest.
+            via: The name of the node that the client asks. By default the client chooses one.
+
+        Raises:
+            Conflict: The file is replaced during the read. Concurrent appends do no harm.
         """
         async with aclosing(self._pieces(path, version=version, via=via)) as pieces:
             async for _, piece in pieces:
@@ -291,7 +336,13 @@ class FsHandle(SyncTwins):
         return reply.value, bytes(reply.data)
 
     async def header(self, path: str, *, local: bool = False, via: str | None = None) -> Header:
-        """Return the header (the metadata) of a file or directory: path, name, type, size, version, ..."""
+        """Return the header (the metadata) of a file or directory: path, name, type, size, version, ...
+
+        Args:
+            path: The absolute path in the cluster.
+            local: If true, only the node ``via`` is read. The call raises ``NotFound`` if that node holds no replica.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         return dict(await self._ask("header", stored_path(path), local, via=via))
 
     header_sync = sync_twin(header)
@@ -300,13 +351,22 @@ class FsHandle(SyncTwins):
         """Return the metadata of a file or directory, with the added key ``place``, which says where it is stored.
 
         ``place`` has the positions of the entry and its chunks on the consistent-hashing ring, and their nodes.
+
+        Args:
+            path: The absolute path in the cluster.
+            via: The name of the node that the client asks. By default the client chooses one.
         """
         return dict(await self._ask("stat", stored_path(path), via=via))
 
     stat_sync = sync_twin(stat)
 
     async def exists(self, path: str, *, via: str | None = None) -> bool:
-        """Return whether a file or directory exists."""
+        """Return whether a file or directory exists.
+
+        Args:
+            path: The absolute path in the cluster.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         return bool(await self._ask("exists", stored_path(path), via=via))
 
     exists_sync = sync_twin(exists)
@@ -316,10 +376,13 @@ class FsHandle(SyncTwins):
     ) -> int:
         """Copy a file to the local path ``target`` and return its size.
 
-        If ``target`` is a directory, or ends with a slash, the file keeps its name. Missing directories are made.
+        An existing local file is replaced only when the new content is complete.
 
-        An existing local file is replaced only when the new content is complete. ``progress``: called with the size of
-        each part that was received.
+        Args:
+            path: The absolute path in the cluster.
+            target: The local path. If it is a directory, or ends with a slash, the file keeps its name. Missing
+                directories are made.
+            progress: A function that is called with the size in bytes of each part that was transferred.
         """
         path = stored_path(path)
         return await trees.get_file(self, path, trees.directory_target(path, target), progress=progress)
@@ -327,10 +390,19 @@ class FsHandle(SyncTwins):
     get_sync = sync_twin(get)
 
     async def delete(self, path: str, *, recursive: bool = False, via: str | None = None, if_match: str = "") -> int:
-        """Delete a file or directory. Returns the number of deleted entries.
+        """Delete a file or directory.
 
-        Raises :class:`NotEmpty` for a directory that is not empty, unless ``recursive``. ``if_match``: an ``etag``;
-        raises :class:`PreconditionFailed` if the file has another one.
+        Args:
+            path: The absolute path in the cluster.
+            recursive: If true, a directory is deleted with its content.
+            via: The name of the node that the client asks. By default the client chooses one.
+            if_match: An ``etag`` from a header. The call raises ``PreconditionFailed`` unless the file still has it.
+
+        Returns:
+            The number of deleted entries.
+
+        Raises:
+            NotEmpty: The directory is not empty, and ``recursive`` is false.
         """
         args = [stored_path(path), recursive]
         if if_match or not recursive:
@@ -359,8 +431,14 @@ class FsHandle(SyncTwins):
     async def move(self, path: str, target: str, *, overwrite: bool = False, if_match: str = "") -> Header:
         """Move or rename a file or a directory with its content, atomically. Returns its metadata (header).
 
-        Missing parent directories are created. Raises :class:`AlreadyExists` if ``target`` exists, unless ``overwrite``
-        is set and both are files.
+        Args:
+            path: The absolute path in the cluster.
+            target: The new path. Missing parent directories are created.
+            overwrite: If true, a file may replace an existing file.
+            if_match: An ``etag`` from a header. The call raises ``PreconditionFailed`` unless the file still has it.
+
+        Raises:
+            AlreadyExists: ``target`` exists, unless ``overwrite`` is set and both are files.
         """
         options = write_options(if_match=if_match)
         return dict(
@@ -372,7 +450,14 @@ class FsHandle(SyncTwins):
     async def copy(self, path: str, target: str, *, recursive: bool = False, overwrite: bool = False) -> Header:
         """Copy a file without transferring its data. Returns the metadata (header) of the copy.
 
-        ``recursive``: also copy a directory with its content, file by file. Raises the same errors as :meth:`move`.
+        Args:
+            path: The absolute path in the cluster.
+            target: The path of the copy.
+            recursive: If true, a directory is copied with its content, file by file.
+            overwrite: If true, a file may replace an existing file.
+
+        Raises:
+            AlreadyExists: ``target`` exists, and may not be replaced.
         """
         args = (stored_path(path), stored_path(target), recursive, overwrite)
         ask = self._ask_tree if recursive else self._ask
@@ -392,7 +477,18 @@ class FsHandle(SyncTwins):
     ) -> Header:
         """Change a file's MIME type, permission bits, user-defined metadata, or number of versions to keep.
 
-        Returns the file's new metadata (header).
+        Whatever you leave out stays as it is.
+
+        Args:
+            path: The absolute path in the cluster.
+            type: The MIME type.
+            mode: The permission bits.
+            meta: Your own metadata, as names and values.
+            keep: The number of previous versions to keep from now on.
+            if_match: An ``etag`` from a header. The call raises ``PreconditionFailed`` unless the file still has it.
+
+        Returns:
+            The file's new metadata (header).
         """
         options = write_options(if_match=if_match, mode=mode, meta=dict(meta) if meta is not None else None, keep=keep)
         return dict(await self._ask("update", stored_path(path), type, options, repeatable=False))
@@ -404,10 +500,11 @@ class FsHandle(SyncTwins):
     async def versions(self, path: str) -> builtins.list[Header]:
         """Return the metadata (header) of each retained version of a file, newest first.
 
-        Read one with ``read(path, version=...)``.
+        Read one with ``read(path, version=...)``. Previous versions are retained if the file's ``keep`` (see
+        :meth:`write` and :meth:`update`) or the setting ``fs.versions_kept`` asks for it.
 
-        Previous versions are retained if the file's ``keep`` (see :meth:`write` and :meth:`update`) or the setting
-        ``fs.versions_kept`` asks for it.
+        Args:
+            path: The absolute path in the cluster.
         """
         return [dict(header) for header in await self._ask("versions", stored_path(path))]
 
@@ -416,14 +513,27 @@ class FsHandle(SyncTwins):
     async def restore(self, path: str, version: int) -> Header:
         """Make a previous version of a file the current one and return the file's new metadata (header).
 
-        Raises :class:`NotFound` if that version was not retained.
+        Args:
+            path: The absolute path in the cluster.
+            version: The number of the version, as :meth:`versions` lists it.
+
+        Raises:
+            NotFound: That version was not retained.
         """
         return dict(await self._ask("revert", stored_path(path), version, repeatable=False))
 
     restore_sync = sync_twin(restore)
 
     async def prune(self, path: str, keep: int = 0) -> int:
-        """Delete previous versions except for the newest ``keep``. Returns the number of deleted versions."""
+        """Delete previous versions of a file.
+
+        Args:
+            path: The absolute path in the cluster.
+            keep: How many of the newest previous versions remain.
+
+        Returns:
+            The number of deleted versions.
+        """
         return int(await self._ask("forget", stored_path(path), keep, repeatable=False))
 
     prune_sync = sync_twin(prune)
@@ -439,9 +549,14 @@ class FsHandle(SyncTwins):
         mode: int | None = None,
         modified_ns: int | None = None,
     ) -> Header:
-        """Create a directory and its missing parents.
+        """Create a directory and its missing parents, and return its metadata (header).
 
-        ``mode`` (permission bits) and ``modified_ns`` are restored when the directory is copied out.
+        Args:
+            path: The absolute path in the cluster.
+            exist_ok: If false, an existing directory raises :class:`AlreadyExists`.
+            via: The name of the node that the client asks. By default the client chooses one.
+            mode: The permission bits, which are restored when the directory is copied out.
+            modified_ns: The time of the last modification, which is restored too.
         """
         options = write_options(mode=mode, modified_ns=modified_ns)
         args = [stored_path(path), exist_ok, options]
@@ -455,6 +570,10 @@ class FsHandle(SyncTwins):
         """Return the metadata (header) of each entry of a directory, sorted by name.
 
         Each has name, directory, type, size, version and mtime_ms.
+
+        Args:
+            path: The absolute path in the cluster.
+            via: The name of the node that the client asks. By default the client chooses one.
         """
         entries: list[Header] = []
         start: str | None = ""
@@ -467,7 +586,11 @@ class FsHandle(SyncTwins):
     list_sync = sync_twin(list)
 
     async def size(self, path: str = "/") -> int:
-        """Return the size in bytes of a file, or of all files below a directory, not counting replicas or versions."""
+        """Return the size in bytes of a file, or of all files below a directory, not counting replicas or versions.
+
+        Args:
+            path: The absolute path in the cluster.
+        """
         header = await self.stat(path)
         if not header["directory"]:
             return int(header["size"])
@@ -482,6 +605,9 @@ class FsHandle(SyncTwins):
 
         Existing directories are left unchanged. Raises the same errors as :meth:`mkdir`; some directories may have been
         created by then.
+
+        Args:
+            paths: The absolute paths of the directories.
         """
         wanted: dict[str, dict[str, Any]] = {stored_path(path): {} for path in paths}
         for path in await mkdir_in_batches(self._connection(), wanted):
@@ -490,10 +616,14 @@ class FsHandle(SyncTwins):
     mkdir_many_sync = sync_twin(mkdir_many)
 
     async def write_many(self, files: Iterable[tuple[str, Content]], *, in_flight: int = IN_FLIGHT) -> dict[str, int]:
-        """Write many files, given as (path, content) pairs. Returns ``{"files", "bytes"}``.
+        """Write many files. The first error stops the call, and the files that were already written remain.
 
-        ``in_flight``: number of files written at the same time. The first error stops it; files that were already
-        written remain.
+        Args:
+            files: Pairs of a path and its content, as for :meth:`write`.
+            in_flight: The number of transfers that run at the same time.
+
+        Returns:
+            A dictionary with the numbers of ``files`` and ``bytes`` that were written.
         """
         total = {"files": 0, "bytes": 0}
 
@@ -518,7 +648,12 @@ class FsHandle(SyncTwins):
     async def read_many(
         self, paths: Iterable[str], *, in_flight: int = IN_FLIGHT
     ) -> AsyncIterator[tuple[str, bytes | GoStoreError]]:
-        """Read many files. Yields (path, bytes or error) in the order in which they arrive."""
+        """Read many files. Yields (path, bytes or error) in the order in which they arrive.
+
+        Args:
+            paths: The absolute paths of the files.
+            in_flight: The number of transfers that run at the same time.
+        """
 
         async def read(group: builtins.list[str]) -> builtins.list[tuple[str, bytes | GoStoreError]]:
             batch_results = await read_together(self._connection(), group)
@@ -548,11 +683,23 @@ class FsHandle(SyncTwins):
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
     ) -> dict[str, Any]:
-        """Store a local directory with its content below ``path``. Returns ``{"files", "bytes"}``.
+        """Store a local directory with its content below ``path``.
 
         This includes empty directories, symbolic links (as links), permissions, times, and names that are not valid
-        UTF-8. Entries that cannot be stored are logged and listed as ``[name, reason]`` under ``"skipped"``. Raises
-        :class:`BadRequest` if ``source`` is not a directory.
+        UTF-8.
+
+        Args:
+            source: The local directory.
+            path: The absolute path in the cluster.
+            in_flight: The number of transfers that run at the same time.
+            progress: A function that is called with the size in bytes of each part that was transferred.
+
+        Returns:
+            A dictionary with the numbers of ``files`` and ``bytes``. Entries that cannot be stored are logged, and
+            listed as ``[name, reason]`` under ``skipped``.
+
+        Raises:
+            BadRequest: ``source`` is not a directory.
         """
         return await trees.put_tree(self, source, stored_path(path), in_flight=in_flight, progress=progress)
 
@@ -566,9 +713,17 @@ class FsHandle(SyncTwins):
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
     ) -> dict[str, Any]:
-        """Copy everything below ``path`` in the cluster into a local directory. Returns ``{"files", "bytes"}``.
+        """Copy everything below ``path`` in the cluster into a local directory.
 
-        As for :meth:`put_tree`, entries that cannot be copied are listed under ``"skipped"``.
+        Args:
+            path: The absolute path in the cluster.
+            target: The local directory.
+            in_flight: The number of transfers that run at the same time.
+            progress: A function that is called with the size in bytes of each part that was transferred.
+
+        Returns:
+            A dictionary with the numbers of ``files`` and ``bytes``. Entries that cannot be copied are listed under
+            ``skipped``.
         """
         return await trees.get_tree(self, stored_path(path), target, in_flight=in_flight, progress=progress)
 
@@ -586,8 +741,16 @@ class FsHandle(SyncTwins):
     ) -> dict[str, Any]:
         """Make the cluster's directory ``path`` equal to a local directory, copying only what differs.
 
-        Returns ``{"copied", "deleted", "same"}``. ``delete``: also delete what exists only in the cluster. ``dry_run``:
-        change nothing, only report what would be done.
+        Args:
+            source: The local directory.
+            path: The absolute path in the cluster.
+            delete: If true, whatever exists only in the cluster is deleted.
+            dry_run: If true, nothing is changed, and the result reports what would be done.
+            in_flight: The number of transfers that run at the same time.
+            progress: A function that is called with the size in bytes of each part that was transferred.
+
+        Returns:
+            A dictionary with the keys ``copied``, ``deleted`` and ``same``.
         """
         return await sync.upload(
             self, source, stored_path(path), delete=delete, dry_run=dry_run, in_flight=in_flight, progress=progress
@@ -607,7 +770,16 @@ class FsHandle(SyncTwins):
     ) -> dict[str, Any]:
         """Make a local directory equal to the cluster's directory ``path``, copying only what differs.
 
-        See :meth:`sync_up` for the options and the result.
+        Args:
+            path: The absolute path in the cluster.
+            target: The local directory.
+            delete: If true, whatever exists only in the local directory is deleted.
+            dry_run: If true, nothing is changed, and the result reports what would be done.
+            in_flight: The number of transfers that run at the same time.
+            progress: A function that is called with the size in bytes of each part that was transferred.
+
+        Returns:
+            A dictionary with the keys ``copied``, ``deleted`` and ``same``.
         """
         return await sync.download(
             self, stored_path(path), target, delete=delete, dry_run=dry_run, in_flight=in_flight, progress=progress
@@ -620,8 +792,14 @@ class FsHandle(SyncTwins):
     async def flush(self, path: str = "/", *, timeout_s: float = 60.0) -> None:
         """Wait until every chunk of the files below ``path`` is stored on all nodes that should hold it.
 
-        This is not needed for durability: an acknowledged write is already on a majority of them. Raises
-        :class:`Unavailable` if replicas are still missing after ``timeout_s``.
+        This is not needed for durability: an acknowledged write is already on a majority of them.
+
+        Args:
+            path: The absolute path in the cluster.
+            timeout_s: How long to wait.
+
+        Raises:
+            Unavailable: Replicas are still missing after ``timeout_s``.
         """
         loop = asyncio.get_running_loop()
         deadline_s, pause_s = loop.time() + timeout_s, FLUSH_PAUSE_S
@@ -666,10 +844,12 @@ class FsHandle(SyncTwins):
     async def lost(self, *, away: bool = False) -> builtins.list[dict[str, Any]]:
         """Return the files that are known to have a chunk without an intact replica. :meth:`scrub` detects such damage.
 
-        ``away``: also include files with a chunk that can exist only on nodes that are not online.
+        Args:
+            away: If true, the result includes files with a chunk that can exist only on nodes that are not online.
 
-        Each entry has ``path``, ``version`` (0: the newest), ``nodes`` (those with a damaged replica), ``reason`` and
-        ``action``.
+        Returns:
+            An entry for each file, with ``path``, ``version`` (0 for the newest), ``nodes`` (those with a damaged
+            replica), ``reason`` and ``action``.
         """
         try:
             return builtins.list(await self._ask("lost", *([True] if away else []), via=None))

@@ -147,7 +147,11 @@ class NodeHandle(SyncTwins):
     statistics_sync = sync_twin(statistics)
 
     def logs(self, lines: int = 20) -> str:
-        """Return the last ``lines`` lines of the node's log."""
+        """Return the last ``lines`` lines of the node's log.
+
+        Args:
+            lines: The largest number of lines to return.
+        """
         return "\n".join(self._owner.log_of(self.name, lines))
 
     def __repr__(self) -> str:

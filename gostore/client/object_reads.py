@@ -51,8 +51,15 @@ class ObjectReader(SyncTwins, ABC):
     ) -> Value:
         """Return the value of an object or of its part at ``path``, or ``default`` if there is none.
 
-        ``consistency``: ``"linearizable"`` returns the latest value. ``"stale"``, which a transaction refuses, returns
-        the value that the nearest replica has applied; this may be outdated, but works without a majority.
+        Args:
+            container: The name of the container.
+            key: The key of the object.
+            *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
+                is meant.
+            default: The result if the object or its part does not exist.
+            consistency: ``"linearizable"`` returns the latest value. ``"stale"``, which a transaction refuses, returns
+                the value that the nearest replica has applied; this may be outdated, but works without a majority.
+            via: The name of the node that the client asks. By default the client chooses one.
         """
         result = await self._read(container, key, path, consistency, via)
         return result.value if result.found else default
@@ -65,6 +72,14 @@ class ObjectReader(SyncTwins, ABC):
         """Return the result of :meth:`get` and the object's committed version, for ``if_version``; 0 if it is absent.
 
         The versions of a key increase with every write, but are not consecutive.
+
+        Args:
+            container: The name of the container.
+            key: The key of the object.
+            *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
+                is meant.
+            default: The result if the object or its part does not exist.
+            via: The name of the node that the client asks. By default the client chooses one.
         """
         result = await self._read(container, key, path, "linearizable", via)
         return result.value if result.found else default, result.version
@@ -72,7 +87,13 @@ class ObjectReader(SyncTwins, ABC):
     get_versioned_sync = sync_twin(get_versioned)
 
     async def exists(self, container: str, key: str, *, via: str | None = None) -> bool:
-        """Return whether the object exists."""
+        """Return whether the object exists.
+
+        Args:
+            container: The name of the container.
+            key: The key of the object.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         return (await self._read(container, key, (), "linearizable", via)).found
 
     exists_sync = sync_twin(exists)
@@ -90,6 +111,14 @@ class ObjectReader(SyncTwins, ABC):
         """Return all (key, value) pairs with this prefix and ``start <= key < end`` in order, or the first ``limit``.
 
         Outside a transaction, different keys may be read at different moments.
+
+        Args:
+            container: The name of the container.
+            prefix: The text with which the keys must begin.
+            start: The smallest key to include.
+            end: The first key that is no longer included, or None for no limit.
+            limit: The largest number of pairs to return, or None for all.
+            via: The name of the node that the client asks. By default the client chooses one.
         """
         if limit is not None:
             _check_limit(limit, 0)
@@ -113,7 +142,16 @@ class ObjectReader(SyncTwins, ABC):
         limit: int = SCAN_LIMIT_MAX,
         via: str | None = None,
     ) -> ScanPage:
-        """Return ``(items, next_start)``: ``limit`` pairs of :meth:`scan`, and the next page's ``start`` or None."""
+        """Return ``(items, next_start)``: ``limit`` pairs of :meth:`scan`, and the next page's ``start`` or None.
+
+        Args:
+            container: The name of the container.
+            prefix: The text with which the keys must begin.
+            start: The smallest key to include.
+            end: The first key that is no longer included, or None for no limit.
+            limit: The largest number of pairs on a page.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         _check_limit(limit, 1)
         items = await self.scan(container, prefix, start=start, end=end, limit=limit + 1, via=via)
         if len(items) <= limit:
@@ -125,7 +163,15 @@ class ObjectReader(SyncTwins, ABC):
     async def keys(
         self, container: str, prefix: str = "", *, start: str = "", end: str | None = None, via: str | None = None
     ) -> AsyncIterator[str]:
-        """Yield the keys of :meth:`scan` in order: ``async for key in db.keys("notes")``."""
+        """Yield the keys of :meth:`scan` in order: ``async for key in db.keys("notes")``.
+
+        Args:
+            container: The name of the container.
+            prefix: The text with which the keys must begin.
+            start: The smallest key to include.
+            end: The first key that is no longer included, or None for no limit.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         cursor: str | None = _checked_start(start)
         while cursor is not None:
             entries, cursor = await self._read_range(KeyRange(container, prefix, cursor, end), None, via)

@@ -87,6 +87,18 @@ class TransactionHandle(ObjectReader):
         """Store an object, or its nested part at ``path``, when this transaction commits.
 
         Missing parents within the object are created.
+
+        Args:
+            container: The name of the container.
+            key: The key of the object.
+            value: The value to store.
+            *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
+                is meant.
+            lease: A lease or its id. The object is deleted when the lease ends, unless a later write without it makes
+                the object permanent.
+            if_version: The version that the object must have, where 0 means absent. Otherwise the write fails with
+                ``PreconditionFailed``.
+            via: The name of the node that the client asks. By default the client chooses one.
         """
         self._before_write(container, key, if_version, via)
         self._transaction.set(container, key, value, path, id_of(lease))
@@ -104,6 +116,18 @@ class TransactionHandle(ObjectReader):
         """Add to a stored number when this transaction commits; a missing number counts as 0.
 
         Transactions that only add never conflict with each other.
+
+        Args:
+            container: The name of the container.
+            key: The key of the object.
+            amount: The number to add, which may be negative.
+            *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
+                is meant.
+            lease: A lease or its id. The object is deleted when the lease ends, unless a later write without it makes
+                the object permanent.
+            if_version: The version that the object must have, where 0 means absent. Otherwise the write fails with
+                ``PreconditionFailed``.
+            via: The name of the node that the client asks. By default the client chooses one.
         """
         self._before_write(container, key, if_version, via)
         self._transaction.add(container, key, amount, path, id_of(lease))
@@ -111,7 +135,17 @@ class TransactionHandle(ObjectReader):
     def delete(
         self, container: str, key: str, *path: Step, if_version: int | None = None, via: str | None = None
     ) -> None:
-        """Delete an object, or a nested part of it, when this transaction commits. It need not exist."""
+        """Delete an object, or a nested part of it, when this transaction commits. It need not exist.
+
+        Args:
+            container: The name of the container.
+            key: The key of the object.
+            *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
+                is meant.
+            if_version: The version that the object must have, where 0 means absent. Otherwise the write fails with
+                ``PreconditionFailed``.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         self._before_write(container, key, if_version, via)
         self._transaction.delete(container, key, path)
 
@@ -168,17 +202,27 @@ class DbHandle(ObjectReader):
     ) -> None:
         """Create a container: a named key-value collection, like a table.
 
-        If it exists with the same options, nothing happens; with other options, :class:`AlreadyExists` is raised.
+        If it exists with the same options, nothing happens.
 
-        ``separator``, for example ``"/"``: keys with the same prefix before its first occurrence are stored in the same
-        shard. ``replication``: the replication policy; by default the cluster's setting ``db.replication``.
+        Args:
+            name: The name of the container.
+            separator: A text such as ``"/"``. Keys with the same prefix before its first occurrence are stored in the
+                same shard.
+            replication: The replication policy; by default the cluster's setting ``db.replication``.
+
+        Raises:
+            AlreadyExists: The container exists with other options.
         """
         await self._store(None).create_container(name, separator=separator, replication=replication)
 
     create_container_sync = sync_twin(create_container)
 
     async def drop_container(self, name: str) -> None:
-        """Delete a container (a named key-value collection, like a table) with all its objects."""
+        """Delete a container (a named key-value collection, like a table) with all its objects.
+
+        Args:
+            name: The name of the container.
+        """
         await self._store(None).drop_container(name)
 
     drop_container_sync = sync_twin(drop_container)
@@ -210,11 +254,30 @@ class DbHandle(ObjectReader):
         if_version: int | None = None,
         via: str | None = None,
     ) -> int:
-        """Store an object, or a part of it at ``path``. Returns the new version of the object.
+        """Store an object, or a part of it at ``path``.
 
-        With ``lease``, the object is deleted when that lease ends; any later write without it makes the object
-        permanent. With ``if_version``, it raises :class:`PreconditionFailed` unless the object has that version, where
-        0 means absent.
+        Example::
+
+            async with gs.simulate(3) as cluster:
+                await cluster.db.create_container("accounts")
+                await cluster.db.set("accounts", "alice", {"balance": 10})
+                await cluster.db.add("accounts", "alice", 5, "balance")
+                assert await cluster.db.get("accounts", "alice", "balance") == 15
+
+        Args:
+            container: The name of the container.
+            key: The key of the object.
+            value: The value to store.
+            *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
+                is meant.
+            lease: A lease or its id. The object is deleted when the lease ends, unless a later write without it makes
+                the object permanent.
+            if_version: The version that the object must have, where 0 means absent. Otherwise the write fails with
+                ``PreconditionFailed``.
+            via: The name of the node that the client asks. By default the client chooses one.
+
+        Returns:
+            The new version of the object.
         """
         return await self._write(Write("set", container, key, value, path, id_of(lease)), if_version, via)
 
@@ -230,7 +293,20 @@ class DbHandle(ObjectReader):
         if_version: int | None = None,
         via: str | None = None,
     ) -> int:
-        """Add to a number; a missing one counts as 0. Returns the new version of the object, not the sum."""
+        """Add to a number; a missing one counts as 0. Returns the new version of the object, not the sum.
+
+        Args:
+            container: The name of the container.
+            key: The key of the object.
+            amount: The number to add, which may be negative.
+            *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
+                is meant.
+            lease: A lease or its id. The object is deleted when the lease ends, unless a later write without it makes
+                the object permanent.
+            if_version: The version that the object must have, where 0 means absent. Otherwise the write fails with
+                ``PreconditionFailed``.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         return await self._write(Write("add", container, key, amount, path, id_of(lease)), if_version, via)
 
     add_sync = sync_twin(add)
@@ -238,7 +314,17 @@ class DbHandle(ObjectReader):
     async def delete(
         self, container: str, key: str, *path: Step, if_version: int | None = None, via: str | None = None
     ) -> int:
-        """Delete an object, or a part of it. It need not exist. Returns the version of the deletion."""
+        """Delete an object, or a part of it. It need not exist. Returns the version of the deletion.
+
+        Args:
+            container: The name of the container.
+            key: The key of the object.
+            *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
+                is meant.
+            if_version: The version that the object must have, where 0 means absent. Otherwise the write fails with
+                ``PreconditionFailed``.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         return await self._write(Write("delete", container, key, None, path), if_version, via)
 
     delete_sync = sync_twin(delete)
@@ -257,7 +343,11 @@ class DbHandle(ObjectReader):
     # coordination
 
     def lease(self, ttl_s: float) -> Lease:
-        """Return a new lease with this time to live, for ``await``, ``async with`` or ``with``."""
+        """Return a new lease with this time to live, for ``await``, ``async with`` or ``with``.
+
+        Args:
+            ttl_s: The time to live. The lease ends if it is not renewed for this long.
+        """
         return Lease(self._runner, self._connection, ttl_s)
 
     def lease_sync(self, ttl_s: float) -> Lease:
@@ -265,23 +355,44 @@ class DbHandle(ObjectReader):
         return self.lease(ttl_s).grant_sync()
 
     async def find_lease(self, lease_id: str) -> Lease:
-        """Return the lease with this ``id``, which another client may have granted. Raises :class:`LeaseExpired`."""
+        """Return an existing lease, which another client may have granted.
+
+        Args:
+            lease_id: The ``id`` of the lease.
+
+        Raises:
+            LeaseExpired: The lease has ended.
+        """
         return await Lease._find(self._runner, self._connection, lease_id)
 
     find_lease_sync = sync_twin(find_lease)
 
     def lock(self, name: str, *, ttl_s: float = TTL_S) -> DistributedLock:
-        """Return a contender for the lock with this name: ``async with db.lock("report") as lock``."""
+        """Return a contender for the lock with this name: ``async with db.lock("report") as lock``.
+
+        Args:
+            name: The name, on which all participants agree.
+            ttl_s: The time to live. The lease ends if it is not renewed for this long.
+        """
         return DistributedLock(self, name, ttl_s)
 
     def election(self, name: str, *, ttl_s: float = TTL_S) -> LeaderElection:
-        """Return a candidate or observer of the leader election with this name."""
+        """Return a candidate or observer of the leader election with this name.
+
+        Args:
+            name: The name, on which all participants agree.
+            ttl_s: The time to live. The lease ends if it is not renewed for this long.
+        """
         return LeaderElection(self, name, ttl_s)
 
     # transactions
 
     def transaction(self, *, via: str | None = None) -> TransactionHandle:
-        """Begin a transaction, for ``async with`` or ``with``. It is not retried; see :meth:`transact` for retries."""
+        """Begin a transaction, for ``async with`` or ``with``. It is not retried; see :meth:`transact` for retries.
+
+        Args:
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
         return TransactionHandle(self._runner, Transaction(self._store(via)), via)
 
     @overload
@@ -301,8 +412,24 @@ class DbHandle(ObjectReader):
     ) -> T:
         """Run ``body(t)`` in a transaction, commit it, and return the result. After a conflict it is run again.
 
-        ``body`` may run several times and should therefore have no other side effects. Raises the last
-        :class:`Conflict` after ``attempts_max`` attempts, and whatever ``body`` raises.
+        Args:
+            body: A function of the transaction, which may be ``async``. It may run several times, and should therefore
+                have no other side effects. Its exceptions propagate.
+            attempts_max: The largest number of attempts.
+            via: The name of the node that the client asks. By default the client chooses one.
+
+        Raises:
+            Conflict: The last attempt has had a conflict too.
+
+        Example::
+
+            async def double(t):
+                t.set("accounts", "alice", 2 * await t.get("accounts", "alice", default=1))
+
+            async with gs.simulate(3) as cluster:
+                await cluster.db.create_container("accounts")
+                await cluster.db.transact(double)
+                assert await cluster.db.get("accounts", "alice") == 2
         """
 
         async def attempt(transaction: Transaction) -> T:
@@ -340,8 +467,14 @@ class DbHandle(ObjectReader):
     async def run(self, block: Block, *, via: str | None = None) -> list[Value]:
         """Run a block, a list of operations with variables, as one transaction at a node, with a single round trip.
 
-        Returns the values of the block's results. The node retries the block after a conflict. After a
-        :class:`Timeout`, the block may have been committed.
+        The node retries the block after a conflict. After a :class:`Timeout`, the block may have been committed.
+
+        Args:
+            block: The operations, as a :class:`~gostore.core.transaction_blocks.Block`.
+            via: The name of the node that the client asks. By default the client chooses one.
+
+        Returns:
+            The values of the block's results.
         """
         reply = await self._connection().call("db", "run", block.to_wire(), via=via)
         return list(reply.value)
@@ -357,15 +490,32 @@ class DbHandle(ObjectReader):
         since: int | str | Mapping[int, int] | None = None,
         timeout_s: float = TIMEOUT_S,
     ) -> Watch:
-        """Receive all changes of a key, or of all keys with a prefix ("": the whole container, or table)::
+        """Receive all changes of a key, or of all keys with a prefix.
 
-            async with db.watch("config", prefix="limits/") as watch:
-                async for change in watch:
-                    print(change.key, change.version, change.value)
+        :mod:`gostore.client.watch` states the guarantees.
 
-        The watch starts now, or after ``since``: the ``position`` of a change, or a version. ``timeout_s``: how long a
-        shard may be without a leader before the watch raises :class:`Unavailable`. Raises :class:`BadRequest`. For its
-        guarantees, see :mod:`gostore.client.watch`.
+        Args:
+            container: The name of the container.
+            key: The single key to watch.
+            prefix: The prefix of the keys to watch instead. ``""`` selects the whole container.
+            since: The ``position`` of a change, or a version, after which the watch starts. By default it starts now.
+            timeout_s: How long a shard may be without a leader before the watch raises :class:`Unavailable`.
+
+        Returns:
+            The watch, for ``async with`` and ``async for``.
+
+        Raises:
+            BadRequest: An argument is invalid.
+
+        Example::
+
+            async with gs.simulate(3) as cluster:
+                await cluster.db.create_container("config")
+                async with cluster.db.watch("config", prefix="limits/") as watch:
+                    await cluster.db.set("config", "limits/users", 100)
+                    async for change in watch:
+                        print(change.key, change.version, change.value)
+                        break
         """
         return Watch(
             self._runner, self._connection, container, key=key, prefix=prefix, since=since, timeout_s=timeout_s
@@ -382,12 +532,19 @@ class DbHandle(ObjectReader):
     async def backup(self, path: str | os.PathLike[str], *, containers: Iterable[str] | None = None) -> dict[str, Any]:
         """Write a consistent snapshot of containers (named key-value collections) to a local file.
 
-        By default, all containers are included except those of the file system. Keys keep their leases, which a
-        restore grants again with a full time to live.
+        Every transaction is included completely or not at all; writers pause for a moment. Keys keep their leases,
+        which a restore grants again with a full time to live.
 
-        Every transaction is included completely or not at all; writers pause for a moment. Returns the statistics path,
-        containers, objects, bytes and shards. Raises :class:`NotFound` for an unknown container and
-        :class:`Unavailable` if a shard cannot be read.
+        Args:
+            path: The local file to write.
+            containers: The names of the containers; by default all except those of the file system.
+
+        Returns:
+            A dictionary with the statistics ``path``, ``containers``, ``objects``, ``bytes`` and ``shards``.
+
+        Raises:
+            NotFound: A container does not exist.
+            Unavailable: A shard cannot be read.
         """
         return await backup.backup(self._connection(), path, containers)
 
@@ -398,11 +555,19 @@ class DbHandle(ObjectReader):
     ) -> dict[str, Any]:
         """Restore all or some containers (named key-value collections) of a backup file.
 
-        They become visible at the end, atomically in groups of up to 128.
+        They become visible at the end, atomically in groups of up to 128. After an interruption, repeat the call.
 
-        Raises :class:`AlreadyExists` if a container exists, unless ``replace`` is set; then its current content is
-        deleted. After an interruption, repeat the call. Returns the statistics path, containers and objects. Raises
-        :class:`Corrupt` for a damaged or truncated file, before anything is changed.
+        Args:
+            path: The local file that :meth:`backup` has written.
+            containers: The names of the containers; by default all in the file.
+            replace: If true, the current content of an existing container is deleted.
+
+        Returns:
+            A dictionary with the statistics ``path``, ``containers`` and ``objects``.
+
+        Raises:
+            AlreadyExists: A container exists, and ``replace`` is false.
+            Corrupt: The file is damaged or truncated. Nothing has been changed.
         """
         return await backup.restore(self._connection(), path, containers, replace=replace)
 

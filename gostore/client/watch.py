@@ -246,9 +246,11 @@ class Watch(SyncTwins):
     def poll(self, timeout_s: float = 1.0) -> Awaitable[list[Change]]:
         """Return the database changes that this watch has received but not yet delivered.
 
-        If there are none, wait up to ``timeout_s`` for the next ones.
+        Args:
+            timeout_s: How long to wait for the next changes if there are none.
 
-        Returns an empty list if nothing has changed by then.
+        Returns:
+            The changes, or an empty list if nothing has changed by then.
         """
         return self._poll(timeout_s)
 

@@ -99,8 +99,18 @@ class Move:
 class HashRing:
     """The default key placement policy: consistent hashing with virtual nodes and weights.
 
-    ``nodes`` maps node names to positive weights. ``replicas`` is the length of the preference lists. A larger
-    ``tokens_per_node`` spreads the keys more evenly. Raises ``ValueError`` for a number below 1 or an invalid weight.
+    Args:
+        nodes: A mapping from the names of the nodes to positive weights.
+        replicas: The length of the preference lists.
+        tokens_per_node: The number of virtual nodes for a weight of 1. A larger number spreads the keys more evenly.
+
+    Raises:
+        ValueError: A number is below 1, or a weight is invalid.
+
+    Example::
+
+        ring = gs.HashRing({"a": 1, "b": 1, "c": 2}, replicas=2, tokens_per_node=16)
+        assert len(ring.owners(b"some key")) == 2
     """
 
     __slots__ = ("_owners", "_tokens", "nodes", "replicas", "tokens_per_node")
@@ -122,7 +132,11 @@ class HashRing:
         self._owners = _preference_lists([holder[token] for token in self._tokens], min(replicas, len(self.nodes)))
 
     def owners(self, key: bytes) -> tuple[str, ...]:
-        """Return the preference list of a key: its owners in order. It is empty if the ring has no nodes."""
+        """Return the preference list of a key: its owners in order. It is empty if the ring has no nodes.
+
+        Args:
+            key: The key, as bytes.
+        """
         # Skip `token_of`: lookups are frequent, and this saves a Python call.
         return self._owners[bisect_left(self._tokens, hash_key(key))]
 

@@ -42,8 +42,12 @@ class ReadReceipt:
 class GoStoreError(ErrorWithGlossary):
     """Base class of all errors of GoStore.
 
-    ``message``: the text. ``definite``: true if the operation certainly had no effect. ``details``: further values,
-    which depend on the error.
+    The arguments become the attributes ``message``, ``definite`` and ``details``.
+
+    Args:
+        message: The text of the error.
+        definite: True if the operation certainly had no effect. The default depends on the class.
+        **details: Further values, which depend on the error.
     """
 
     code: ClassVar[str] = "error"

@@ -286,6 +286,10 @@ class Replay(ReplayResult):
         """Raise :class:`BadRequest`: the step that made a violation unavoidable cannot be found for a run of the store.
 
         The model checker that finds this step searches only user-defined protocols.
+
+        Args:
+            max_states: Accepted as by the other replays, and not used.
+            limit_s: Not used either.
         """
         raise BadRequest(
             "a run of `gostore sim` has no turning point (the step that made the violation unavoidable), because the "
@@ -305,7 +309,11 @@ class Replay(ReplayResult):
     def index_of(self, event: Event) -> int:
         """Return the number of the simulator step (callback) in which ``event`` was published.
 
-        Raises :class:`BadRequest` for an event from another run.
+        Args:
+            event: An event of this run.
+
+        Raises:
+            BadRequest: The event is from another run.
         """
         for position, known in enumerate(self.events, self.journal.forgotten):
             if known == event:
@@ -316,7 +324,12 @@ class Replay(ReplayResult):
         """Return the cluster's state just before the simulator step with this index, or just after a recorded event.
 
         The run is executed again up to that point, and the paused cluster that the previous call returned is closed.
-        Raises :class:`BadRequest` if the index is out of range.
+
+        Args:
+            moment: The index of a simulator step, or an event of this run.
+
+        Raises:
+            BadRequest: The index is out of range.
         """
         index = self.index_of(moment) if isinstance(moment, Event) else moment
         if isinstance(index, bool) or not isinstance(index, int) or not 0 <= index <= self.run.events:
@@ -332,10 +345,16 @@ class Replay(ReplayResult):
         return Moment(index, cluster.sim.now, cluster.states(), tuple(cluster.events), cluster)
 
     def space_time(self, **options: Any) -> SpaceTime:
-        """Draw the causes of the violation as a space-time diagram. ``options`` go to :func:`gostore.viz.space_time`.
+        """Draw the causes of the violation as a space-time diagram.
 
         The diagram shows the causal past of the event or reply that violated a property. If there is no such event, it
         shows the last seconds of the run.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
         """
         journal, event = self.journal, self.focus
         if event is not None:

@@ -76,71 +76,102 @@ def explore(
 ) -> Exploration:
     """Model-check a protocol: try every interleaving of its events, and report the shortest counterexample.
 
-    ``gs.explore(Turn, 3, ask={"n1": ["enter", "leave"], "n2": ["enter", "leave"]}, check="lock")``
+    Messages can be lost, reordered and duplicated, unless ``channels`` says otherwise. Executions with fewer timer
+    expiries and crashes are tried first. By default time is not measured: the timers of different nodes expire in any
+    order, and a result that depends on ``me.now()`` is inconclusive.
 
-    ``protocol`` is a class, or a :class:`~gostore.check.specification.Specification`; further arguments then replace
-    its fields, as in ``gs.explore(spec, crashes=1)``. ``nodes`` is a number, a list of names or a networkx graph.
-    A mapping of roles replaces both: ``gs.explore({"server": gs.role(Server, 3), "client": Client}, ...)``.
-    By default there are 3 nodes and lossy channels, unless the class declares other assumptions with ``gs.assumes``.
+    Example::
 
-    ``ask`` maps a node to the requests that its client sends, one after the other; ``("add", 5)`` is a request with
-    arguments. Additional clients of a node are named ``"n1/2"``, ``"n1/3"`` and so on. A request that begins with
-    the name of a node goes to that node, so ``{"alice": [("n1", "write", 5), ("n2", "read")]}`` is one client of two.
+        class Selfish:  # a lock that every node grants at once
+            def on_request(self, request):
+                request.reply()
 
-    ``check`` is the property to verify, as for :func:`gostore.check`: a model of the requests (``"lock"``, ``"queue"``,
-    ..., or a class with ``step``) or a check of deliveries (``"causal"``, ``"consensus"``, ...). ``always`` is an
-    invariant: a function that receives the nodes' objects by name and returns a description of the violation, or None.
-    With ``peek="leader"``, it instead receives each node's current reply to the request ``leader``. ``initial``,
-    ``kinds`` and ``consistency`` adapt a model, as for :func:`gostore.check`.
+        found = gs.explore(Selfish, 2, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
+        assert found.outcome == "violated"
+        print(found)  # the steps of the counterexample
 
-    ``sometimes`` and ``eventually`` are predicates: they receive the same argument as ``always``, but return True if
-    their condition holds. ``sometimes`` must be true in some reachable state, and the result's ``witness`` leads there.
-    ``eventually`` must become true in every fair execution once faults stop; a counterexample is a stuck state or a
-    cycle. The manual states the fairness assumption. ``eventually_always`` must also stay true from some point on, as
-    convergence and self-stabilization require. Each of these four may be a list of functions. A function with a second
-    parameter also receives the messages in flight, as a list of ``(sender, receiver, value)``; so does ``prune``.
+    Args:
+        protocol: A class, a mapping of roles such as ``{"server": gs.role(Server, 3), "client": Client}``, or a
+            ``gs.Specification``. Further arguments replace its fields, as in ``gs.explore(spec, crashes=1)``.
+        nodes: The number of nodes, which are named ``n1``, ``n2``, ..., or a list of names, or a networkx graph, whose
+            labels can then stand for names. The default is 3, unless the class declares otherwise with ``gs.assumes``.
+        ask: The requests that each node's client sends, one after the other, as in ``{"n1": ["enter", ("add", 5)]}``.
+            Further clients of a node are named ``"n1/2"``, ``"n1/3"`` and so on. A request that begins with the name of
+            a node goes to that node, so ``{"alice": [("n1", "write", 5), ("n2", "read")]}`` is one client of two nodes.
+        check: The property of the replies or deliveries, as for ``gs.check``. It is a model of the requests
+            (``"lock"``, ``"register"``, ..., or a class with ``step``), or a check of deliveries (``"causal"``,
+            ``"consensus"``, ...). A plain function counts as ``always``.
+        always: An invariant, or a list of them. It receives the nodes' objects by name, and returns a description of
+            the violation, or None. If it has a second parameter, it also receives the messages in flight, as a list of
+            ``(sender, receiver, value)``.
+        eventually: A predicate that must become true in every fair execution once faults stop, or a list of them. The
+            manual states the fairness assumption.
+        sometimes: A predicate that must be true in some reachable state, or a list of them. A predicate receives the
+            same arguments as ``always``, but returns True if its condition holds.
+        timers: How many timers may expire, on all nodes together. A mapping such as ``{"n1": 2, "n3": 1}`` gives these
+            nodes their own budgets, and the others none.
+        crashes: How many crashes (power cuts) may occur, on all nodes together.
+        channels: The guarantee of the network. ``"lossy"`` channels may lose, duplicate and reorder messages; they are
+            the default, unless the class assumes others. The alternatives are ``"reliable"`` (exactly once, in any
+            order), ``"fifo"`` (also in order), ``"lossy-fifo"`` (in order, but with losses) and ``"synchronous"``
+            (rounds).
+        limit_s: The time after which the search stops, 45 s by default.
+        mode: ``"exhaustive"`` searches all executions. ``"random"`` samples them, for instances that are too large to
+            exhaust; it shortens a counterexample, but never reports that a property holds, and lets 200 timers expire
+            unless ``timers`` is given. ``"simulation"`` repeats the simulation whose ``seed`` a verdict names, without
+            a search or a bound on timers.
+        seed: The seed for these two modes. The same seed gives the same executions.
+        consistency: The consistency model of the requests, such as ``"linearizable"`` (the default), ``"sequential"``
+            or ``"causal"``. The description of ``gs.check`` lists all of them.
+        initial: The initial value of every key, such as 0. By default a register may start with any empty value, such
+            as 0 or None, and reading any other value that was never written is a violation.
+        kinds: A mapping from your kinds of requests to the model's operations, such as ``{"grab": "acquire"}``.
+        eventually_always: Like ``eventually``, but the predicate must also stay true from some point on, as convergence
+            and self-stabilization require.
+        peek: The kind of a request. Invariants and predicates then receive each node's reply to it instead of its
+            object.
+        restarts: Whether a crashed node restarts. If not (the crash-stop model), invariants and predicates receive only
+            the surviving nodes. The default is True, unless the class assumes otherwise. With synchronous channels, no
+            node restarts.
+        others: Other classes for single nodes, such as ``{"n4": Observer}``.
+        byzantine: The behaviour of each Byzantine node, by name. It is a class, ``"silent"`` (the node sends nothing)
+            or ``"twins"`` (two honest copies, which share out the peers and take requests in turn). Checks cover the
+            other nodes.
+        symmetric: Interchangeable nodes, given as a role, a list of nodes, or a list of such groups. An exhaustive
+            search visits only one of the states that differ in these names, and verifies that the code treats the nodes
+            alike.
+        partition: Groups of nodes between which no message passes, such as ``[["n1"], ["n2", "n3"]]``.
+        prune: A predicate. A search checks a state in which it is true, but does not continue from there.
+        clock_drift: The fraction by which the rate of each clock may be off, such as 0.05. With it, a search models
+            real time, so timers expire on time and leases can be verified.
+        clock_resolution_s: The length of a tick, if clocks are to advance in ticks, not continuously. It needs
+            ``clock_drift``.
+        clock_ticks: The number of such ticks that a search covers. It needs ``clock_drift``.
+        max_delay_s: The longest delay of a message that is not lost. With it, a search models real time too.
+        fair_draws: If true, ``eventually`` need only hold with probability 1 over the nodes' random draws.
+        deadlock: If false, a request may wait for ever, so that only the safety of ``check`` is verified.
+        start: A simulated cluster that runs the same protocol, or a moment of a recorded run such as
+            ``gs.replay("run.gsrec", Turn).at(40)``. The search starts from that state and does not modify it. Its
+            counterexamples have steps, but no replay token.
+        reductions: If false, the plain reference search runs, without symmetry.
+        simulations: The number of seeded simulations that run before the search reports that a property holds. Any
+            number of timers may expire in them. A failure within the bounds is a violation. One beyond them makes the
+            result inconclusive, or is only noted if ``timers`` was given.
+        max_states: The number of global states at which the search stops, 3 million by default.
+        max_memory: The memory that the search may add to its process, in bytes or as a size such as ``"4 GiB"``. The
+            default is half of what the machine, the container or the browser has available.
 
-    Messages can be lost, reordered and duplicated. ``timers`` and ``crashes`` bound the number of timer expiries and
-    crashes, summed over all nodes; executions with fewer are tried first. ``others``, ``byzantine`` and
-    ``channels`` have the same meaning as for :func:`gostore.simulate`. With ``restarts=False`` or
-    ``channels="synchronous"``, crashed nodes stay down, and the functions of the nodes receive the surviving ones.
+    Returns:
+        The result, whose ``outcome`` is ``"holds"``, ``"violated"`` or ``"inconclusive"``. Its ``witness`` leads to a
+        state that satisfies ``sometimes``. A counterexample to ``eventually`` is a stuck state or a cycle. The result
+        is inconclusive after a limit or an interrupt, if no property was given or evaluated, or if the search has left
+        out anything within its bounds, such as the values of a stored random float; ``result.checked.approximations``
+        lists these.
 
-    By default time is not measured: the timers of different nodes expire in any order, and a result that depends on
-    ``me.now()`` is inconclusive. With ``clock_drift=0.05``, timers expire on time, and each clock's rate is off by at
-    most 5 %, so that leases can be verified. Clock readings are then symbolic, so the search covers all times, unless
-    ``clock_ticks`` ticks of ``clock_resolution_s`` are asked for. ``max_delay_s`` models time too, and bounds the delay
-    of each message that is not lost. With ``fair_draws``, ``eventually`` must hold with probability 1.
-    ``deadlock=False`` lets requests wait for ever.
-
-    Before it reports that a property holds, the search runs ``simulations`` seeded simulations in which any number of
-    timers may expire. A failure within the bounds is a violation. One beyond them makes the result inconclusive, or is
-    only noted if ``timers`` was given. ``reductions=False`` selects the plain reference search, without symmetry.
-    ``mode="simulation"`` repeats the simulation whose ``seed`` a verdict names, without a search or a bound on timers.
-
-    ``symmetric`` names interchangeable nodes: a role, a list of nodes, or a list of several such groups. The search
-    then visits one of the states that differ only in these names. It verifies that the classes and the properties
-    treat these nodes alike, and otherwise raises :class:`ConfigError` with the line that does not.
-
-    Three arguments steer the search, and are named among the bounds of its result. ``timers={"n1": 2, "n3": 1}`` gives
-    each node its own budget, and the others none. ``partition=[["n1"], ["n2", "n3"]]`` lets no message pass between the
-    groups. ``prune`` is a predicate: the search does not continue from a state in which it is true.
-
-    ``mode="random"`` runs random executions instead, for instances that are too large to exhaust. The same ``seed``
-    gives the same executions. It shortens a counterexample, but never reports that a property holds. Unless ``timers``
-    is given, 200 may expire.
-
-    ``start`` is a simulated cluster that runs the same protocol, or a moment of a recorded run such as
-    ``gs.replay("run.gsrec", Turn).at(40)``. The search starts from that state and does not modify it. Its
-    counterexamples have steps, but no replay token.
-
-    ``max_memory`` is the memory that the search may add to its process: bytes, or a size such as ``"4 GiB"``. The
-    default is half of what the machine, the container or the browser has available.
-
-    The search stops at ``limit_s`` seconds, ``max_states`` global states, ``max_memory`` or an interrupt. The result is
-    then inconclusive, as it is if no property was given or evaluated, or if the search has left out anything else
-    within its bounds, such as the values of a stored random float; ``result.checked.approximations`` lists these.
-    Raises :class:`ConfigError` or :class:`BadRequest` for invalid arguments, and :class:`PolicyError` if the class
-    holds a value that cannot be copied or compared.
+    Raises:
+        ConfigError: An argument is invalid, or the code does not treat the ``symmetric`` nodes alike.
+        BadRequest: An argument does not fit the class or the property.
+        PolicyError: The class holds a value that cannot be copied or compared.
     """
     interrupts = Interrupts()
 

@@ -134,8 +134,12 @@ class Exploration(Verdict):
     def turning_point(self, *, max_states: int = STATES_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the counterexample after which no message order could prevent the violation.
 
-        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling random orders. Raises
-        :class:`BadRequest` if there is no counterexample, or if it is one of ``eventually``.
+        Args:
+            max_states: The number of states after which the analysis falls back to sampling random interleavings.
+            limit_s: The time after which it does the same.
+
+        Raises:
+            BadRequest: There is no counterexample, or it is one of ``eventually``.
         """
         if self.trace is None or self.trace.continued is None:
             return self.replay().turning_point(max_states=max_states, limit_s=limit_s)
@@ -160,12 +164,26 @@ class Exploration(Verdict):
     def film(self, **encodings: Any) -> Any:
         """Return the counterexample as a film: ``found.film().save("bug.html")``, or ``"bug.gif"``.
 
-        ``encodings`` are those of ``cluster.view()``. Raises :class:`BadRequest` if there is no counterexample.
+        Args:
+            **encodings: What the film shows of each node, as for ``cluster.view``, such as ``color`` and ``label``.
+
+        Raises:
+            BadRequest: There is no counterexample.
         """
         return self._shown("film").replayed.film(**encodings)
 
     def space_time(self, **options: Any) -> Any:
-        """Draw the counterexample as a space-time diagram. Raises :class:`BadRequest` if there is none."""
+        """Draw the counterexample, or else the witness, as a space-time diagram.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+
+        Raises:
+            BadRequest: There is neither.
+        """
         if not self.violation and self.witness is not None:
             return self.witness.space_time(**options)
         if self.trace is None and self.simulation is not None:

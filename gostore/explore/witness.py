@@ -40,7 +40,14 @@ class Witness:
         return self.trace.play()
 
     def space_time(self, **options: Any) -> Any:
-        """Draw the steps as a space-time diagram. ``options`` are passed to :func:`gostore.viz.space_time`."""
+        """Draw the steps as a space-time diagram.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+        """
         return self.trace.space_time(**{"title": self.sentence} | options)
 
     def __str__(self) -> str:

@@ -138,6 +138,9 @@ class Faults(SyncTwins):
         """Return the combined effect of all active faults on each link, or on those ``among`` the given ones.
 
         Healthy links are omitted. A fault among all n nodes covers n² links.
+
+        Args:
+            among: The links to examine, as ``(source, target)`` pairs.
         """
         rules = self._rules.values()
         if among is None:
@@ -152,9 +155,21 @@ class Faults(SyncTwins):
     async def partition(self, *groups: Iterable[NodeLike] | NodeLike, one_way: bool = False) -> Fault:
         """Partition the network into groups: ``partition(["n1", "n2"], ["n3", "n4", "n5"])``.
 
-        If only one group is given, all other nodes form the second one, including those that join later. With
-        ``one_way``, only messages from the first group to the others are lost, and the opposite direction works. Nodes
-        that are in no group keep all their links.
+        Args:
+            *groups: The groups, each a node or a list of nodes. If only one is given, all other nodes form the second
+                one, including those that join later. Otherwise, nodes that are in no group keep all their links.
+            one_way: If true, only messages from the first group to the others are lost.
+
+        Returns:
+            The fault, which :meth:`heal` accepts.
+
+        Example::
+
+            async with gs.simulate(gs.algorithms.ABD, 3) as cluster:
+                fault = await cluster.faults.partition(["n1"], ["n2", "n3"])
+                await cluster.ask("n2", "write", "x", 5)  # the majority still works
+                await cluster.faults.heal(fault)
+                assert await cluster.ask("n1", "read", "x") == 5
         """
         named = [self._group(group) for group in groups]
         if not named:
@@ -182,7 +197,12 @@ class Faults(SyncTwins):
     async def isolate(self, node: NodeLike, *, direction: str = "both") -> Fault:
         """Disconnect one node from all others, including those that join later.
 
-        ``direction`` is ``"out"`` (the node's messages are lost), ``"in"`` (it receives nothing) or ``"both"``.
+        Args:
+            node: The node's name, label or handle.
+            direction: ``"out"`` (the node's messages are lost), ``"in"`` (it receives nothing) or ``"both"``.
+
+        Returns:
+            The fault, which :meth:`heal` accepts.
         """
         name = self._node(node)
         if direction not in ("out", "in", "both"):
@@ -199,10 +219,17 @@ class Faults(SyncTwins):
     async def delay(
         self, delay_s: float, jitter_s: float = 0.0, *, source: NodesLike = None, target: NodesLike = None
     ) -> Fault:
-        """Delay messages by ``delay_s`` seconds plus a random time of up to ``jitter_s`` seconds.
+        """Delay messages. Without ``source`` and ``target``, a round trip is delayed twice.
 
-        ``source`` and ``target`` restrict the fault to messages from and to these nodes; None means all nodes,
-        including those that join later. If both are None, a round trip is delayed twice.
+        Args:
+            delay_s: The time that is added to each message.
+            jitter_s: The upper bound of a random time that is added too.
+            source: The node or nodes whose messages are affected. None means all nodes, including those that join
+                later.
+            target: The node or nodes to which the affected messages go. None means all nodes too.
+
+        Returns:
+            The fault, which :meth:`heal` accepts.
         """
         effect = LinkFault(delay_s=check_seconds("delay_s", delay_s), jitter_s=check_seconds("jitter_s", jitter_s))
         arguments = {"delay_s": delay_s} | ({"jitter_s": jitter_s} if jitter_s else {})
@@ -211,14 +238,34 @@ class Faults(SyncTwins):
     delay_sync = sync_twin(delay)
 
     async def loss(self, probability: float, *, source: NodesLike = None, target: NodesLike = None) -> Fault:
-        """Drop each message with this probability. ``source`` and ``target`` work as in :meth:`delay`."""
+        """Drop each message with this probability.
+
+        Args:
+            probability: The probability for each message, from 0 to 1.
+            source: The node or nodes whose messages are affected. None means all nodes, including those that join
+                later.
+            target: The node or nodes to which the affected messages go. None means all nodes too.
+
+        Returns:
+            The fault, which :meth:`heal` accepts.
+        """
         effect = LinkFault(drop=check_probability("probability", probability))
         return await self._between("loss", {"probability": probability}, source, target, effect)
 
     loss_sync = sync_twin(loss)
 
     async def duplicate(self, probability: float, *, source: NodesLike = None, target: NodesLike = None) -> Fault:
-        """Deliver each message twice with this probability. ``source`` and ``target`` work as in :meth:`delay`."""
+        """Deliver each message twice with this probability.
+
+        Args:
+            probability: The probability for each message, from 0 to 1.
+            source: The node or nodes whose messages are affected. None means all nodes, including those that join
+                later.
+            target: The node or nodes to which the affected messages go. None means all nodes too.
+
+        Returns:
+            The fault, which :meth:`heal` accepts.
+        """
         effect = LinkFault(duplicate=check_probability("probability", probability))
         return await self._between("duplicate", {"probability": probability}, source, target, effect)
 
@@ -227,7 +274,14 @@ class Faults(SyncTwins):
     async def reorder(self, probability: float, *, source: NodesLike = None, target: NodesLike = None) -> Fault:
         """Hold each message back with this probability, so that later messages can arrive before it.
 
-        ``source`` and ``target`` work as in :meth:`delay`.
+        Args:
+            probability: The probability for each message, from 0 to 1.
+            source: The node or nodes whose messages are affected. None means all nodes, including those that join
+                later.
+            target: The node or nodes to which the affected messages go. None means all nodes too.
+
+        Returns:
+            The fault, which :meth:`heal` accepts.
         """
         effect = LinkFault(reorder=check_probability("probability", probability))
         return await self._between("reorder", {"probability": probability}, source, target, effect)
@@ -237,8 +291,17 @@ class Faults(SyncTwins):
     async def alter(self, probability: float, *, source: NodesLike = None, target: NodesLike = None) -> Fault:
         """Corrupt each message with this probability, by changing one number, string, boolean or byte in it.
 
-        Only clusters that run a protocol support this, because the store's nodes discard altered messages. ``source``
-        and ``target`` work as in :meth:`delay`.
+        Args:
+            probability: The probability for each message, from 0 to 1.
+            source: The node or nodes whose messages are affected. None means all nodes, including those that join
+                later.
+            target: The node or nodes to which the affected messages go. None means all nodes too.
+
+        Returns:
+            The fault, which :meth:`heal` accepts.
+
+        Raises:
+            NotSupported: The cluster runs the store, whose nodes discard altered messages.
         """
         effect = LinkFault(alter=check_probability("probability", probability))
         if not self.plain_messages:
@@ -251,7 +314,11 @@ class Faults(SyncTwins):
     alter_sync = sync_twin(alter)
 
     async def heal(self, fault: Fault | None = None) -> None:
-        """End one network fault, or all of them. Killed and paused nodes stay as they are."""
+        """End one network fault, or all of them. Killed and paused nodes stay as they are.
+
+        Args:
+            fault: The result of the call that injected the fault, or None for all network faults.
+        """
         if fault is None:
             self._rules.clear()
         elif self._rules.pop(fault, None) is None:
@@ -264,25 +331,41 @@ class Faults(SyncTwins):
     # processes
 
     async def kill(self, node: NodeLike) -> None:
-        """Kill a node's process (SIGKILL). Data that it had synced to disk is kept."""
+        """Kill a node's process (SIGKILL). Data that it had synced to disk is kept.
+
+        Args:
+            node: The node's name, label or handle.
+        """
         await self._machine("kill", node, {})
 
     kill_sync = sync_twin(kill)
 
     async def restart(self, node: NodeLike) -> None:
-        """Restart a node with its data, killing it first if it is running. Return when the node responds."""
+        """Restart a node with its data, killing it first if it is running. Return when the node responds.
+
+        Args:
+            node: The node's name, label or handle.
+        """
         await self._machine("restart", node, {})
 
     restart_sync = sync_twin(restart)
 
     async def pause(self, node: NodeLike) -> None:
-        """Suspend a node (SIGSTOP), like a long garbage collection or a suspended machine."""
+        """Suspend a node (SIGSTOP), like a long garbage collection or a suspended machine.
+
+        Args:
+            node: The node's name, label or handle.
+        """
         await self._machine("pause", node, {})
 
     pause_sync = sync_twin(pause)
 
     async def resume(self, node: NodeLike) -> None:
-        """Resume a paused node (SIGCONT). The node is not told that it was paused."""
+        """Resume a paused node (SIGCONT). The node is not told that it was paused.
+
+        Args:
+            node: The node's name, label or handle.
+        """
         await self._machine("resume", node, {})
 
     resume_sync = sync_twin(resume)
@@ -290,61 +373,100 @@ class Faults(SyncTwins):
     # machines and disks
 
     async def power_cut(self, node: NodeLike) -> None:
-        """Cut the power of a node's machine. Any data that it had not synced to disk may be lost."""
+        """Cut the power of a node's machine. Any data that it had not synced to disk may be lost.
+
+        Args:
+            node: The node's name, label or handle.
+        """
         await self._machine("power_cut", node, {})
 
     power_cut_sync = sync_twin(power_cut)
 
     async def skew(self, node: NodeLike, offset_s: float, drift: float = 0.0) -> None:
-        """Set a node's wall clock ahead by ``offset_s`` seconds, or back if that is negative.
+        """Shift a node's wall clock, and change its rate.
 
-        ``drift`` is the fraction by which the clock runs fast from then on: 0.01 is one percent.
+        Args:
+            node: The node's name, label or handle.
+            offset_s: The time by which the clock is set ahead, or back if it is negative.
+            drift: The fraction by which the clock runs fast from then on; 0.01 is one percent.
         """
         await self._machine("skew", node, {"offset_s": offset_s, "drift": drift})
 
     skew_sync = sync_twin(skew)
 
     async def slow_disk(self, node: NodeLike, sync_s: float) -> None:
-        """Make every sync of a node's disk take ``sync_s`` seconds longer. 0 ends the fault."""
+        """Make every sync of a node's disk take longer.
+
+        Args:
+            node: The node's name, label or handle.
+            sync_s: The additional time of a sync. 0 ends the fault.
+        """
         await self._machine("slow_disk", node, {"sync_s": check_seconds("sync_s", sync_s)})
 
     slow_disk_sync = sync_twin(slow_disk)
 
     async def busy(self, node: NodeLike, wait_s: float) -> None:
-        """Make a node wait for the CPU, ``wait_s`` seconds on average, as on a busy machine. 0 ends the fault."""
+        """Make a node wait for the CPU, as on a busy machine.
+
+        Args:
+            node: The node's name, label or handle.
+            wait_s: The average wait. 0 ends the fault.
+        """
         await self._machine("busy", node, {"wait_s": check_seconds("wait_s", wait_s)})
 
     busy_sync = sync_twin(busy)
 
     async def full_disk(self, node: NodeLike, free_bytes: int = 0) -> None:
-        """Make a node's disk run out of space after another ``free_bytes`` bytes. A negative number ends the fault."""
+        """Make a node's disk run out of space.
+
+        Args:
+            node: The node's name, label or handle.
+            free_bytes: The space that is left. A negative number ends the fault.
+        """
         await self._machine("full_disk", node, {"free_bytes": free_bytes})
 
     full_disk_sync = sync_twin(full_disk)
 
     async def fail_syncs(self, node: NodeLike, failing: bool = True) -> None:
-        """Make every sync of a node's disk fail with ``EIO``, which loses its data. ``failing=False`` ends this."""
+        """Make every sync of a node's disk fail with ``EIO``, which loses its data.
+
+        Args:
+            node: The node's name, label or handle.
+            failing: False ends the fault.
+        """
         await self._machine("fail_syncs", node, {"failing": bool(failing)})
 
     fail_syncs_sync = sync_twin(fail_syncs)
 
     async def corrupt(self, node: NodeLike, file: str, offset: int | None = None) -> None:
-        """Flip one bit in a file of a node's disk, at ``offset`` or at a random position.
+        """Flip one bit in a file of a node's disk.
 
-        If ``file`` is a pattern with ``*``, the seed chooses one of the matching files that are not empty.
+        Args:
+            node: The node's name, label or handle.
+            file: The name of the file. If it is a pattern with ``*``, the seed chooses one of the matching files that
+                are not empty.
+            offset: The position in the file; random by default.
         """
         await self._machine("corrupt", node, {"file": file, "offset": offset})
 
     corrupt_sync = sync_twin(corrupt)
 
     async def lose_disk(self, node: NodeLike) -> None:
-        """Kill a node and delete its data. :meth:`restart` starts it with an empty directory and its old name."""
+        """Kill a node and delete its data. :meth:`restart` starts it with an empty directory and its old name.
+
+        Args:
+            node: The node's name, label or handle.
+        """
         await self._machine("lose_disk", node, {})
 
     lose_disk_sync = sync_twin(lose_disk)
 
     async def copy_disks(self, running: bool = True) -> None:
-        """Copy the data of all nodes and start a second cluster from the copies. ``running=False`` ends it."""
+        """Copy the data of all nodes, and start a second cluster from the copies.
+
+        Args:
+            running: False ends the second cluster.
+        """
         if getattr(self, "_copy_disks", None) is None:
             raise NotSupported(f"faults.copy_disks: {self._why_not('copy_disks')}")
         self._publish("copy_disks", {"running": running})

@@ -102,7 +102,15 @@ __getattr__, __dir__ = lazy(
 def lab(name: str | int, folder: str | None = None) -> OpenLab:
     """Open a lab by its number or by a standard name: ``gs.lab("03")`` or ``gs.lab("vector clocks")``.
 
-    ``folder`` is the directory of labs, if it is not found automatically. Raises ``NotFound``.
+    Args:
+        name: The number or the name of the lab.
+        folder: The directory of the labs, if it is not found automatically.
+
+    Returns:
+        The lab, which a notebook displays. Its ``grade`` method checks your class.
+
+    Raises:
+        NotFound: There is no such lab.
     """
     from gostore.lab.labs import find_lab
     from gostore.lab.ui.notebook_interface import OpenLab

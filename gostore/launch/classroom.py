@@ -185,14 +185,21 @@ def classroom(
 ) -> Classroom:
     """Start a cluster that students join from their own notebooks with ``gs.join(code)``, and return it running.
 
-    ``nodes``: the number of nodes that the teacher's notebook runs, at least 3; they hold a majority of the replicas of
-    all data. ``path``: a directory that keeps the data; a classroom that is restarted there keeps its code. ``host``:
-    ``"0.0.0.0"`` lets students join from other computers, where the network allows it; by default they can join only on
-    this one, as on a JupyterHub. ``shards``: the number of shards of a new classroom, 16 by default; fewer reduce the
-    load on a busy computer, and more spread the data over a large class.
+    Args:
+        nodes: The number of nodes that the teacher's notebook runs, at least 3. They hold a majority of the replicas of
+            all data.
+        path: A directory that keeps the data. A classroom that is restarted there keeps its code.
+        host: ``"0.0.0.0"`` lets students join from other computers, where the network allows it. By default they can
+            join only on this one, as on a JupyterHub.
+        shards: The number of shards of a new classroom, 16 by default. Fewer reduce the load on a busy computer, and
+            more spread the data over a large class.
 
-    The result has the same interface as that of ``gs.launch``: ``view()``, ``fs``, ``db``, ``faults``, ``events`` and
-    ``stop_sync()``. Raises :class:`~gostore.core.errors.ConfigError`.
+    Returns:
+        The classroom, with the same interface as a cluster of ``gs.launch``, such as ``view()``, ``fs``, ``db``,
+        ``faults``, ``events`` and ``stop_sync()``.
+
+    Raises:
+        ConfigError: An argument is invalid, or ``path`` holds a cluster that is not a classroom.
     """
     from gostore.launch import launch
 

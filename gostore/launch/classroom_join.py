@@ -163,12 +163,21 @@ _seats: dict[str, ClassroomClient] = {}
 def join(code: str, name: str | None = None) -> ClassroomClient:
     """Add a node to the teacher's cluster with this join code. The node belongs to this notebook and exits with it.
 
-    ``name``: the node's name; by default your login name. Returns when the node is a member of the cluster. The result
-    has the cluster's ``fs`` and ``db``, ``view()``, and ``leave_sync()``. Joining again under the same name returns the
-    existing node, or restarts it.
+    The call returns when the node is a member of the cluster. Joining again under the same name returns the existing
+    node, or restarts it.
 
-    Raises :class:`BadRequest` for an invalid code or name, :class:`AlreadyExists` for a name that is taken, and
-    :class:`Unreachable` or :class:`Timeout` if the classroom cannot be reached.
+    Args:
+        code: The join code that the teacher's classroom displays.
+        name: The node's name; by default your login name.
+
+    Returns:
+        A client with the cluster's ``fs`` and ``db``, ``view()``, and ``leave_sync()``.
+
+    Raises:
+        BadRequest: The code or the name is invalid.
+        AlreadyExists: The name is taken.
+        Unreachable: The classroom cannot be reached.
+        Timeout: The classroom does not answer in time.
     """
     if isinstance(code, str):
         code = re.sub(_DASHES, "-", code)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from os import PathLike
 from typing import Any, Final
@@ -526,29 +526,97 @@ def play(
     prune: Callable[[Any], object] | None = None,
     channels: str | None = None,
     clock_drift: float | None = None,
+    clock_resolution_s: float | None = None,
+    clock_ticks: int | None = None,
+    max_delay_s: float | None = None,
+    symmetric: str | Collection[str | Collection[str]] | None = None,
+    fair_draws: bool | None = None,
     deadlock: bool | None = None,
     token: str | None = None,
     run: Any = None,
     step: int | None = None,
     not_checked: str = "",
 ) -> Player:
-    """Open a game in which you are the network: deliver, drop or duplicate messages, crash nodes, go back and branch::
+    """Open a game in which you are the network: deliver, drop or duplicate messages, crash nodes, go back and branch.
 
-        gs.play(Turn, 3)
-        gs.play(gs.Specification(Turn, 3, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock"))
+    For a class, the defaults are 50 timer expiries, 5 crashes, and the requests that the class handles. A class that
+    handles "enter" and "leave" is then checked as a lock.
 
-    ``protocol`` is a class or a :class:`~gostore.check.specification.Specification`. The arguments from ``nodes`` to
-    ``deadlock`` are the fields of a specification, and replace those of a given one. For a class, the defaults are
-    three nodes, 50 timer expiries, 5 crashes, and the requests that the class handles; a class that handles
-    "enter" and "leave" is then checked as a lock. ``not_checked`` tells the player what the properties leave out.
+    Example::
 
-    ``token`` loads a counterexample that :func:`gostore.explore` has found. ``run`` loads the violation of a simulated
-    cluster, reduced to the steps that it needs. The game then takes its nodes, channels and clients from these.
+        class Selfish:  # a lock that every node grants at once
+            def on_request(self, request):
+                request.reply()
 
-    ``gs.play("run.gsrec", Turn)`` opens a recording at its violation, and so does ``gs.play("run.gsrec", spec)``; see
-    :func:`gostore.replay`. ``step`` is the recorded step at which the game starts.
+        gs.play(Selfish, 2, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
 
-    Raises :class:`ConfigError`, :class:`BadRequest` and :class:`PolicyError`.
+    Args:
+        protocol: A class, a mapping of roles, or a ``gs.Specification``, whose fields the further arguments replace. It
+            may also be a recording, which opens at its violation; the class or specification is then the second
+            argument, as in ``gs.play("run.gsrec", Turn)``.
+        nodes: The number of nodes, which are named ``n1``, ``n2``, ..., or a list of names, or a networkx graph, whose
+            labels can then stand for names. The default is 3, unless the class declares otherwise with ``gs.assumes``.
+        ask: The requests that each node's client sends, one after the other, as in ``{"n1": ["enter", ("add", 5)]}``.
+            Further clients of a node are named ``"n1/2"``, ``"n1/3"`` and so on. A request that begins with the name of
+            a node goes to that node, so ``{"alice": [("n1", "write", 5), ("n2", "read")]}`` is one client of two nodes.
+        check: The property of the replies or deliveries, as for ``gs.check``. It is a model of the requests
+            (``"lock"``, ``"register"``, ..., or a class with ``step``), or a check of deliveries (``"causal"``,
+            ``"consensus"``, ...). A plain function counts as ``always``.
+        always: An invariant, or a list of them. It receives the nodes' objects by name, and returns a description of
+            the violation, or None. If it has a second parameter, it also receives the messages in flight, as a list of
+            ``(sender, receiver, value)``.
+        token: The token of a counterexample from ``gs.explore``. The game loads its nodes, channels, clients and steps.
+        run: A simulated cluster with a violation, which is loaded in the same way, reduced to the steps that it needs.
+        timers: How many timers may expire, on all nodes together. A mapping such as ``{"n1": 2, "n3": 1}`` gives these
+            nodes their own budgets, and the others none.
+        crashes: How many crashes (power cuts) may occur, on all nodes together.
+        channels: The guarantee of the network. ``"lossy"`` channels may lose, duplicate and reorder messages; they are
+            the default, unless the class assumes others. The alternatives are ``"reliable"`` (exactly once, in any
+            order), ``"fifo"`` (also in order), ``"lossy-fifo"`` (in order, but with losses) and ``"synchronous"``
+            (rounds).
+        consistency: The consistency model of the requests, such as ``"linearizable"`` (the default), ``"sequential"``
+            or ``"causal"``. The description of ``gs.check`` lists all of them.
+        initial: The initial value of every key, such as 0. By default a register may start with any empty value, such
+            as 0 or None, and reading any other value that was never written is a violation.
+        kinds: A mapping from your kinds of requests to the model's operations, such as ``{"grab": "acquire"}``.
+        sometimes: A predicate that must be true in some reachable state, or a list of them. A predicate receives the
+            same arguments as ``always``, but returns True if its condition holds.
+        eventually: A predicate that must become true in every fair execution once faults stop, or a list of them. The
+            manual states the fairness assumption.
+        eventually_always: Like ``eventually``, but the predicate must also stay true from some point on, as convergence
+            and self-stabilization require.
+        peek: The kind of a request. Invariants and predicates then receive each node's reply to it instead of its
+            object.
+        restarts: Whether a crashed node restarts. If not (the crash-stop model), invariants and predicates receive only
+            the surviving nodes. The default is True, unless the class assumes otherwise. With synchronous channels, no
+            node restarts.
+        others: Other classes for single nodes, such as ``{"n4": Observer}``.
+        byzantine: The behaviour of each Byzantine node, by name. It is a class, ``"silent"`` (the node sends nothing)
+            or ``"twins"`` (two honest copies, which share out the peers and take requests in turn). Checks cover the
+            other nodes.
+        partition: Groups of nodes between which no message passes, such as ``[["n1"], ["n2", "n3"]]``.
+        prune: A predicate. A search checks a state in which it is true, but does not continue from there.
+        clock_drift: The fraction by which the rate of each clock may be off, such as 0.05. With it, a search models
+            real time, so timers expire on time and leases can be verified.
+        clock_resolution_s: The length of a tick, if clocks are to advance in ticks, not continuously. It needs
+            ``clock_drift``.
+        clock_ticks: The number of such ticks that a search covers. It needs ``clock_drift``.
+        max_delay_s: The longest delay of a message that is not lost. With it, a search models real time too.
+        symmetric: Interchangeable nodes, given as a role, a list of nodes, or a list of such groups. An exhaustive
+            search visits only one of the states that differ in these names, and verifies that the code treats the nodes
+            alike.
+        fair_draws: If true, ``eventually`` need only hold with probability 1 over the nodes' random draws.
+        deadlock: If false, a request may wait for ever, so that only the safety of ``check`` is verified.
+        step: The step of a recording at which the game starts.
+        not_checked: A text that tells the player what the properties leave out.
+
+    Returns:
+        The game, which a notebook displays as a widget.
+
+    Raises:
+        ConfigError: An argument is invalid.
+        BadRequest: The token is invalid, or the run has no violation.
+        PolicyError: The class cannot run on a node.
     """
     is_recording = isinstance(protocol, Recording | RecordingReplay | str | PathLike)
     spec = specification_of(
@@ -557,6 +625,8 @@ def play(
         channels=channels, sometimes=sometimes, eventually=eventually, eventually_always=eventually_always,
         consistency=consistency, initial=initial, partition=partition, prune=prune, restarts=restarts,
         timers=timers if isinstance(timers, Mapping) else None, clock_drift=clock_drift, deadlock=deadlock,
+        clock_resolution_s=clock_resolution_s, clock_ticks=clock_ticks, max_delay_s=max_delay_s, symmetric=symmetric,
+        fair_draws=fair_draws,
     )  # fmt: skip
     if is_recording:
         return play_recording(protocol, spec, step=step)

@@ -28,14 +28,21 @@ def program(
 ) -> Program:
     """Wrap an external program as a protocol: ``gs.simulate(5, protocol=gs.program(["./node"]))``.
 
-    Every node runs the program in a separate process, which reads and prints messages as lines of JSON. ``command`` is
-    the program with its arguments; no shell is used. ``services`` lists built-in services to start as additional nodes:
-    ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``. ``logs`` is a directory for the nodes' stderr, which goes to
-    ``n1.log`` and so on. See ``docs/protocols/languages.md``.
+    Every node runs the program in a separate process, which reads and prints messages as lines of JSON; see
+    ``docs/protocols/languages.md``. ``await cluster.ask("n1", "read", {"key": 1})`` sends a request and returns the
+    body of the reply.
 
-    ``await cluster.ask("n1", "read", {"key": 1})`` sends a request and returns the body of the reply.
+    Args:
+        command: The program with its arguments. No shell is used.
+        services: The built-in services to start as additional nodes, out of ``lin-kv``, ``seq-kv``, ``lww-kv`` and
+            ``lin-tso``.
+        logs: A directory for the nodes' stderr, which goes to ``n1.log`` and so on.
 
-    Raises :class:`~gostore.core.errors.ConfigError` if there is no such program.
+    Returns:
+        A value that stands in place of a protocol class.
+
+    Raises:
+        ConfigError: The program or a service does not exist.
     """
     words = [command] if isinstance(command, str | os.PathLike) else list(command)
     if not words or not all(isinstance(word, str | os.PathLike) for word in words):

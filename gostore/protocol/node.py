@@ -248,7 +248,11 @@ class Me(Handle):
     def label_of(self, node: Hashable) -> Any:
         """Return the label of a node in the graph, such as that of a message's sender. Without a graph, it is the name.
 
-        Raises ``ValueError`` if there is no such node.
+        Args:
+            node: The name or the label of a node.
+
+        Raises:
+            ValueError: There is no such node.
         """
         core = self._core
         name = core.name_of(node)
@@ -268,7 +272,11 @@ class Me(Handle):
     def edge(self, peer: Hashable) -> dict[str, Any]:
         """Return a copy of the attributes of the edge to ``peer`` or, if there is none, of the edge from it.
 
-        Raises ``ValueError`` if there is no working link between the two.
+        Args:
+            peer: The name or the label of a neighbour.
+
+        Raises:
+            ValueError: There is no working link between the two nodes.
         """
         graph = on_graph(self._core.given_peers)
         peer = self._core.name_of(peer)
@@ -281,7 +289,14 @@ class Me(Handle):
     def nodes(self, role: str | None = None) -> tuple[str, ...]:
         """Return the names of the nodes of a role, such as ``("server1", "server2")``, or of all nodes.
 
-        This node is included, and every node gets the same order. Raises ``ValueError`` for an unknown role.
+        Args:
+            role: The name of a role, or None for all nodes.
+
+        Returns:
+            The names, in the same order on every node. This node is not left out, as it is in :attr:`peers`.
+
+        Raises:
+            ValueError: The role does not exist.
         """
         core = self._core
         if (graph := on_graph(core.given_peers)) is None:
@@ -308,9 +323,29 @@ class Me(Handle):
     def send(self, to: Any, message: Any) -> None:
         """Send a copy of a serializable value to the node ``to``, whose ``on_message`` receives it.
 
-        On a graph, ``to`` is a name or a label, here and in the other methods that take a node.
-
         With the default ``channels="lossy"``, the message may be lost, duplicated or overtaken without notice.
+
+        Args:
+            to: The name of the receiver. On a graph, this and the other methods also take a label.
+            message: The value to send. :class:`~gostore.Me` lists the possible types.
+
+        Raises:
+            TypeError: The message has a type that cannot be sent.
+            ValueError: The receiver is unknown, or the message is too large.
+
+        Example::
+
+            class Greeter:
+                def on_start(self):
+                    for peer in self.me.peers:
+                        self.me.send(peer, {"type": "hello"})
+
+                def on_message(self, sender, message):
+                    self.me.deliver(sender)
+
+            async with gs.simulate(Greeter, 2) as cluster:
+                await cluster.wait_settled()
+                assert cluster.delivered("n1") == ["n2"]
         """
         core = self._core
         if to not in core.known:
@@ -339,8 +374,28 @@ class Me(Handle):
     def call(self, to: Hashable, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
         """Send one message to the node ``to``, and return what its ``on_call(sender, message)`` returns. Await this.
 
-        Raises ``TimeoutError`` if no reply arrives within ``timeout_s``; the call may have run nevertheless. Nothing is
-        retried, and a call that the network duplicates runs twice. Raises ``TypeError`` if ``to`` has no ``on_call``.
+        Nothing is retried, and a call that the network duplicates runs twice.
+
+        Args:
+            to: The name or the label of the receiver.
+            message: The value to send.
+            timeout_s: How long to wait for the reply, or None to wait without a limit.
+
+        Raises:
+            TimeoutError: No reply has arrived in time. The call may have run nevertheless.
+            TypeError: The receiver has no ``on_call``.
+
+        Example::
+
+            class Doubler:
+                def on_call(self, sender, message):
+                    return 2 * message
+
+                async def on_request(self, request):
+                    return await self.me.call("n2", request.args[0], timeout_s=1)
+
+            async with gs.simulate(Doubler, 2) as cluster:
+                assert await cluster.ask("n1", "double", 21) == 42
         """
         return self._core.scheduler().call(to, message, timeout_s)
 
@@ -350,14 +405,38 @@ class Me(Handle):
     ) -> Awaitable[dict[str, Any]]:  # fmt: skip
         """Call all nodes, and return ``{node: reply}`` as soon as ``count`` of them have replied. Await this.
 
-        ``count`` is a majority by default. This node is included: its own ``on_call`` runs at the ``await``, without a
-        message. ``nodes`` selects other receivers, such as ``me.nodes("server")``. Raises ``TimeoutError`` as
-        :meth:`call` does, and ``ValueError`` if ``count`` is not between 1 and the number of receivers.
+        This node is included: its own ``on_call`` runs at the ``await``, without a message.
+
+        Args:
+            message: The value that each ``on_call`` receives.
+            count: The number of replies to wait for; by default a majority of the receivers.
+            timeout_s: How long to wait for them, or None to wait without a limit.
+            nodes: Other receivers than all nodes, such as ``me.nodes("server")``.
+
+        Raises:
+            TimeoutError: Too few replies have arrived in time.
+            ValueError: ``count`` is not between 1 and the number of receivers.
+
+        Example::
+
+            class Voter:
+                def on_call(self, sender, message):
+                    return "yes"
+
+                async def on_request(self, request):
+                    return len(await self.me.quorum("vote", timeout_s=1))
+
+            async with gs.simulate(Voter, 5) as cluster:
+                assert await cluster.ask("n1", "elect") == 3
         """
         return self._core.scheduler().quorum(message, count, timeout_s, nodes)
 
     def sleep(self, seconds: float) -> Awaitable[None]:
-        """Suspend the calling callback for ``seconds``, while the node's other callbacks run. Await this."""
+        """Suspend the calling callback for ``seconds``, while the node's other callbacks run. Await this.
+
+        Args:
+            seconds: The time to sleep, 0 or more.
+        """
         return self._core.scheduler().sleep(seconds)
 
     def round(self) -> Awaitable[list[tuple[str, Any]]]:
@@ -368,7 +447,29 @@ class Me(Handle):
         return self._core.scheduler().round()
 
     def timer(self, name: Hashable, seconds: float) -> None:
-        """Call ``on_timer(name)`` once after ``seconds``. Setting a pending timer again restarts it."""
+        """Call ``on_timer(name)`` once after ``seconds``. Setting a pending timer again restarts it.
+
+        Args:
+            name: Any hashable value that identifies the timer, such as ``"retry"`` or ``("retry", 7)``.
+            seconds: The time until the timer expires.
+
+        Raises:
+            ValueError: The time is negative or not a finite number.
+
+        Example::
+
+            class Ticker:
+                def on_start(self):
+                    self.me.timer("tick", 1)
+
+                def on_timer(self, name):
+                    self.me.deliver(name)
+                    self.me.timer("tick", 1)  # a periodic timer sets itself again
+
+            async with gs.simulate(Ticker, 1) as cluster:
+                await cluster.sleep(3.5)
+                assert len(cluster.delivered("n1")) == 3
+        """
         if not (0 <= seconds < _FOREVER if type(seconds) in _NUMBERS else is_duration(seconds)):
             raise ValueError(f"timer({name!r}, {seconds!r}): {EXPECTED_SECONDS}")
         if type(name) is not str:
@@ -376,7 +477,11 @@ class Me(Handle):
         self._core.do(new_action(SetTimer, (name, seconds if type(seconds) is float else float(seconds))))
 
     def cancel(self, name: Hashable) -> None:
-        """Cancel the timer ``name``. Cancelling a timer that is not set has no effect."""
+        """Cancel the timer ``name``. Cancelling a timer that is not set has no effect.
+
+        Args:
+            name: The name that was passed to :meth:`timer`.
+        """
         self._core.do(CancelTimer(name))
 
     def watch(self, node: Hashable) -> None:
@@ -404,6 +509,22 @@ class Me(Handle):
         The call returns at once. Messages and replies that follow it leave the node only when the value is on disk.
         After a restart, read the value from :attr:`saved`. A save takes time in proportion to the size of the value,
         so keep a growing log in :attr:`storage`.
+
+        Args:
+            value: The value to persist, of any type that can be sent.
+
+        Example::
+
+            class Counter:
+                def on_request(self, request):
+                    count = (self.me.saved or 0) + 1
+                    self.me.save(count)
+                    return count
+
+            async with gs.simulate(Counter, 1) as cluster:
+                await cluster.ask("n1", "next")
+                await cluster.faults.restart("n1")
+                assert await cluster.ask("n1", "next") == 2
         """
         self._core.save(pack(value, self._core.classes))
 
@@ -422,7 +543,11 @@ class Me(Handle):
         return Storage(self)
 
     def deliver(self, value: Any) -> None:
-        """Deliver a value to the application, as a broadcast protocol does. The checks inspect these deliveries."""
+        """Deliver a value to the application, as a broadcast protocol does. The checks inspect these deliveries.
+
+        Args:
+            value: The value, of any type that can be sent. In a layer, it goes to the owner's ``on_deliver`` instead.
+        """
         if not self._core.is_byzantine:
             self._core.do_later(Deliver(pack(value, self._core.classes)))
 
@@ -454,7 +579,7 @@ class Me(Handle):
             **parameters: The keyword arguments for the layer's ``__init__``.
 
         Returns:
-            The layer's object. Its ``on_start`` has run, unless an ``__init__`` is running: then it runs afterwards.
+            The layer's object. Its ``on_start`` has run, unless an ``__init__`` is running; then it runs afterwards.
 
         Raises:
             TypeError: An argument has the wrong type, or the parameters do not fit the class.
@@ -499,11 +624,19 @@ class Request:
         """Whether :meth:`reply` or :meth:`fail` has been called."""
 
     def reply(self, value: Any = None) -> None:
-        """Send ``value`` to the client as the successful result of the request."""
+        """Send ``value`` to the client as the successful result of the request.
+
+        Args:
+            value: The result that ``cluster.ask`` returns, of any type that can be sent.
+        """
         self._answer(True, pack(value, self._core.classes))
 
     def fail(self, text: str) -> None:
-        """Report to the client that the request was not carried out, with ``text`` as the reason."""
+        """Report to the client that the request was not carried out, with ``text`` as the reason.
+
+        Args:
+            text: The reason. ``cluster.ask`` raises ``RequestFailed`` with it.
+        """
         self._answer(False, pack(str(text)))
 
     def _answer(self, ok: bool, data: bytes) -> None:

@@ -42,15 +42,33 @@ class Role:
 def role(protocol: Any, /, count: int | None = None, **parameters: Any) -> Role:
     """Describe a group of nodes that run the class ``protocol``.
 
-    ``gs.simulate({"server": gs.role(Server, 3, timeout_s=0.3), "client": Client})``
+    ``me.nodes("server")`` lists the nodes of a role. A role without a count can also stand wherever a class can, to
+    pass parameters, as in ``gs.simulate(gs.role(Server, timeout_s=0.3), 3)``.
 
-    With a ``count``, the nodes are numbered: ``server1`` to ``server3``. Without one, there is one node with the name
-    of the role. Each node is created as ``protocol(me, **parameters)`` with its own copy of the parameters, also after
-    a restart. ``me.nodes("server")`` lists the nodes of a role.
+    Args:
+        protocol: The class. In a lab's specification, it is None for the roles that the student's class plays.
+        count: The number of nodes, which are then numbered, as in ``server1`` to ``server3``. Without a count, there is
+            one node with the name of the role.
+        **parameters: Each node is created as ``protocol(me, **parameters)`` with its own copy of them, also after a
+            restart.
 
-    A role without a count can also stand wherever a class can, to pass parameters:
-    ``gs.simulate(3, protocol=gs.role(Server, timeout_s=0.3))``. In a lab's specification, ``protocol`` is None for the
-    roles that the student's class plays. Raises :class:`ConfigError`.
+    Returns:
+        The role, for a mapping of roles or in place of a class.
+
+    Raises:
+        ConfigError: The count is invalid.
+
+    Example::
+
+        class Greeter:
+            def __init__(self, me, greeting="hello"):
+                self.greeting = greeting
+
+            def on_request(self, request):
+                return self.greeting
+
+        async with gs.simulate({"server": gs.role(Greeter, 3, greeting="hi"), "client": Greeter}) as cluster:
+            assert await cluster.ask("server2", "greet") == "hi"
     """
     count = from_numpy_scalar(count)
     if count is not None and (type(count) is not int or not 0 <= count <= NODES_MAX):

@@ -174,7 +174,14 @@ class Recording:
         return {index: ids.next_of(request.process) for index, request in enumerate(self.asked)}
 
     def save(self, path: str | os.PathLike[str]) -> Path:
-        """Write the recording to a file that :func:`gostore.replay` can open. Raises :class:`ConfigError`."""
+        """Write the recording to a file that :func:`gostore.replay` can open, and return its path.
+
+        Args:
+            path: The file to write, such as ``"run.gsrec"``.
+
+        Raises:
+            ConfigError: The file cannot be written.
+        """
         path = Path(path)
         try:
             with open_output(path, FileKind("a recording", MAGIC)) as file:

@@ -62,26 +62,56 @@ def replay(
 ) -> Replay | CounterexampleReplay | RecordingReplay:
     """Replay a recorded run, or the simulated run or counterexample that a replay token describes.
 
-    Every result is a :class:`~gostore.explore.replay.result.ReplayResult`, which is true only if the whole run was
-    reproduced and its properties hold.
+    The nodes, channels and requests are always those of the recording or token. A recording stores no property; if only
+    a class is given and all requests are "enter" and "leave", it is checked as a lock. A token from ``gs.explore``
+    stores the specification of its search, but no code. Pass the class too, and also ``others``, ``byzantine``, the
+    invariant and your own model if the search had them. An error names any that is missing.
 
-    ``protocol`` is the class that the nodes ran, or a :class:`~gostore.check.specification.Specification`. The
-    arguments ``others``, ``check``, ``consistency``, ``initial``, ``kinds``, ``always``, ``sometimes``, ``eventually``,
-    ``eventually_always`` and ``peek`` are as for a specification, and replace its fields. The nodes, channels and
-    requests are always those of the recording or token.
+    Example::
 
-    ``gs.replay("run.gsrec", Turn)`` replays a recording from ``cluster.recording()`` step by step, in a simulated
-    cluster with the same history. A recording stores no property; if only a class is given and all requests are "enter"
-    and "leave", it is checked as a lock. If the class has changed since the recording, ``diverged_at`` reports where it
-    diverges.
+        class Selfish:  # a lock that every node grants at once
+            def on_request(self, request):
+                request.reply()
 
-    A token from :func:`gostore.explore` stores the specification of its search, but no code. Pass the class too, as in
-    ``gs.replay(found.token, Turn)``, and also ``others``, ``byzantine``,
-    the invariant and your own model if the search had them. The
-    replay asks for a missing one by name.
+        found = gs.explore(Selfish, 2, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
+        assert gs.replay(found.token, Selfish).outcome == "violated"
 
-    Raises :class:`BadRequest` for an invalid token. It is also raised for a token from another Python version, whose
-    traces differ, unless ``anyway`` is set. Other mismatches, such as another commit, are listed in ``differences``.
+    Args:
+        token: A replay token, a recording from ``cluster.recording()``, or the path of a saved recording.
+        protocol: The class that the nodes ran, or a ``gs.Specification``, whose fields the further arguments replace.
+            Leave it out for a token of ``gostore sim``.
+        check: The property of the replies or deliveries, as for ``gs.check``. It is a model of the requests
+            (``"lock"``, ``"register"``, ..., or a class with ``step``), or a check of deliveries (``"causal"``,
+            ``"consensus"``, ...). A plain function counts as ``always``.
+        always: An invariant, or a list of them. It receives the nodes' objects by name, and returns a description of
+            the violation, or None. If it has a second parameter, it also receives the messages in flight, as a list of
+            ``(sender, receiver, value)``.
+        anyway: If true, a token of ``gostore sim`` from another Python version is replayed, although its trace differs.
+            Other mismatches, such as another commit, are listed in the result's ``differences``.
+        others: Other classes for single nodes, such as ``{"n4": Observer}``.
+        byzantine: The behaviour of each Byzantine node, by name. It is a class, ``"silent"`` (the node sends nothing)
+            or ``"twins"`` (two honest copies, which share out the peers and take requests in turn). Checks cover the
+            other nodes.
+        initial: The initial value of every key, such as 0. By default a register may start with any empty value, such
+            as 0 or None, and reading any other value that was never written is a violation.
+        kinds: A mapping from your kinds of requests to the model's operations, such as ``{"grab": "acquire"}``.
+        peek: The kind of a request. Invariants and predicates then receive each node's reply to it instead of its
+            object.
+        sometimes: A predicate that must be true in some reachable state, or a list of them. A predicate receives the
+            same arguments as ``always``, but returns True if its condition holds.
+        eventually: A predicate that must become true in every fair execution once faults stop, or a list of them. The
+            manual states the fairness assumption.
+        eventually_always: Like ``eventually``, but the predicate must also stay true from some point on, as convergence
+            and self-stabilization require.
+        consistency: The consistency model of the requests, such as ``"linearizable"`` (the default), ``"sequential"``
+            or ``"causal"``. The description of ``gs.check`` lists all of them.
+
+    Returns:
+        A :class:`~gostore.explore.replay.result.ReplayResult`, which is true only if the whole run was reproduced and
+        its properties hold. If the class has changed since a recording, ``diverged_at`` reports where the run diverges.
+
+    Raises:
+        BadRequest: The token is invalid, or is from another Python version.
     """
     spec = specification_of(
         protocol, others=others, byzantine=byzantine,

@@ -163,7 +163,14 @@ class RecordingReplay(ReplayResult):
         return min(bisect_right(self.steps, time_s + MOMENT_S, key=attrgetter("time_s")), self.cluster.taken)
 
     def at(self, step: int) -> RecordingReplay:
-        """Replay the same recording again, and pause after ``step`` steps."""
+        """Replay the same recording again, and pause after ``step`` steps.
+
+        Args:
+            step: The number of steps to replay, from 0.
+
+        Raises:
+            BadRequest: The run has fewer steps.
+        """
         if type(step) is not int or not 0 <= step <= len(self.steps):
             raise BadRequest(f"at({step!r}): this recording has the steps 1 to {len(self.steps):,}")
         return RecordingReplay(self.recording, self._programs, self.spec, step, self.steps)
@@ -172,13 +179,24 @@ class RecordingReplay(ReplayResult):
     def turning_point(self, *, max_states: int = STATES_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the run after which every interleaving violates the property.
 
-        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling interleavings. Raises
-        :class:`BadRequest` if there is no violation, or if the model checker cannot start from the states of this run.
+        Args:
+            max_states: The number of states after which the analysis falls back to sampling random interleavings.
+            limit_s: The time after which it does the same.
+
+        Raises:
+            BadRequest: There is no violation, or the model checker cannot start from the states of this run.
         """
         return turning_point_of(self, max_states, limit_s)
 
     def space_time(self, **options: Any) -> Any:
-        """Draw the run as a space-time diagram. For a violation, the diagram shows the events that led to it."""
+        """Draw the run as a space-time diagram. For a violation, the diagram shows the events that led to it.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+        """
         options.setdefault("branch", functools.partial(self.cluster.take_over, check=self.spec))
         if self.violation:
             options.setdefault("analyse", self.turning_point)

@@ -112,42 +112,68 @@ def simulate(
 ) -> SimCluster | SimProtocolCluster:
     """Simulate a cluster in this process: ``cluster = await gs.simulate(5, seed=7)``.
 
-    ``gs.simulate(Register, 3)`` runs your own class instead of the store. The cluster can also be started with
-    ``async with``, ``with`` or ``start_sync()``. Time is virtual. ``seed`` and your calls determine everything that
-    happens, so every run is reproducible. The default seed is 0 or, within a row of a sweep, the row's.
+    Time is virtual. ``seed`` and your calls determine everything that happens, so every run is reproducible.
+    ``docs/protocols/simulation.md`` has the default latencies. A graph's nodes may have the attributes ``region`` and
+    ``bandwidth``, and its edges ``latency_s``, ``loss`` and ``bandwidth``.
 
-    ``byzantine``: a class, ``"silent"`` or ``"twins"`` for each Byzantine node; see :class:`~gostore.Specification`.
-    ``what``, ``nodes``, ``protocol``, ``others``, ``channels``, ``placement``, ``policies``, ``services``, ``settings``
-    and ``timeout_s`` have the same meaning as in :func:`gostore.launch.launch`.
+    Example::
 
-    ``latency`` sets the delay of messages between nodes, in seconds. It is a number, a list of measured times, a
-    distribution of ``scipy.stats``, a function that takes any of ``rng``, ``sender``, ``receiver``, ``message``,
-    ``sender_label`` and ``receiver_label``, or a table of regions or of a graph's labels: a DataFrame, or a dictionary
-    such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``. The defaults are in
-    ``docs/protocols/simulation.md``.
+        async with gs.simulate(gs.algorithms.ABD, 3, seed=7, latency=0.01) as cluster:
+            await cluster.ask("n1", "write", "x", 5)
+            await cluster.faults.kill("n1")
+            assert await cluster.ask("n2", "read", "x") == 5
 
-    ``regions`` places nodes in the regions of that table, and ``bandwidth`` limits the bytes per second that each node
-    sends. Both take one value for all nodes, or a dictionary by node or role. A graph's nodes may have the attributes
-    ``region`` and ``bandwidth``, and its edges ``latency_s``, ``loss`` and ``bandwidth``. ``add_node`` takes ``region``
-    and ``bandwidth`` too, in a cluster of a protocol.
+    Args:
+        what: What the nodes run. A number starts that many nodes of the store. A class runs your protocol instead, and
+            so does a mapping of roles, such as ``{"server": gs.role(Server, 3), "client": Client}``. A
+            ``gs.Specification`` gives the classes, nodes and channels; you then send the requests and inject the
+            faults.
+        nodes: The number of nodes, which is 5 for a new cluster unless its class assumes otherwise. For a protocol, it
+            may be a list of names or a networkx graph.
+        seed: The seed of all random choices. The default is 0 or, within a row of a sweep, the row's seed.
+        channels: The guarantee of the network. ``"lossy"`` channels may lose, duplicate and reorder messages; they are
+            the default, unless the class assumes others. The alternatives are ``"reliable"`` (exactly once, in any
+            order), ``"fifo"`` (also in order), ``"lossy-fifo"`` (in order, but with losses) and ``"synchronous"``
+            (rounds).
+        latency: The delay of messages in seconds. It is a number, a list of measured times, a distribution of
+            ``scipy.stats``, or a function that takes any of ``rng``, ``sender``, ``receiver``, ``message``,
+            ``sender_label`` and ``receiver_label``. It may also be a table of regions or of a graph's labels, as a
+            DataFrame or a dictionary such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``.
+        regions: The nodes' regions in the table of latencies, as one value for all or a dictionary by node or role.
+        bandwidth: The bytes per second that a node can send, as one value for all or a dictionary by node or role.
+        service_time: The time for which a protocol's node is busy with each message, request or timer, so that queues
+            form. It has the forms of ``latency``, but a function takes any of ``rng``, ``node``, ``callback`` and
+            ``message``, and a dictionary maps nodes or roles to their times.
+        others: Other classes for single nodes, such as ``{"n4": Observer}``.
+        byzantine: The behaviour of each Byzantine node, by name. It is a class, ``"silent"`` (the node sends nothing)
+            or ``"twins"`` (two honest copies, which share out the peers and take requests in turn). Checks cover the
+            other nodes.
+        protocol: The class, the roles or the specification, if the first argument gives the nodes or is left out.
+        name: The name of the cluster.
+        placement: For the store, a class that replaces the placement policy.
+        policies: For the store, classes that replace its pluggable parts, by the name of the part.
+        services: For the store, your ``@gs.service`` classes that run on every node, or their names as
+            ``"module:Class"``.
+        timeout_s: The time limit for the start of the cluster.
+        actions_per_s_max: A guard against message storms. A protocol's node fails if it exceeds this many messages and
+            timers in a virtual second without any client request. The default is 20,000, or 100 for each node of the
+            cluster if that is more. ``math.inf`` turns the guard off.
+        net: A ``NetConfig`` with the detailed settings of the simulated network.
+        processor: A ``Processor`` with the settings of the nodes' simulated CPUs.
+        trace_sink: A function that is called with a line of text for everything that happens.
+        virtual_s_max: The virtual time that one call to the cluster may take. A call that exceeds it raises
+            ``LimitError``, and the events of the run remain available.
+        callbacks_max: The number of callbacks that one call to the cluster may run, with the same effect.
+        hashed: Whether to compute ``cluster.sim.trace.sha256``, the hash by which two runs are compared. Without it the
+            run is the same, but faster.
+        **settings: For the store, the settings of all nodes, such as ``db={"shards": 8}``.
 
-    ``actions_per_s_max`` guards against message storms: a protocol's node that exceeds this many messages and timers in
-    a virtual second without any client request fails. The default is 20,000, or 100 for each node of the cluster if
-    that is more. ``math.inf`` turns the guard off.
+    Returns:
+        The cluster. Start it with ``await``, ``async with``, ``with`` or ``start_sync()``.
 
-    ``service_time`` is the time for which a protocol's node is busy with each message, request or timer, so that queues
-    form. It has the forms of ``latency``; a function takes any of ``rng``, ``node``, ``callback`` and ``message``, and
-    a dictionary maps nodes or roles to their times.
-
-    ``net`` and ``processor`` configure the simulated network and the nodes' CPUs. ``trace_sink`` is called with a line
-    of text for everything that happens. ``hashed`` enables ``cluster.sim.trace.sha256``, the hash by which two runs are
-    compared; without it the run is the same, but faster.
-
-    ``virtual_s_max`` and ``callbacks_max`` limit a single call to the cluster, in seconds of virtual time and in
-    callbacks. A call that exceeds a limit raises :class:`~gostore.sim.errors.LimitError`; the events of the run remain
-    available.
-
-    Raises :class:`~gostore.core.errors.ConfigError` and :class:`~gostore.core.errors.PolicyError`.
+    Raises:
+        ConfigError: An argument is invalid.
+        PolicyError: A class cannot run on a node.
     """
     from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 

@@ -146,14 +146,21 @@ class SimulatedCluster(Cluster):
     ) -> list[Step]:
         """Inject random faults for ``seconds``, then heal them all and restart the nodes. Return their schedule.
 
-        The cluster's seed decides the faults. ``profile`` names their kinds, as for ``gostore sim --faults``, such as
-        ``crash``, ``network`` or ``swarm`` (both, and pauses, slow disks and skewed clocks). It may be a list of
-        kinds, such as ``["kill", "loss"]``; after a ``crash_stop``, no restart follows. Run it beside your clients
-        with ``asyncio.gather``. At most ``max_down`` nodes are down at a time: by default a minority, or a lone host.
-        If a protocol class declares its fault model with ``gs.assumes``, that gives both defaults; otherwise the
-        profile is ``swarm``. With ``clients``, network faults also affect the test code of simulated hosts.
+        The cluster's seed decides the faults. Run this method beside your clients with ``asyncio.gather``. If a
+        protocol class declares its fault model with ``gs.assumes``, that gives the defaults of ``profile`` and
+        ``max_down``. A :class:`NoFaultWarning` says if no fault can have an effect.
 
-        Warns with :class:`NoFaultWarning` if no fault can have an effect. Raises :class:`BadRequest`.
+        Args:
+            seconds: The virtual time during which faults occur.
+            profile: The kinds of faults, as for ``gostore sim --faults``, such as ``"crash"``, ``"network"`` or the
+                default ``"swarm"`` (both, and pauses, slow disks and skewed clocks). It may be a list of kinds, such as
+                ``["kill", "loss"]``; after a ``crash_stop``, no restart follows.
+            max_down: The most nodes that are down at a time; by default a minority, or a lone host.
+            clients: If true, network faults also affect the test code of simulated hosts.
+
+        Raises:
+            BadRequest: An argument is invalid.
+            NotSupported: ``clients`` is set, but the cluster is not from ``gs.simulate_hosts``.
         """
         check_number("seconds", seconds)
         self._check_running()
@@ -204,9 +211,15 @@ class SimulatedCluster(Cluster):
     async def perform(self, schedule: Schedule) -> None:
         """Inject the faults and send the requests of a schedule, each at its time, then heal and wait for recovery.
 
-        :meth:`random_faults` returns a schedule, and a counterexample of :func:`gostore.explore` has one. A step is
-        ``(0.5, "ask", "n1", "get")``, ``(1.0, "loss", 0.1, {"source": "n1"})``, or a ``gostore.faults.Step``. A request
-        that gets no reply is not an error. Raises :class:`BadRequest` for an invalid schedule.
+        A request that gets no reply is not an error.
+
+        Args:
+            schedule: A list of steps, such as ``(0.5, "ask", "n1", "get")``, ``(1.0, "loss", 0.1, {"source": "n1"})``,
+                or a ``gostore.faults.Step``. :meth:`random_faults` returns a schedule, and a counterexample of
+                ``gs.explore`` has one.
+
+        Raises:
+            BadRequest: The schedule is invalid.
         """
         self._check_running()
         self._has_performed = True

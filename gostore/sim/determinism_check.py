@@ -100,7 +100,11 @@ class DeterminismResult(Verdict):
         return verdict_line(self.outcome, "determinism", self.violation or self.reason or scope)
 
     def space_time(self, **options: Any) -> NoReturn:
-        """Raise :class:`BadRequest`, because this check keeps no cluster."""
+        """Raise :class:`BadRequest`, because this check keeps no cluster.
+
+        Args:
+            **options: Accepted as by the other results, and not used.
+        """
         raise BadRequest(
             "a determinism check stores no events for a diagram; call cluster.space_time() in your function"
         )
@@ -112,9 +116,18 @@ class DeterminismResult(Verdict):
 def check_determinism(run: Callable[[Any], object], seed: int | str | None = None) -> DeterminismResult:
     """Call ``run(seed)`` twice, and compare every callback, packet and fault of the simulations that it creates.
 
-    If ``run`` returns plain values, such as numbers, strings and lists, these are compared too. Both calls happen in
-    this process, so a dependence on ``PYTHONHASHSEED`` goes unnoticed. The result is inconclusive if nothing was
-    simulated, or if a run has more than a million trace entries. Exceptions of ``run`` propagate.
+    Both calls happen in this process, so a dependence on ``PYTHONHASHSEED`` goes unnoticed.
+
+    Args:
+        run: A plain function of the seed. If it returns plain values, such as numbers, strings and lists, these are
+            compared too. Its exceptions propagate.
+        seed: The seed of all random choices. The default is 0 or, within a row of a sweep, the row's seed.
+
+    Returns:
+        The verdict. It is inconclusive if nothing was simulated, or if a run has more than a million trace entries.
+
+    Raises:
+        BadRequest: ``run`` is not a function.
     """
     if not callable(run):
         raise BadRequest(f"run must be a function that simulates the given seed, got {run!r:.100}")

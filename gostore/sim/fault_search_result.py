@@ -140,7 +140,14 @@ class FaultSearchResult(Verdict):
         return displayed_verdict([self._verdict_line()], assumptions, [remedy])
 
     def space_time(self, **options: Any) -> Any:
-        """Draw the run. For a violation, the diagram marks the conflicting operations and the writes that were lost."""
+        """Draw the run. For a violation, the diagram marks the conflicting operations and the writes that were lost.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+        """
         if self._run.verdict is not None and self._run.verdict.outcome == VIOLATED:
             return self._run.verdict.space_time(**options)
         if self.violation:

@@ -56,16 +56,47 @@ def simulate_hosts(
     processor: Processor | None = None, virtual_s_max: float = VIRTUAL_S_MAX, callbacks_max: int = CALLBACKS_MAX,
     regions: Any = None, bandwidth: Any = None,
 ) -> SimHostCluster:  # fmt: skip
-    """Simulate ordinary asyncio programs: ``with gs.simulate_hosts({"a": main, "b": main}, seed=7) as cluster:``.
+    """Simulate ordinary asyncio programs, each on its own host.
 
-    ``hosts`` maps each host name to a :class:`gostore.Host`, or to an ``async`` function without arguments. That is
-    called at every start of the host, and its tasks keep running after it has returned. Sockets, clocks, random
-    numbers, threads, files and SQLite are simulated. Any other change to the machine raises
+    Sockets, clocks, random numbers, threads, files and SQLite are simulated. Any other change to the machine raises
     :class:`~gostore.sim.errors.DeterminismError`, which names the call, unless an unknown C extension makes it.
 
-    ``model`` names the meaning of the operations that your clients record in ``cluster.history``. ``private_modules``
-    lists packages with global state: each process that imports one inside its function gets a fresh copy. The other
-    arguments are those of :func:`gostore.simulate`. Raises :class:`~gostore.core.errors.ConfigError`.
+    Example::
+
+        import asyncio
+
+        async def main():
+            await asyncio.sleep(60)  # virtual time
+            print("a minute later")
+
+        async with gs.simulate_hosts({"a": main, "b": main}, seed=7) as cluster:
+            await cluster.sleep(61)
+
+    Args:
+        hosts: A mapping from each host name to a ``gs.Host``, or to an ``async`` function without arguments. That is
+            called at every start of the host, and its tasks keep running after it has returned.
+        seed: The seed of all random choices. The default is 0 or, within a row of a sweep, the row's seed.
+        model: The meaning of the operations that your clients record in ``cluster.history``, as for ``gs.check``.
+        private_modules: Packages with global state. Each process that imports one inside its function gets a fresh
+            copy.
+        name: The name of the cluster.
+        latency: The delay of messages in seconds. It is a number, a list of measured times, a distribution of
+            ``scipy.stats``, or a function that takes any of ``rng``, ``sender``, ``receiver``, ``message``,
+            ``sender_label`` and ``receiver_label``. It may also be a table of regions or of a graph's labels, as a
+            DataFrame or a dictionary such as ``{"eu": {"eu": 0.001, "us": 0.045}, "us": {"us": 0.001}}``.
+        net: A ``NetConfig`` with the detailed settings of the simulated network.
+        processor: A ``Processor`` with the settings of the nodes' simulated CPUs.
+        virtual_s_max: The virtual time that one call to the cluster may take. A call that exceeds it raises
+            ``LimitError``, and the events of the run remain available.
+        callbacks_max: The number of callbacks that one call to the cluster may run, with the same effect.
+        regions: The nodes' regions in the table of latencies, as one value for all or a dictionary by node or role.
+        bandwidth: The bytes per second that a node can send, as one value for all or a dictionary by node or role.
+
+    Returns:
+        The cluster. Start it with ``await``, ``async with``, ``with`` or ``start_sync()``.
+
+    Raises:
+        ConfigError: An argument is invalid.
     """
     refuse_cluster()
     if not isinstance(hosts, Mapping) or not 1 <= len(hosts) <= HOSTS_MAX:

@@ -25,13 +25,19 @@ _ENTRY_POINT: Final = re.compile(r"\w+(\.\w+)*(:\w+(\.\w+)*)?")
 class Host:
     """A program that runs as a process on a simulated host: ``gs.Host("app:main", env={"NODE_ID": "1"})``.
 
-    ``target`` is ``"module:function"``, a module to run as with ``python -m``, the path of a script, or a function.
     Every start imports your modules anew, so their globals die with the process. Installed packages are shared, and a
-    function that is given as an object keeps the globals that it has. ``env`` is added to a copy of ``os.environ``, and
-    ``argv`` becomes ``sys.argv[1:]``. Output and logging go to the host's log.
+    function that is given as an object keeps the globals that it has. Output and logging go to the host's log.
 
     The program may call ``asyncio.run`` and ``sys.exit``, and start threads. Its process ends when a plain function
-    returns; the tasks of an ``async`` function keep running. Raises :class:`~gostore.core.errors.ConfigError`.
+    returns; the tasks of an ``async`` function keep running.
+
+    Args:
+        target: ``"module:function"``, a module to run as with ``python -m``, the path of a script, or a function.
+        env: Environment variables, which are added to a copy of ``os.environ``.
+        argv: The program's arguments, which become ``sys.argv[1:]``.
+
+    Raises:
+        ConfigError: An argument is invalid, or the script does not exist.
     """
 
     def __init__(

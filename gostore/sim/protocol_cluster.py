@@ -589,7 +589,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return self._has_performed or super()._expects_errors()
 
     def fire(self, node: str, timer: Hashable) -> None:
-        """Make the timer ``timer`` of a node expire now. Does nothing if the node is down."""
+        """Make the timer ``timer`` of a node expire now. Does nothing if the node is down.
+
+        Args:
+            node: The name or the label of the node.
+            timer: The name that the node has passed to ``me.timer``.
+        """
         node = self.nodes[node].name
         driver = self._places[node].driver
         if driver is not None:
@@ -781,10 +786,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def always(self, function: Invariant | Sequence[Invariant]) -> None:
         """Check an invariant, or a list of them, after every callback of a node.
 
-        ``function`` receives the running nodes' instances of the protocol class by name and, if it has a second
-        parameter, :meth:`messages_in_flight`. As for ``gs.check``, it returns a description of the violation, or None.
-        A violation or an exception stops the run, and is raised by the call that was advancing the simulation. If it
-        looks up a node that is down, that state is skipped with a ``RuntimeWarning``.
+        A violation or an exception stops the run, and is raised by the call that was advancing the simulation. If the
+        invariant looks up a node that is down, that state is skipped with a ``RuntimeWarning``.
+
+        Args:
+            function: The invariant. It receives the running nodes' objects by name and, if it has a second parameter,
+                :meth:`messages_in_flight`. It returns a description of the violation, or None.
         """
         warned: set[SkippedState] = set()
 

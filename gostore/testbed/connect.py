@@ -15,10 +15,12 @@ from gostore.client.cluster_location import Target, parse_seeds, read_connection
 from gostore.client.store_client import StoreClient
 from gostore.core.errors import ConfigError
 from gostore.core.sync_wrappers import sync_twin
+from gostore.core.view_arguments import UPDATE_S, Encoding, Show
 
 if TYPE_CHECKING:
     from gostore.client.nodes import Nodes
     from gostore.core.events import Event
+    from gostore.protocol.layer_views import Hide
     from gostore.testbed.attached import AttachedCluster, AttachedFaults
     from gostore.trace import Journal
 
@@ -94,37 +96,111 @@ class Client(StoreClient):
     snapshot_sync = sync_twin(snapshot)
 
     async def call(self, /, node: str, service: str, function: str, *args: Any, **options: Any) -> Any:
-        """Call a remote function of a service on one node, like ``cluster.call``."""
+        """Call a remote function of a service on one node, like ``cluster.call``.
+
+        Args:
+            node: The name of the node.
+            service: The name of the service.
+            function: The name of its remote function.
+            *args: The function's positional arguments.
+            **options: ``timeout_s``, ``client``, and the function's keyword arguments.
+        """
         return await (await self.attach()).call(node, service, function, *args, **options)
 
     call_sync = sync_twin(call)
 
     async def call_owner(self, /, key: str, service: str, function: str, *args: Any, **options: Any) -> Any:
-        """Call a remote function of a service on the owner of ``key``, like ``cluster.call_owner``."""
+        """Call a remote function of a service on the owner of ``key``, like ``cluster.call_owner``.
+
+        Args:
+            key: The key whose owner is called.
+            service: The name of the service.
+            function: The name of its remote function.
+            *args: The function's positional arguments.
+            **options: ``timeout_s``, ``client``, and the function's keyword arguments.
+        """
         return await (await self.attach()).call_owner(key, service, function, *args, **options)
 
     call_owner_sync = sync_twin(call_owner)
 
-    def view(self, **options: Any) -> Any:
-        """Return a notebook widget that draws the cluster and keeps the drawing up to date.
+    def view(
+        self,
+        *,
+        color: Encoding = None,
+        label: Encoding = None,
+        edges: Encoding = None,
+        log: Encoding = None,
+        chart: Encoding = None,
+        layout: Any = None,
+        show: Show = None,
+        hide: Hide = None,
+        dock: bool = False,
+        update_s: float = UPDATE_S,
+    ) -> Any:
+        """Return a notebook widget that draws the cluster and keeps the drawing up to date, like ``cluster.view``.
 
-        Raises :class:`NotSupported` without the notebook packages.
+        Args:
+            color: The value that colours each node. Numbers get a colour scale, and other values a colour each.
+            label: The value that is written beside each node, or a list of up to eight.
+            edges: A value that names or contains other nodes, such as ``"parent"``, to which arrows are drawn; or a
+                list of up to three.
+            log: A list, or a dictionary with integer keys, that is drawn aligned with those of the other nodes; or two
+                of them.
+            chart: A number that is plotted over time. The default is the number of the colour scale.
+            layout: The positions of the nodes. It is ``"ring"``, ``"grid"``, ``"spring"``, ``"tree"`` (of the arrows),
+                a layout function of networkx, or its result. A value of the nodes orders them on a ring, or places them
+                if it is a pair of numbers.
+            show: The attributes from which the view chooses whatever you do not specify; by default all. It is a list
+                of names, or a function of a node's object that returns a dictionary of values or a role.
+            hide: The class of a layer whose messages, timers and attributes are left out, or a list of such classes.
+            dock: If true, the view appears beside the notebook instead of below the cell.
+            update_s: The time between two updates of the drawing.
+
+        Returns:
+            The widget, a :class:`~gostore.ClusterView`.
+
+        Raises:
+            BadRequest: An argument fits no node.
+            NotSupported: The notebook packages are not installed.
         """
-        return self.cluster.view(**options)
+        return self.cluster.view(
+            color=color, label=label, edges=edges, log=log, chart=chart, layout=layout, show=show, hide=hide,
+            dock=dock, update_s=update_s,
+        )  # fmt: skip
 
     def graph(self, *, plain: bool = False) -> Any:
-        """Return the cluster as a networkx graph. With ``plain``, it has only numbers and strings and can be saved."""
+        """Return the cluster as a networkx graph.
+
+        Args:
+            plain: If true, all attributes are numbers or strings, so that the graph can be saved with
+                ``networkx.write_graphml``, ``write_gexf`` or ``write_gml``.
+        """
         return self.cluster.graph(plain=plain)
 
     def plot(self, **options: Any) -> Any:
-        """Draw the cluster's current token ring and its nodes, and return the matplotlib axes."""
+        """Draw the cluster's current token ring and its nodes, and return the matplotlib axes.
+
+        Args:
+            **options: ``key`` or ``file`` marks the replicas, and ``ax`` draws into existing axes.
+        """
         return self.cluster.plot(**options)
 
     def space_time(self, event: Event | None = None, **options: Any) -> Any:
         """Draw a space-time diagram (Lamport diagram) of messages and events.
 
-        If ``event`` is given, the diagram shows its causal history. Otherwise it shows the interval from ``since_s`` to
-        ``until_s``.
+        Args:
+            event: An event whose causal past is shown. Without one, the diagram shows the time from ``since_s`` to
+                ``until_s``.
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+
+        Returns:
+            The diagram, which a notebook displays. Its ``save`` method writes it to a file.
+
+        Raises:
+            BadRequest: The event is not in the journal, or an option is out of range.
         """
         return self.cluster.space_time(event, **options)
 
@@ -134,10 +210,18 @@ def connect(
 ) -> Client:
     """Connect to a running cluster: ``async with gs.connect(directory) as client``.
 
-    ``address`` is the cluster's directory, as in ``gs.launch(path=...)``, or ``HOST:PORT`` with the TCP port of any
-    member. Several addresses, in a list or separated by commas, let the client connect while some members are down.
-    Addresses need the cluster's ``secret``, by default from ``GOSTORE_SECRET``, and its name ``cluster``.
-    Raises :class:`ConfigError` for invalid arguments; for connection errors, see :meth:`Client.open`.
+    Args:
+        address: The cluster's directory, as in ``gs.launch(path=...)``, or ``HOST:PORT`` with the TCP port of any
+            member. Several addresses, in a list or separated by commas, let the client connect while some members are
+            down.
+        secret: The cluster's secret, which addresses need. The default is the environment variable ``GOSTORE_SECRET``.
+        cluster: The cluster's name, which addresses need too.
+
+    Returns:
+        The client. It connects when it is opened; :meth:`Client.open` describes the errors of that step.
+
+    Raises:
+        ConfigError: An argument is invalid.
     """
     at = os.fspath(address) if isinstance(address, str | os.PathLike) else ",".join(address)
     if secret is None:

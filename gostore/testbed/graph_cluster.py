@@ -186,15 +186,30 @@ class GraphCluster(Cluster):
     async def fail_link(self, source: Hashable, target: Hashable) -> None:
         """Let a link of the graph fail. Its messages are lost, including those in flight.
 
-        The nodes are given by name or label. The link leaves ``me.peers``, and both ends run ``on_link(peer, False)``.
-        Use ``faults.partition`` for a failure that the nodes are not told of. Raises :class:`BadRequest`.
+        The link leaves ``me.peers``, and both ends run ``on_link(peer, False)``. Use ``faults.partition`` for a failure
+        that the nodes are not told of.
+
+        Args:
+            source: The name or label of the node at which the link begins.
+            target: The name or label of the node at which it ends.
+
+        Raises:
+            BadRequest: There is no such working link.
         """
         await self._change_link("fail_link", source, target)
 
     fail_link_sync = sync_twin(fail_link)
 
     async def restore_link(self, source: Hashable, target: Hashable) -> None:
-        """Let a failed link work again. Both ends run ``on_link(peer, True)``. Raises :class:`BadRequest`."""
+        """Let a failed link work again. Both ends run ``on_link(peer, True)``.
+
+        Args:
+            source: The name or label of the node at which the link begins.
+            target: The name or label of the node at which it ends.
+
+        Raises:
+            BadRequest: No such link has failed.
+        """
         await self._change_link("restore_link", source, target)
 
     restore_link_sync = sync_twin(restore_link)
@@ -202,7 +217,15 @@ class GraphCluster(Cluster):
     async def add_link(self, source: Hashable, target: Hashable, /, **attributes: Any) -> None:
         """Add a link with these edge attributes, or update those of an existing one, as networkx's ``add_edge`` does.
 
-        Both ends run ``on_link(peer, True)``. Raises :class:`BadRequest`.
+        The ends of a new link run ``on_link(peer, True)``.
+
+        Args:
+            source: The name or label of the node at which the link begins.
+            target: The name or label of the node at which it ends.
+            **attributes: The attributes of the edge, such as ``weight`` or ``latency_s``.
+
+        Raises:
+            BadRequest: The link is invalid.
         """
         warn_of_unsendable([plain := copy_attributes(attributes)])
         await self._change_link("add_link", source, target, **({"attributes": plain} if plain else {}))
@@ -303,10 +326,15 @@ class GraphCluster(Cluster):
     async def wait_settled(self, timeout_s: float = SETTLED_TIMEOUT_S, *, timers: bool = True) -> None:
         """Wait until the protocol is quiescent: no message is in flight, and no save, round or timer is pending.
 
-        With ``timers=False``, pending timers do not count. A simulation stops its clock at the last event, so that
-        ``cluster.sim.now`` is the exact time that the protocol has taken.
+        A simulation stops its clock at the last event, so that ``cluster.sim.now`` is the exact time that the protocol
+        has taken.
 
-        Raises a :class:`Timeout` that says what keeps the nodes busy.
+        Args:
+            timeout_s: How long to wait before ``Timeout`` is raised. In a simulation, this is virtual time.
+            timers: If false, pending timers do not count.
+
+        Raises:
+            Timeout: The protocol has not settled in time. The message says what keeps the nodes busy.
         """
         check_number("timeout_s", timeout_s)
         self._check_running()
@@ -328,6 +356,14 @@ class GraphCluster(Cluster):
         """Wait until ``count`` more synchronous rounds have ended, or until the protocol has settled.
 
         A simulation is then between two rounds: a node that you kill reaches a random subset of its receivers.
+
+        Args:
+            count: The number of rounds.
+            timeout_s: How long to wait before ``Timeout`` is raised. In a simulation, this is virtual time.
+
+        Raises:
+            NotSupported: The channels are not synchronous.
+            BadRequest: ``count`` is not a number of rounds.
         """
         if self.channels != SYNCHRONOUS:
             raise NotSupported(f"wait_rounds: these channels are {self.channels!r}; pass channels={SYNCHRONOUS!r}")
@@ -370,11 +406,13 @@ class GraphCluster(Cluster):
         which each node's attributes are added. A ``RuntimeWarning`` names an attribute that is called like one of the
         graph's own, or that cannot be copied from a real process.
 
-        ``edges="parent"`` returns a directed graph instead, with an edge from each node to the nodes that this
-        attribute names. It may be a dotted name, or a function of a node's object. With ``plain``, all values are
-        numbers or strings, as ``networkx.write_graphml`` requires.
-
-        The attributes of a layer have dotted names, such as ``detector.suspected``. ``hide`` omits those of a class.
+        Args:
+            edges: An attribute such as ``"parent"``, a dotted name, or a function of a node's object. The result is
+                then a directed graph, with an edge from each node to the nodes that this value names.
+            plain: If true, all attributes are numbers or strings, so that the graph can be saved with
+                ``networkx.write_graphml``, ``write_gexf`` or ``write_gml``.
+            hide: The class of a layer whose attributes are omitted. Otherwise they have dotted names, such as
+                ``detector.suspected``.
         """
         hidden = self.hidden_layers(hide)
         if self.topology is None and edges is None:

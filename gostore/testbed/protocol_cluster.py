@@ -216,17 +216,36 @@ class ProtocolCluster(GraphCluster):
     ) -> Any:
         """Send a request to a node's ``on_request`` and return its reply. Both are recorded in :attr:`history`.
 
-        ``await cluster.ask("n1", "put", "x", 1)`` arrives with ``request.kind == "put"`` and ``request.args == ("x",
-        1)``. ``client`` names the client in the history. The default is the name of the node, and ``n1/2``, ``n1/3``,
-        ... for simultaneous requests to it. In a simulation whose ``latency`` is a table, ``region`` places the client.
+        Example::
 
-        With ``retry=True``, the request goes to the next running node of the same role whenever a node refuses it, is
-        down, or is silent for a second, until ``timeout_s`` is over. A number gives that wait in seconds instead. All
-        attempts have the same ``request.id``, and are one operation in the history. Several may take effect, unless
-        the protocol recognizes the ``request.id``.
+            class Adder:
+                def on_request(self, request):
+                    return sum(request.args)
 
-        Raises :class:`RequestFailed` if the node calls ``request.fail``, and :class:`Unavailable` if it is not running.
-        Raises :class:`Timeout` if no reply arrives within ``timeout_s`` seconds; the request may still take effect.
+            async with gs.simulate(Adder, 1) as cluster:
+                assert await cluster.ask("n1", "add", 2, 3) == 5
+
+        Args:
+            node: The name or the label of the node.
+            kind: The name of the request, which arrives as ``request.kind``.
+            *args: Its arguments, which arrive as ``request.args``.
+            timeout_s: How long to wait for the reply, 10 s by default.
+            client: The client's name in the history. The default is the name of the node, and ``n1/2``, ``n1/3``, ...
+                for simultaneous requests to it.
+            region: The client's region, in a simulation whose ``latency`` is a table.
+            retry: If true, the request goes to the next running node of the same role whenever a node refuses it, is
+                down, or is silent for a second, until ``timeout_s`` is over. A number gives that wait in seconds
+                instead. All attempts have the same ``request.id``, and are one operation in the history. Several may
+                take effect, unless the protocol recognizes the ``request.id``.
+
+        Returns:
+            The value with which the node has replied.
+
+        Raises:
+            RequestFailed: The node has called ``request.fail``.
+            Unavailable: The node is not running.
+            Timeout: No reply has arrived in time. The request may still take effect.
+            BadRequest: The node does not exist, or ``kind`` is not a string.
         """
         if node not in self.nodes:
             raise BadRequest(f"node {node!r} does not exist; existing nodes: {', '.join(self.nodes)}")
@@ -294,26 +313,42 @@ class ProtocolCluster(GraphCluster):
         timeout_s: float = ASK_TIMEOUT_S,
         retry: bool | float = False,
     ) -> pd.DataFrame:
-        """Send requests through :meth:`ask`, and return a table with one row for each::
+        """Send requests through :meth:`ask`, and return a table with one row for each.
 
-            table = await cluster.load("n1", lambda key, number: ("put", key, number), rate=500, seconds=10)
+        ``to`` and ``request`` may also be functions of ``rng``, ``key``, ``number`` (1, 2, ...), ``client`` or
+        ``region``.
 
-        - ``to``: a node, a role, a list of those, or None for all. Each request goes to a random running one.
-        - ``request``: a kind, or a tuple of the kind and its arguments. A list of those is sent in order until one
-          fails, and counts once. ``to`` and ``request`` may be functions of ``rng``, ``key``, ``number`` (1, 2, ...),
-          ``client`` or ``region``.
-        - ``rate``: an open loop, with this many Poisson arrivals per second, each from a new client.
-        - ``clients``: a closed loop. After a reply, a client waits for ``think_s``, a duration as for :meth:`churn`.
-        - ``seconds``, ``count``: when to stop sending. Outstanding requests then still get their ``timeout_s``.
-        - ``region``: the clients' region, or a list of regions that they take in turn.
-        - ``keys``, ``skew``: ``key`` is below ``keys``, with the Zipf weight ``1 / (key + 1) ** skew``.
-        - ``warmup_s``: the first part of ``seconds``, which is in the history but not in the results.
-        - ``timeout_s``, ``retry``: as for :meth:`ask`. A row's latency covers all attempts, and its node is the first.
+        Example::
 
-        The columns are ``time_s`` (since this call), ``client``, ``region``, ``node``, ``kind``, ``key``, ``outcome``
-        (ok, refused, timeout or unavailable), ``latency_ms`` (NaN unless ok) and ``result``.
-        ``table.attrs["throughput"]`` is the number of successful replies per second between ``warmup_s`` and
-        ``seconds``. Raises :class:`ConfigError` or :class:`BadRequest` for invalid arguments.
+            async with gs.simulate(gs.algorithms.ABD, 3, latency=0.01) as cluster:
+                table = await cluster.load(None, lambda key, number: ("write", key, number), rate=50, seconds=1)
+            print(table["latency_ms"].median())
+
+        Args:
+            to: A node, a role, a list of those, or None for all. Each request goes to a random running one.
+            request: A kind, or a tuple of the kind and its arguments. A list of those is sent in order until one fails,
+                and counts once.
+            rate: For an open loop, the number of Poisson arrivals per second, each from a new client.
+            clients: For a closed loop, the number of clients, each of which waits for a reply before its next request.
+            seconds: The time after which no more requests are sent. Outstanding ones still get their ``timeout_s``.
+            count: The number of requests after which no more are sent.
+            think_s: How long a client of a closed loop pauses after a reply, a duration as for :meth:`churn`.
+            region: The clients' region, or a list of regions that they take in turn.
+            keys: The number of keys. ``key`` is an integer below it.
+            skew: The exponent of the keys' Zipf weights ``1 / (key + 1) ** skew``. With 0, all keys are equally likely.
+            warmup_s: The first part of ``seconds``, which is in the history but not in the results.
+            timeout_s: How long each request waits for its reply.
+            retry: As for :meth:`ask`. A row's latency covers all attempts, and its node is the first.
+
+        Returns:
+            A table with the columns ``time_s`` (since this call), ``client``, ``region``, ``node``, ``kind``, ``key``,
+            ``outcome`` (ok, refused, timeout or unavailable), ``latency_ms`` (NaN unless ok) and ``result``.
+            ``table.attrs["throughput"]`` is the number of successful replies per second between ``warmup_s`` and
+            ``seconds``.
+
+        Raises:
+            ConfigError: An option is invalid.
+            BadRequest: A node or a request is invalid.
         """
         options = LoadOptions(
             seconds=seconds,
@@ -388,14 +423,19 @@ class ProtocolCluster(GraphCluster):
         return Deliveries(kept, self._delivered_total - len(kept), self)
 
     def delivered(self, node: Hashable) -> list[Any]:
-        """Return the values that the user's protocol on ``node`` has delivered to the application, in order."""
+        """Return the values that the user's protocol on ``node`` has delivered to the application, in order.
+
+        Args:
+            node: The name or the label of the node.
+        """
         node = self.nodes.name_of(node)
         return [delivery.value for delivery in self.deliveries if delivery.node == node]
 
     def submissions(self, kinds: Mapping[str, str | None] | None = None) -> tuple[list[Submission], list[Restart]]:
         """Return the requests that count as broadcasts or proposals, and the restarts, for checks of deliveries.
 
-        ``kinds`` names the requests that do not count.
+        Args:
+            kinds: A mapping whose keys are the kinds of requests that do not count.
         """
         operations = self.history.operations
 
@@ -424,8 +464,9 @@ class ProtocolCluster(GraphCluster):
         ``received + in_flight + sum(dropped.values())``. The reasons in ``dropped`` are ``loss``, ``cut`` (a partition
         or a failed link), ``down`` (the receiver), ``sender crashed``, ``buffer full`` and ``fault`` (dropped by hand).
 
-        ``hide`` is the class of a layer, or a list. Its messages are then left out of ``messages``, ``sent``,
-        ``received`` and ``bytes``, but not out of the other counts.
+        Args:
+            hide: The class of a layer, or a list. Its messages are then left out of ``messages``, ``sent``,
+                ``received`` and ``bytes``, but not out of the other counts.
         """
         rounds = {"rounds": self.rounds} if self.channels == SYNCHRONOUS else {}
         totals = sum_statistics([*(await self.statistics()).values(), *self._other_statistics()]) | rounds
@@ -434,7 +475,14 @@ class ProtocolCluster(GraphCluster):
     totals_sync = sync_twin(totals)
 
     def hidden_layers(self, hide: Hide) -> HiddenLayers:
-        """Validate the argument ``hide`` of a view. Raises :class:`BadRequest`."""
+        """Validate the argument ``hide`` of a view, and return the layers that it names.
+
+        Args:
+            hide: The class of a layer, a list of such classes, or None.
+
+        Raises:
+            BadRequest: The argument is invalid.
+        """
         return HiddenLayers.of(
             hide, lambda: class_names_in(program.source.source for program in self.original_programs().values())
         )
@@ -468,23 +516,32 @@ class ProtocolCluster(GraphCluster):
     def turning_point(self, check: Any = None) -> Any:
         """Find the step of this run after which a violation became unavoidable, by replaying its recording.
 
-        ``check`` is a specification, or a property in any form that ``gs.check`` accepts. Raises :class:`BadRequest` if
-        there is no violation, or if the model checker cannot start from the states of this run.
+        Args:
+            check: A specification, or a property in any form that ``gs.check`` accepts.
+
+        Raises:
+            BadRequest: There is no violation, or the model checker cannot start from the states of this run.
         """
         replay = load_view("repeat_run", "turning_point")(self.recording_sync(), self.original_programs(), check)
         return replay.turning_point()
 
     def take_over(self, step: int, check: Any = None) -> Any:
-        """Return a game (``gs.play``) that begins after ``step`` steps of this run, as the debugger numbers them.
+        """Return a game (``gs.play``) that continues this run from one of its steps.
 
-        ``check`` is as for :meth:`turning_point`. Raises :class:`BadRequest` if the run cannot be branched there.
+        Args:
+            step: The number of steps after which the game begins, as the debugger numbers them.
+            check: A specification, or a property in any form that ``gs.check`` accepts.
+
+        Raises:
+            BadRequest: The run cannot be branched there.
         """
         return load_view("take_over", "take_over")(self.recording_sync(), self.original_programs(), check, step)
 
     def coverage(self, check: Any = None) -> Any:
         """Report which common triggers of bugs, such as a power cut, occurred in this run and which never did.
 
-        ``check`` is the property that the user's protocol class must satisfy, as for ``gs.check``.
+        Args:
+            check: The property that the protocol must satisfy, as for ``gs.check``.
         """
         return load_view("situations_of", "coverage")(self, check)
 
@@ -497,7 +554,11 @@ class ProtocolCluster(GraphCluster):
     def always(self, function: Invariant | Sequence[Invariant]) -> None:
         """Check an invariant over the nodes' protocol objects after every step of a simulation.
 
-        Real processes raise :class:`NotSupported`.
+        Args:
+            function: An invariant, or a list of them.
+
+        Raises:
+            NotSupported: The cluster consists of real processes.
         """
         raise NotSupported("real processes cannot be stopped after every step: use gs.simulate(...)")
 

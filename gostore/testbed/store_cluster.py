@@ -106,6 +106,9 @@ class Testbed(Cluster):
         """Return a node's state: ``killed`` or ``paused`` if its process is known to be so, else its membership state.
 
         Membership states are ``online``, ``offline`` and so on.
+
+        Args:
+            name: The name of the node.
         """
         life = self.process_state(name)
         if life.answers:
@@ -147,10 +150,16 @@ class Testbed(Cluster):
         await self.wait_until(missing, f"not every node sees {name} as online", READY_TIMEOUT_S)
 
     async def wait_settled(self, timeout_s: float = SETTLED_TIMEOUT_S) -> None:
-        """Wait until membership, replication and repair are stable. Raises :class:`Timeout`.
+        """Wait until membership, replication and repair are stable.
 
         Then all members agree about which nodes are online, all replicas of every shard are in sync, and every chunk
         has all its copies.
+
+        Args:
+            timeout_s: How long to wait before ``Timeout`` is raised. In a simulation, this is virtual time.
+
+        Raises:
+            Timeout: The cluster has not settled in time.
         """
 
         def missing(statuses: Statuses) -> Missing:
@@ -164,9 +173,16 @@ class Testbed(Cluster):
     wait_settled_sync = sync_twin(wait_settled)
 
     async def wait_state(self, node: str, state: str, timeout_s: float = READY_TIMEOUT_S) -> None:
-        """Wait until all other running nodes see ``node`` in this state: ``"online"``, ``"offline"``, ...
+        """Wait until all other running nodes see a node in this state.
 
-        ``node`` may also be a node that has left the cluster. Raises :class:`Timeout`.
+        Args:
+            node: The name of the node, which may have left the cluster.
+            state: A membership state, such as ``"online"`` or ``"offline"``.
+            timeout_s: How long to wait before ``Timeout`` is raised. In a simulation, this is virtual time.
+
+        Raises:
+            BadRequest: The node or the state does not exist.
+            Timeout: A node still sees another state when the time is over.
         """
         if node not in self.nodes and self._opinions.state_of(node) != "left":
             raise BadRequest(f"node {node!r} does not exist; existing nodes: {', '.join(self.nodes)}")
@@ -181,7 +197,12 @@ class Testbed(Cluster):
     async def wait_epoch(self, epoch: int, timeout_s: float = READY_TIMEOUT_S) -> None:
         """Wait until every running node has installed a membership view with this epoch or a later one.
 
-        Raises :class:`Timeout`.
+        Args:
+            epoch: The number of the membership view.
+            timeout_s: How long to wait before ``Timeout`` is raised. In a simulation, this is virtual time.
+
+        Raises:
+            Timeout: A node is still at an earlier epoch when the time is over.
         """
         await self.wait_until(wait_conditions.not_at_epoch(epoch), f"not every node is at epoch {epoch}", timeout_s)
 
@@ -221,8 +242,20 @@ class Testbed(Cluster):
     ) -> Any:
         """Call a remote function of one node and return its value. Calls of your services enter :attr:`history`.
 
-        ``timeout_s``: 30 s by default. ``client`` names the caller in the history. Other keywords go to the function.
-        Raises what the function raises, and :class:`Timeout`.
+        The call raises whatever the function raises.
+
+        Args:
+            node: The name of the node.
+            service: The name of the service.
+            function: The name of its remote function.
+            *args: The function's positional arguments.
+            data: A payload of bytes for the function.
+            timeout_s: How long to wait for the reply, 30 s by default.
+            client: The name of the caller in the history.
+            **keywords: The function's keyword arguments.
+
+        Raises:
+            Timeout: No reply has arrived in time.
         """
         if service in BUILT_IN_SERVICES:
             if keywords:
@@ -242,6 +275,14 @@ class Testbed(Cluster):
 
         If that node is down or refuses the call, the next owner is called. If it fails during the call, the error is
         indefinite, and the call is not repeated.
+
+        Args:
+            key: The key whose owner is called.
+            service: The name of the service.
+            function: The name of its remote function.
+            *args: The function's positional arguments.
+            timeout_s: How long to wait for the reply, 30 s by default.
+            **keywords: The function's keyword arguments.
         """
 
         async def request(owner: str, left_s: float) -> Any:
@@ -263,14 +304,29 @@ class Testbed(Cluster):
         return self._service_client.history
 
     def explain(self, sentence: str, time_s: float | None = None, about: Iterable[Any] = (), **options: Any) -> Any:
-        """Draw a failure. Conflicting calls of services get one row per client; anything else a space-time diagram."""
+        """Draw a failure. Conflicting calls of services get one row per client; anything else a space-time diagram.
+
+        Args:
+            sentence: The title, which states the failure.
+            time_s: If ``about`` is empty, the diagram explains the last reply or delivery up to this time.
+            about: The facts that contradict each other. They are operations of ``cluster.history``, items of
+                ``cluster.deliveries``, and events.
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+        """
         facts = tuple(about)
         if facts and not options and all(isinstance(fact, Operation) for fact in facts):
             return load_view("HistoryDiagram", "explain")(sentence, facts, ())
         return super().explain(sentence, time_s, facts, **options)
 
     def instances(self, service: str | None = None) -> dict[str, Any]:
-        """Return the objects of a service on the running nodes, by node. Only a simulation supports this."""
+        """Return the objects of a service on the running nodes, by node. Only a simulation supports this.
+
+        Args:
+            service: The name of the service. It may be left out if the cluster runs only one.
+        """
         raise NotSupported("cannot read services' objects in the nodes' processes: use attributes(), or gs.simulate")
 
     def _chosen_service(self, service: str | None) -> str:
@@ -281,7 +337,11 @@ class Testbed(Cluster):
         return service
 
     async def service_objects(self, service: str | None = None) -> dict[str, Any]:
-        """Return a copy of a service's object from each node that answers."""
+        """Return a copy of a service's object from each node that answers.
+
+        Args:
+            service: The name of the service. It may be left out if the cluster runs only one.
+        """
         name = self._chosen_service(service)
         replies = successful_statuses(await self._ask_all("service_objects", STATUS_TIMEOUT_S))
         return {node: self._service_client.copy_of(name, sent[name]) for node, sent in replies.items() if name in sent}
@@ -320,8 +380,13 @@ class Testbed(Cluster):
     async def install(self, slot: str, policy: type | None, timeout_s: float = READY_TIMEOUT_S) -> None:
         """Replace a part of the store with the class ``policy`` on all nodes, while the cluster is running.
 
-        ``slot`` names the part, such as ``placement``. A ``policy`` of None restores the default. Raises a
-        :class:`PolicyError` that shows the faulty line; nothing is changed then.
+        Args:
+            slot: The name of the part, such as ``"placement"``.
+            policy: The class, or None to restore the default.
+            timeout_s: How long to wait before ``Timeout`` is raised. In a simulation, this is virtual time.
+
+        Raises:
+            PolicyError: The class is faulty. The message shows the line, and nothing is changed.
         """
         wire = None if policy is None else policy_source(policy).to_wire()
         reply = await self._connected().call("admin", "install", slot, wire, timeout_s=timeout_s)
@@ -332,7 +397,11 @@ class Testbed(Cluster):
     async def locate(self, key: str | bytes) -> dict[str, Any]:
         """Return a key's position (token) on the consistent-hashing ring, and the nodes that own it.
 
-        The result is ``{"key", "token": 16 hexadecimal digits, "owners": [node, ...]}``.
+        Args:
+            key: Any key. No object needs to have it.
+
+        Returns:
+            A dictionary with the ``key``, its ``token`` as 16 hexadecimal digits, and the list of its ``owners``.
         """
         text = key if isinstance(key, str) else key.decode()
         return dict((await self._connected().call("admin", "locate", text, repeatable=True)).value)
@@ -340,7 +409,11 @@ class Testbed(Cluster):
     locate_sync = sync_twin(locate)
 
     async def locate_file(self, path: str) -> dict[str, Any]:
-        """Return which nodes should store a file's directory entry and chunks, and which hold the chunks now."""
+        """Return which nodes should store a file's directory entry and chunks, and which hold the chunks now.
+
+        Args:
+            path: The file's path in the cluster.
+        """
         return dict((await self._connected().call("admin", "locate_file", path, repeatable=True)).value)
 
     locate_file_sync = sync_twin(locate_file)
@@ -350,6 +423,11 @@ class Testbed(Cluster):
 
         The result is truthy if the file was written. A timeout or an unavailable cluster is reported in the result.
         Other errors are raised, for example if the node is unknown or not running.
+
+        Args:
+            node: The name of the node.
+            path: The path of the file to write.
+            timeout_s: How long to wait for the write.
         """
         try:
             await self.call(node, "fs", "write", path, data=CONTENT, timeout_s=timeout_s)
@@ -376,13 +454,20 @@ class Testbed(Cluster):
     ) -> FollowedWrite:
         """Perform one write, and return its hops from the client to the replicas and back, each with a caption.
 
-        ``target`` is the path of a file, starting with ``/``, or a key. With a ``value`` (and for a key a
-        ``container``), this is the write of ``fs.write`` or ``db.set``. Without one, no existing data changes: a new
-        file gets sample content, an existing file is copied to a temporary name, and a key is written in the container
-        ``gostore.followed``. ``via`` names the node that the client asks.
+        Args:
+            target: The path of a file, starting with ``/``, or a key.
+            value: The content or value, which is written as by ``fs.write`` or ``db.set``. Without one, no existing
+                data changes. A new file then gets sample content, an existing file is copied to a temporary name, and a
+                key is written in the container ``gostore.followed``.
+            container: The container of the key, if a value is given.
+            via: The name of the node that the client asks. By default the client chooses one.
+            timeout_s: How long to wait for the write.
 
-        A write that fails or exceeds ``timeout_s`` is reported in the result, which is then false. Raises
-        :class:`BadRequest` for invalid arguments.
+        Returns:
+            The hops. A write that fails or exceeds ``timeout_s`` is reported in the result, which is then false.
+
+        Raises:
+            BadRequest: An argument is invalid.
         """
         return await write_following.follow_write(self, target, value, container, via, timeout_s)
 
@@ -391,8 +476,15 @@ class Testbed(Cluster):
     def follow_rumour(self, node: str | None = None, state: str | None = None, *, epoch: int | None = None) -> Rumour:
         """Return how the latest membership change has spread so far: who knows it, from whom and since when.
 
-        ``node``, ``state`` (``"offline"``, ``"online"``, ...) and ``epoch`` select another change. Raises
-        :class:`NotFound` if :attr:`events` has no such change.
+        The arguments select another change than the latest.
+
+        Args:
+            node: The node whose membership has changed.
+            state: Its new state, such as ``"offline"`` or ``"online"``.
+            epoch: The epoch of the membership view with the change.
+
+        Raises:
+            NotFound: :attr:`events` has no such change.
         """
         return find_rumour(self.events, node, state, epoch, shared_clock=self.shares_clock)
 

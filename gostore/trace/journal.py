@@ -195,7 +195,12 @@ class Journal(SyncTwins):
     def subscribe(self, callback: Callable[[Event], None], kinds: Container[str] = KINDS) -> Callable[[], None]:
         """Call ``callback`` for every new event of these kinds, on the client's event loop; it must not block.
 
-        Returns a function that cancels this.
+        Args:
+            callback: A function of the event.
+            kinds: The kinds of events to include, which ``docs/reference/events.md`` lists.
+
+        Returns:
+            A function that cancels this.
         """
         self._last_subscriber += 1
         key = self._last_subscriber
@@ -255,7 +260,12 @@ class Journal(SyncTwins):
     ) -> list[Event]:
         """Return the last ``count`` events in order of arrival, oldest first.
 
-        With ``wait=False``, it does not :meth:`catch_up` first. Pass that if you hold a lock that a subscriber needs.
+        Args:
+            count: The largest number of events to return.
+            kinds: The kinds of events to include, which ``docs/reference/events.md`` lists.
+            node: The node that has published the event, or None for any.
+            wait: If false, the call does not :meth:`catch_up` first. Pass that if you hold a lock that a subscriber
+                needs.
         """
         wanted = _check_kinds(kinds)
         node = self.name_of(node)
@@ -264,14 +274,27 @@ class Journal(SyncTwins):
         return self._kept.latest(count, lambda e: (wanted is None or e.kind in wanted) and node in (None, e.node))
 
     def of_kind(self, *kinds: str, node: str | None = None, where: Where | None = None) -> list[Event]:
-        """Return all events of these kinds, sorted by timestamp. Raises :class:`BadRequest` for an unknown kind."""
+        """Return all events of these kinds, sorted by timestamp.
+
+        Args:
+            *kinds: The kinds of events to include, which ``docs/reference/events.md`` lists.
+            node: The node that has published the event, or None for any.
+            where: A function of an event that returns whether to include it.
+
+        Raises:
+            BadRequest: A kind does not exist.
+        """
         wanted = _check_kinds(kinds)
         node = self.name_of(node)
         matching = [e for e in self if wanted is not None and e.kind in wanted and node in (None, e.node)]
         return sorted((e for e in matching if where is None or where(e)), key=lambda e: (e.stamp, e.node, e.seq))
 
     def names_of(self, nodes: Iterable[Any] | None) -> list[str] | None:
-        """Return the names of nodes that are given by name or label. None stands for all nodes, and stays None."""
+        """Return the names of nodes that are given by name or label.
+
+        Args:
+            nodes: The names or labels. None stands for all nodes, and stays None.
+        """
         return None if nodes is None else [self.name_of(node) for node in nodes]
 
     # causality
@@ -287,14 +310,25 @@ class Journal(SyncTwins):
         """Return whether ``a`` happened before ``b``, according to program order, messages and causes.
 
         The result is also False if the events between them were not collected; collect the category ``message``
-        completely to avoid this. Raises :class:`BadRequest` for an event that is not, or no longer, in the journal.
+        completely to avoid this.
+
+        Args:
+            a: The event that may be the earlier one.
+            b: The event that may be the later one.
+
+        Raises:
+            BadRequest: An event is not, or no longer, in the journal.
         """
         return self.causality().happens_before(a, b)
 
     def causal_past(self, event: Event) -> list[Event]:
         """Return all events that happened before ``event``, with causes before effects.
 
-        Raises :class:`BadRequest` if the event is not in the journal.
+        Args:
+            event: An event of this journal.
+
+        Raises:
+            BadRequest: The event is not in the journal.
         """
         return self.causality().past(event)
 
@@ -308,8 +342,17 @@ class Journal(SyncTwins):
     ) -> list[Event]:
         """Return the events that match the kinds, nodes, categories and ``since_s <= time_s <= until_s``.
 
-        None means no restriction. The order is consistent with happened-before, and otherwise follows the timestamps.
-        Raises :class:`BadRequest` for an unknown kind or category.
+        The order is consistent with happened-before, and otherwise follows the timestamps.
+
+        Args:
+            *kinds: The kinds of events to include, which ``docs/reference/events.md`` lists.
+            nodes: The nodes whose events are included, or None for all.
+            categories: The categories of events to include, or None for all.
+            since_s: The earliest ``time_s`` to include.
+            until_s: The latest ``time_s`` to include.
+
+        Raises:
+            BadRequest: A kind or a category does not exist.
         """
         causality = self.causality()
         indexes = select_indexes(causality, kinds, self.names_of(nodes), categories, since_s, until_s)
@@ -326,11 +369,22 @@ class Journal(SyncTwins):
     ) -> Any:
         """Return the events that :meth:`select` would return as a ``pandas.DataFrame``, one event per row.
 
-        The index ``order`` is the event's position among all events of the journal, in a total order that is consistent
-        with happened-before. The columns are ``stamp``, ``time_s``, ``node``, ``seq``, ``kind``, ``category``, ``id``
-        and ``cause`` ((node, number), or None), then the events' fields (``docs/reference/events.md``). If
-        ``plain`` is true, each column has a single type, as ``to_parquet`` and ``to_feather`` require. Raises
-        :class:`BadRequest`, and :class:`NotSupported` if pandas is not installed.
+        Args:
+            *kinds: The kinds of events to include, which ``docs/reference/events.md`` lists.
+            nodes: The nodes whose events are included, or None for all.
+            categories: The categories of events to include, or None for all.
+            since_s: The earliest ``time_s`` to include.
+            until_s: The latest ``time_s`` to include.
+            plain: If true, each column has a single type, as ``to_parquet`` and ``to_feather`` require.
+
+        Returns:
+            A table whose index ``order`` is the event's position among all events of the journal, in a total order that
+            is consistent with happened-before. The columns are ``stamp``, ``time_s``, ``node``, ``seq``, ``kind``,
+            ``category``, ``id`` and ``cause`` ((node, number), or None), then the events' fields.
+
+        Raises:
+            BadRequest: A kind or a category does not exist.
+            NotSupported: pandas is not installed.
         """
         causality = self.causality()
         indexes = select_indexes(causality, kinds, self.names_of(nodes), categories, since_s, until_s)
@@ -341,7 +395,12 @@ class Journal(SyncTwins):
     def save(self, path: str | Path) -> None:
         """Write the events and the ranges of missing ones to a file of JSON lines (:mod:`gostore.trace.journal_file`).
 
-        Raises ``OSError``, and :class:`BadRequest` for an event that is too large or nested too deeply.
+        Args:
+            path: The file to write.
+
+        Raises:
+            OSError: The file cannot be written.
+            BadRequest: An event is too large, or is nested too deeply.
         """
         events = tuple(self)
         gaps = [[gap.node, gap.incarnation, gap.after, gap.upto, gap.reason] for gap in self._gaps]
@@ -371,8 +430,13 @@ class Journal(SyncTwins):
     def play(self, *, title: str = "", by_time: bool = False) -> Any:
         """Play the run back in a notebook: a user's protocol in the debugger, other runs with a time slider.
 
-        ``by_time`` selects the time slider for a protocol too. Raises :class:`BadRequest` if the journal is empty, and
-        :class:`NotSupported` without the notebook packages.
+        Args:
+            title: The title of the player.
+            by_time: If true, a protocol gets the time slider too.
+
+        Raises:
+            BadRequest: The journal is empty.
+            NotSupported: The notebook packages are not installed.
         """
         with collection_paused():
             is_protocol = self.states is not None or any(event.data.get("service") == "protocol" for event in self)
@@ -392,8 +456,19 @@ class Journal(SyncTwins):
     ) -> Event:
         """Wait for an event of one of these kinds, from this node, for which ``where`` returns true.
 
-        By default, only events from now on count. To avoid missing one, read :attr:`position` before you cause the
-        event, and pass it as ``since``. Raises a :class:`Timeout` that lists the events that arrived instead.
+        Args:
+            *kinds: The kinds of events to include, which ``docs/reference/events.md`` lists.
+            node: The node that has published the event, or None for any.
+            where: A function of an event that returns whether to include it.
+            since: The position from which events count; by default from now on. To avoid missing an event, read
+                :attr:`position` before you cause it, and pass that here.
+            timeout_s: How long to wait before ``Timeout`` is raised. In a simulation, this is virtual time.
+
+        Returns:
+            The first such event.
+
+        Raises:
+            Timeout: No such event has arrived. The message lists those that arrived instead.
         """
         wanted = _check_kinds(kinds)
         node = self.name_of(node)

@@ -60,7 +60,11 @@ class Prediction(FallbackWidget):
     def choose(self, choice: str) -> None:
         """Choose an answer to the prediction question, as a click does. Only the first choice counts.
 
-        Raises :class:`BadRequest` for an unknown answer.
+        Args:
+            choice: One of the possible answers.
+
+        Raises:
+            BadRequest: The answer is not among the choices.
         """
         if choice not in self.choices:
             raise BadRequest(f"{choice!r} is not a choice; the choices are {', '.join(self.choices)}")
@@ -118,14 +122,26 @@ def predict(
     *,
     answer: str | Callable[[Any], str] | None = None,
 ) -> Prediction:
-    """Ask a question, then run an experiment and show its result next to the chosen answer::
+    """Ask a question, then run an experiment and show its result next to the chosen answer.
 
-        gs.predict("n1 is cut off. Who serves stale reads?", ["nobody", "n1", "everybody"], lesson.stale_read_diagram)
+    To hide the answer from the reader, hide the source of the cell ("Hide Selected Code" in JupyterLab's menu View).
 
-    ``choices``: the possible answers, at least two. ``run``: a function or coroutine function; its result is displayed
-    like that of a cell. ``answer``: the correct choice, or a function that determines it from the result; nothing is
-    marked as right if the experiment fails. To hide the answer from the reader, hide the source of the cell ("Hide
-    Selected Code" in JupyterLab's menu View). Raises :class:`BadRequest` for invalid choices.
+    Args:
+        question: The text of the question.
+        choices: The possible answers, at least two.
+        run: A function or coroutine function that runs after the choice. Its result is displayed like that of a cell.
+        answer: The correct choice, or a function that determines it from the result. Nothing is marked as right if the
+            experiment fails.
+
+    Returns:
+        The widget with the question.
+
+    Raises:
+        BadRequest: The choices are invalid, ``answer`` is not among them, or ``run`` is not a function.
+
+    Example::
+
+        gs.predict("How many of 5 nodes are a majority?", ["2", "3", "4"], lambda: 5 // 2 + 1, answer=str)
     """
     labels = [str(choice) for choice in ([choices] if isinstance(choices, str) else choices)]
     if not 2 <= len(dict.fromkeys(labels)) == len(labels) <= CHOICES_MAX:

@@ -90,7 +90,14 @@ class Result(Verdict):
     __repr__ = __str__
 
     def space_time(self, **options: Any) -> Any:
-        """Return the space-time diagram of the run, up to the first violation if there was one."""
+        """Return the space-time diagram of the run, up to the first violation if there was one.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+        """
         options.setdefault("nodes", [*self.cluster.nodes, *self._services()])
         if self.time_s is not None:
             options.setdefault("until_s", self.time_s)

@@ -106,24 +106,42 @@ def workload(
     twice: bool = False,
     logs: Any = None,
 ) -> Result:
-    """Run a workload against programs in a simulated cluster, and check the history that their clients observed::
+    """Run a workload against programs in a simulated cluster, and check the history that their clients observed.
 
-        gs.workload("broadcast", ["./node.py"], faults=["partition"])
+    A typical call is ``gs.workload("broadcast", ["./node.py"], faults=["partition"])``. ``docs/protocols/languages.md``
+    describes the workloads and their messages.
 
-    The nodes are named n0, n1, ...
+    Args:
+        name: The workload, such as ``"echo"``, ``"broadcast"``, ``"g-counter"``, ``"lin-kv"`` or ``"kafka"``.
+        command: The program with its arguments, or a ``gs.program(...)``.
+        nodes: The number of nodes, which are named ``n0``, ``n1``, ...
+        seconds: The virtual time during which the clients send requests.
+        rate: The number of requests per second, from all clients together.
+        concurrency: The number of clients. By default it grows with the number of nodes.
+        latency_ms: The mean delay of a message. With 0, messages take about half a millisecond, as on a LAN.
+        latency_dist: The distribution of that delay, ``"constant"``, ``"uniform"`` or ``"exponential"``.
+        faults: Any of ``partition``, ``kill``, ``pause``, ``power_cut``, ``loss``, ``delay``, ``duplicate`` and
+            ``members``.
+        interval_s: Each fault starts and ends after random pauses of up to twice this time.
+        seed: The seed of the simulation. The default is 1 or, within a row of a sweep, the row's seed.
+        topology: The neighbours that ``broadcast`` suggests to the nodes. It is ``"grid"``, ``"line"``, ``"total"``,
+            ``"tree"``, or ``"tree2"`` to ``"tree4"`` with that number of children.
+        consistency_model: The isolation level that transactions must have.
+        key_count: The number of keys that are in use at a time.
+        max_txn_length: The largest number of operations in a transaction.
+        max_writes_per_key: The number of writes after which a new key replaces a key.
+        availability: The minimum fraction of requests that must succeed.
+        twice: If true, the run is repeated with the same seed. ``figures["repeats"]`` then says whether both runs were
+            identical, and the result is that of the worse run.
+        logs: A directory for the nodes' stderr. A ``gs.program(...)`` has its own setting.
 
-    ``command`` is the program with its arguments, or a ``gs.program(...)``. ``rate`` is the total number of requests
-    per second from all ``concurrency`` clients. ``faults`` may include partition, kill, pause, power_cut, loss, delay,
-    duplicate and members; each fault starts and ends after random pauses of up to twice ``interval_s``. ``logs`` is a
-    directory for the nodes' stderr. See ``docs/protocols/languages.md``.
+    Returns:
+        The verdict. It is inconclusive if a kind of request never succeeded, a node's final read is missing, the
+        checker or the simulation was cut off, or a program died of an error.
 
-    ``availability`` is the minimum fraction of requests that must succeed. ``twice`` repeats the run with the same
-    seed; ``figures["repeats"]`` then says whether both runs were identical, and the result is that of the worse run.
-
-    The result is inconclusive if a kind of request never succeeded, a node's final read is missing, the checker or the
-    simulation was cut off, or a program died of an error.
-
-    Raises :class:`BadRequest` or :class:`~gostore.core.errors.ConfigError` for invalid arguments.
+    Raises:
+        BadRequest: An argument is invalid.
+        ConfigError: The program does not exist.
     """
     kind = workload_named(name)
     if topology not in TOPOLOGIES:

@@ -73,9 +73,13 @@ class Lease(SyncTwins):
         return lease
 
     async def grant(self, *, keep_alive: bool = False) -> Self:
-        """Create the lease, unless that has been done. With ``keep_alive``, renew it in the background from now on.
+        """Create the lease, unless that has been done, and return it.
 
-        Raises :class:`NotSupported` during an upgrade from a release without leases, and without Raft replication.
+        Args:
+            keep_alive: If true, the lease is renewed in the background from now on.
+
+        Raises:
+            NotSupported: The cluster is being upgraded from a release without leases, or has no Raft replication.
         """
         self._check_not_lost()
         connection = self._connection()

@@ -48,20 +48,29 @@ def compare(
 ) -> pd.DataFrame:
     """Compare the median (or mean) of column ``y`` with a published value, for each value of ``x``.
 
-    ``published`` maps each value of ``x`` to the published value, or is a function of columns, such as
-    ``lambda nodes: 2 * nodes``. If ``x`` lists several columns, the keys are tuples. A published value is treated as
-    rounded to its last digit: 1.7 stands for 1.65 to 1.75, and ``"1.70"`` for 1.695 to 1.705. ``trials`` is the number
-    of trials behind the published values, either one number or one per value of ``x``. None means that they are exact,
-    as for a theory. ``statistic`` is ``"median"`` or ``"mean"``.
-
-    Returns a table with the columns ``x``, ``published``, ``ours``, ``low``, ``high``, ``rows`` (runs with a value) and
-    ``agrees``. If both sets of trials have the same distribution, the published value lies between ``low`` and ``high``
-    in 99 % of comparisons; this interval accounts for the sampling error of both. ``agrees`` says whether it does, and
-    is None if there are too few runs to decide. Any caveats appear in an extra column ``note``.
-
     A swept setting that is not in ``x`` gets one row per value, so runs with different settings are never mixed. A run
     with many samples (the function returned a list) counts as one value, their median or mean. A warning lists the
     published values for which the table has no runs.
+
+    Args:
+        table: The table from ``gs.sweep``.
+        x: The column of the setting, or a list of columns. For a list, the keys of ``published`` are tuples.
+        y: The column of the measured value.
+        published: A mapping from each value of ``x`` to the published value, or a function of columns, such as ``lambda
+            nodes: 2 * nodes``. A value in a mapping counts as rounded to its last digit, so 1.7 stands for 1.65 to
+            1.75, and ``"1.70"`` for 1.695 to 1.705.
+        trials: The number of trials behind the published values, either one number or one per value of ``x``. None
+            means that they are exact, as for a theory.
+        statistic: ``"median"`` or ``"mean"``.
+
+    Returns:
+        A table with the columns ``x``, ``published``, ``ours``, ``low``, ``high``, ``rows`` (runs with a value) and
+        ``agrees``. If both sets of trials have the same distribution, the published value lies between ``low`` and
+        ``high`` in 99 % of comparisons; this interval accounts for the sampling error of both. ``agrees`` says whether
+        it does, and is None if there are too few runs to decide. Any caveats appear in an extra column ``note``.
+
+    Raises:
+        BadRequest: A column or the statistic is unknown, or no value of ``x`` has a published value.
     """
     import pandas
 

@@ -82,33 +82,44 @@ def plot(
     on purpose, drop that column from the table. The table may be melted, joined, concatenated or exploded: rows with
     the same seed count as samples of one run only if they also have the same ``x`` and ``by``.
 
-    ``kind`` selects the type of plot:
+    Runs that failed or have no value are omitted, and the caption counts them. If a run has many samples (the function
+    returned a list), their mean or percentile counts as one value.
 
-    - ``"mean"``: the mean over all runs with its 95 % confidence interval. This is the Wilson interval for proportions
-      (unitless values from 0 to 1), and Student's t interval otherwise.
-    - ``"bar"``: the same, as bars.
-    - ``"distribution"``: every run as a dot, and the median.
-    - ``"box"``: a box plot of the quartiles.
-    - ``"cdf"``: the cumulative distribution of column ``x``; omit ``y``.
+    Example::
 
-    ``percentile=99`` draws a percentile instead of the mean, and a list draws several. If a run has many samples (the
-    function returned a list), their mean or percentile counts as one value.
+        import pandas as pd
 
-    ``x`` may be measured too, as in latency against throughput. Each value of the setting ``along`` then gives one
-    point, with intervals in both directions. By default, ``along`` is the swept setting with the most values, if ``x``
-    is a fraction that differs between seeds.
+        table = pd.DataFrame({"nodes": [3, 3, 5, 5], "seed": [1, 2, 1, 2], "messages": [11, 13, 19, 22]})
+        gs.plot(table, x="nodes", y="messages", theory=lambda nodes: 4 * nodes)
 
-    ``theory`` is a function of columns, such as ``lambda nodes: 4 * nodes``. It is called once per point and drawn as a
-    dashed line. ``published`` maps values of ``x`` (or, with ``by``, also ``(x, by)`` pairs) to published values, which
-    are drawn as crosses. ``width="column"`` makes the plot 3.33 inches wide with small fonts, for a two-column paper.
-    ``log`` names the logarithmic axes: ``"x"``, ``"y"`` or ``"xy"``. The caption counts points at or below 0.
+    Args:
+        table: The table from ``gs.sweep``.
+        x: The column on the horizontal axis. It may be measured too, as in latency against throughput; see ``along``.
+        y: The column on the vertical axis. Omit it for ``kind="cdf"``.
+        by: A column, or a list of columns, whose values get a line each.
+        theory: A function of columns, such as ``lambda nodes: 4 * nodes``. It is called once per point, and drawn as a
+            dashed line.
+        published: A mapping from values of ``x`` (or, with ``by``, also ``(x, by)`` pairs) to published values, which
+            are drawn as crosses.
+        kind: ``"mean"`` draws the mean over all runs with its 95 % confidence interval, which is the Wilson interval
+            for proportions (unitless values from 0 to 1), and Student's t interval otherwise. ``"bar"`` draws the same
+            as bars. ``"distribution"`` draws every run as a dot, and the median. ``"box"`` draws the quartiles, and
+            ``"cdf"`` the cumulative distribution of column ``x``.
+        percentile: A percentile such as 99 to draw instead of the mean, or a list of them.
+        width: ``"page"``, or ``"column"`` for a plot that is 3.33 inches wide with small fonts, for a two-column paper.
+        ax: Existing axes to draw into. A further plot on the same axes shares the x axis, sizes, legend and caption of
+            the earlier ones, and takes the next colours.
+        label: The name of this plot in the legend.
+        along: For a measured ``x``, the setting whose values give one point each, with intervals in both directions.
+            The default is the swept setting with the most values, if ``x`` is a fraction that differs between seeds.
+        log: The logarithmic axes, ``"x"``, ``"y"`` or ``"xy"``. The caption counts points at or below 0.
 
-    Returns the matplotlib axes, which are ``ax`` if that is given. Axes created here also have ``save("figure.pdf")``
-    and a suggested ``caption``. A further plot on the same axes continues the earlier ones: it shares their x axis,
-    sizes, legend and caption, and takes the next colours. ``label`` names a plot in the legend.
+    Returns:
+        The matplotlib axes. Axes that are created here also have ``save("figure.pdf")`` and a suggested ``caption``.
 
-    Runs that failed or have no value are omitted, and the caption counts them. Raises :class:`BadRequest`, which lists
-    the table's columns, if a named column does not exist.
+    Raises:
+        BadRequest: An argument is invalid, or no row has a value. For an unknown column, the message lists the existing
+            ones.
     """
     value = _check(kind, width, x, y)
     if log not in ("", "x", "y", "xy"):

@@ -81,34 +81,50 @@ def sweep(
     allow_failures: bool = False,
     **settings: Any,
 ) -> pd.DataFrame:
-    """Call ``function(seed=..., **settings)`` for every combination of settings and seeds, and return a DataFrame::
+    """Call ``function(seed=..., **settings)`` for every combination of settings and seeds, and return a DataFrame.
 
-        table = gs.sweep(measure, nodes=[3, 5, 7], loss=[0.0, 0.1], seeds=20)
-
-    Each call produces one row, from a fresh copy of the function and its variables. The function may be ``async``. It
-    returns one JSON-serializable value (the column ``value``) or named ones (a column each): a dictionary, named tuple,
-    dataclass, Series or DataFrame. A value may be a list of many measurements from the run, which
-    ``gs.plot`` and ``gs.compare`` treat as its samples. A setting given as a list, tuple, range or array is varied; any
-    other value is constant. To pass a list as a constant, write ``[[1, 2]]``.
-
-    - ``seeds``: the number of seeds, counting from 1, or the seeds themselves. A row's seed is also the default of
-      ``gs.simulate`` and the other engines within that row.
-    - ``file``: a file that stores every finished row, so that a repeated call runs only the missing and outdated ones.
-      ``table.attrs["reused"]`` counts the others, and ``table.attrs["recomputed"]`` the outdated ones by reason.
-    - ``inputs``: further files and folders whose change makes stored rows outdated. It is needed only if compiled code
-      opens a path that the function computes. If the function has a parameter of this name, it is a setting instead.
-    - ``jobs``: the number of processes, by default one per CPU.
-    - ``client``: a ``dask.distributed.Client`` whose workers run the calls instead.
-    - ``timeout_s``: the time limit for one row.
-    - ``progress``: whether to show a progress bar, by default only in a notebook or a terminal.
-
-    A call that fails produces a row with its ``error``, and ``gs.rerun(function, row)`` repeats it in this process. A
-    call also fails if an error in a user-defined class stops a node of its clusters. ``allow_failures=True`` keeps the
-    results of such calls, and describes the failures in the column ``node_failures``.
+    Each call produces one row, from a fresh copy of the function and its variables. A call that fails produces a row
+    with its ``error``, and ``gs.rerun(function, row)`` repeats it in this process. A call also fails if an error in a
+    user-defined class stops a node of its clusters.
 
     An interrupt (Ctrl-C, or a notebook's stop button) stops the sweep and returns the finished rows with an extra
-    column ``interrupted``. A script then exits with status 130, at its next sweep or at its end. Raises
-    :class:`BadRequest` or :class:`ConfigError` for invalid arguments.
+    column ``interrupted``. A script then exits with status 130, at its next sweep or at its end.
+
+    Example::
+
+        async def measure(seed, nodes):
+            async with gs.simulate(gs.algorithms.ABD, nodes, seed=seed) as cluster:
+                await cluster.ask("n1", "write", "x", 5)
+                return {"messages": (await cluster.totals())["sent"]}
+
+        table = gs.sweep(measure, nodes=[3, 5], seeds=2)
+        gs.plot(table, x="nodes", y="messages")
+
+    Args:
+        function: The experiment, which may be ``async``. It returns one JSON-serializable value (the column ``value``)
+            or named ones (a column each) in a dictionary, named tuple, dataclass, Series or DataFrame. A value may be a
+            list of many measurements from the run, which ``gs.plot`` and ``gs.compare`` treat as its samples.
+        **settings: The function's arguments. A list, tuple, range or array is varied, and any other value is constant.
+            To pass a list as a constant, write ``[[1, 2]]``. Unless the function has a parameter of that name,
+            ``inputs`` instead lists further files and folders whose change makes stored rows outdated. It is needed
+            only if compiled code opens a path that the function computes.
+        seeds: The number of seeds, counting from 1, or the seeds themselves. A row's seed is also the default of
+            ``gs.simulate`` and the other engines within that row.
+        file: A file that stores every finished row, so that a repeated call runs only the missing and outdated ones.
+            ``table.attrs["reused"]`` counts the others, and ``table.attrs["recomputed"]`` the outdated ones by reason.
+        jobs: The number of processes, by default one per CPU.
+        client: A ``dask.distributed.Client`` whose workers run the calls instead.
+        timeout_s: The time limit for one row.
+        progress: Whether to show a progress bar, by default only in a notebook or a terminal.
+        allow_failures: If true, a call in which a node has failed keeps its result, and the column ``node_failures``
+            describes the failures.
+
+    Returns:
+        A table with a row for each call, and columns for the settings, the seed and the results.
+
+    Raises:
+        ConfigError: The function does not take the settings, or ``seeds`` or ``jobs`` is invalid.
+        BadRequest: Another argument is invalid.
     """
     exit_if_interrupted()
     pandas = _pandas()
@@ -270,13 +286,20 @@ def _without_values(lost: LostJob) -> Outcome:
 def rerun(function: Callable[..., Any], row: Any, **settings: Any) -> Any:
     """Repeat the call of one sweep row in this process, and return its result or raise its exception.
 
-    ``row`` is the row (``table.loc[3]``) or its ``token`` column, a string that identifies the call. ``settings``
-    supplies the values that the token holds only by name: classes and functions, and in another process also objects
-    such as graphs. As in the sweep, a copy of the function and its variables is called; imported modules are not
-    copied. For an ``async`` function, await the result where an event loop is running, as in a notebook.
+    As in the sweep, a copy of the function and its variables is called; imported modules are not copied. A warning says
+    if the function has changed since the row was computed.
 
-    Raises :class:`BadRequest` if a setting is missing or the token is invalid. Warns if the function has changed since
-    the row was computed.
+    Args:
+        function: The function of the sweep.
+        row: The row, such as ``table.loc[3]``, or its column ``token``, a string that identifies the call.
+        **settings: The values that the token holds only by name. These are classes and functions, and in another
+            process also objects such as graphs.
+
+    Returns:
+        The function's result. For an ``async`` function, await it where an event loop is running, as in a notebook.
+
+    Raises:
+        BadRequest: A setting is missing, or the token is invalid.
     """
     name, labels, seed, source, encodings = _read_token(str(row if isinstance(row, str) else row["token"]))
     decoded = {key: decode(key, labels.get(key), how) for key, how in encodings.items() if key not in settings}

@@ -144,7 +144,14 @@ class TurningPoint:
     __repr__ = __str__
 
     def space_time(self, **options: Any) -> Any:
-        """Draw the counterexample as a space-time diagram in which this step is marked."""
+        """Draw the counterexample as a space-time diagram in which this step is marked.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+        """
         if self.picture is None:
             raise BadRequest(
                 "this counterexample was not replayed, so it has no diagram; use the result's space_time()"

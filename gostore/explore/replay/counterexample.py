@@ -104,7 +104,11 @@ class CounterexampleReplay(ReplayResult):
     def at(self, step: int) -> CounterexampleReplay:
         """Replay the same counterexample again, and return the replay paused after ``step`` steps.
 
-        Raises :class:`BadRequest` if it has fewer.
+        Args:
+            step: The number of steps to replay, from 0.
+
+        Raises:
+            BadRequest: The run has fewer steps.
         """
         if type(step) is not int or not 0 <= step <= len(self.token.steps):
             raise BadRequest(f"at({step!r}): this token has the steps 1 to {len(self.token.steps):,}")
@@ -121,8 +125,12 @@ class CounterexampleReplay(ReplayResult):
     def turning_point(self, *, max_states: int = STATES_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the counterexample after which every interleaving violates the property.
 
-        After ``max_states`` states or ``limit_s`` seconds, the analysis falls back to sampling interleavings. Raises
-        :class:`BadRequest` if there is no violation.
+        Args:
+            max_states: The number of states after which the analysis falls back to sampling random interleavings.
+            limit_s: The time after which it does the same.
+
+        Raises:
+            BadRequest: There is no violation.
         """
         if not self._is_failure:
             raise BadRequest("these steps have no violation, so they have no turning point (the step that causes one)")
@@ -135,7 +143,11 @@ class CounterexampleReplay(ReplayResult):
         return self._turning
 
     def event_of(self, step: int) -> Event | None:
-        """Return the first event of the step with the number ``step`` (from 1), or None if it produced no event."""
+        """Return the first event of a step, or None if it produced no event.
+
+        Args:
+            step: The number of the step, from 1.
+        """
         began = [*self._director.began, math.inf][step - 1 : step + 1]
         if not step or len(began) < 2:
             return None
@@ -149,7 +161,11 @@ class CounterexampleReplay(ReplayResult):
     def space_time(self, **options: Any) -> Any:
         """Draw the run as a space-time diagram that marks the step after which the violation was unavoidable.
 
-        ``options`` are passed to :func:`gostore.viz.space_time`.
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
         """
         shown: dict[str, Any] = {"title": self.violation or (self.token.what if self._is_failure else "")} | options
         stall = self._director.judge.stall
@@ -170,7 +186,8 @@ class CounterexampleReplay(ReplayResult):
     def film(self, **encodings: Any) -> Any:
         """Return a player that shows the steps on the nodes, with captions. Its ``save`` writes a page or a GIF.
 
-        ``encodings`` are those of ``cluster.view()``, such as ``color``.
+        Args:
+            **encodings: What the film shows of each node, as for ``cluster.view``, such as ``color`` and ``label``.
         """
         return load_view("play_counterexample", "film")(self, **encodings)
 

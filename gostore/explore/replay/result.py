@@ -61,21 +61,44 @@ class ReplayResult(Verdict, ABC):
 
     @abstractmethod
     def at(self, step: int, /) -> Any:
-        """Replay the run again, and pause after ``step`` steps. The result's ``cluster`` is the paused cluster."""
+        """Replay the run again, and pause after ``step`` steps. The result's ``cluster`` is the paused cluster.
+
+        Args:
+            step: The number of steps to replay, from 0.
+        """
 
     @abstractmethod
     def space_time(self, **options: Any) -> Any:
-        """Draw the run as a space-time diagram. ``options`` are passed to :func:`gostore.viz.space_time`."""
+        """Draw the run as a space-time diagram.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+        """
 
     def diagram(self, **options: Any) -> Any:
-        """Draw the same diagram as :meth:`space_time`."""
+        """Draw the same diagram as :meth:`space_time`.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+        """
         return self.space_time(**options)
 
     @abstractmethod
     def turning_point(self, *, max_states: int = ..., limit_s: float = ...) -> TurningPoint:
         """Return the step after which every interleaving violates the property.
 
-        Raises :class:`BadRequest` if there is no violation, or if the analysis does not apply to this run.
+        Args:
+            max_states: The number of states after which the analysis falls back to sampling random interleavings.
+            limit_s: The time after which it does the same.
+
+        Raises:
+            BadRequest: There is no violation, or the analysis does not apply to this run.
         """
 
     @property

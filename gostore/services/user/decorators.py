@@ -27,7 +27,17 @@ _REMOTE: Final = "__gostore_user_remote__"
 
 
 def service(name: str) -> Callable[[C], C]:
-    """Return a class decorator that declares a service, which can run on every node of a cluster::
+    """Return a class decorator that declares a service, which can run on every node of a cluster.
+
+    The class's ``__init__`` receives ``node``, which gives access to files, objects and the other nodes.
+
+    Args:
+        name: The name by which callers address the service. It is an ASCII identifier.
+
+    Raises:
+        TypeError: The name is invalid.
+
+    Example::
 
         @gs.service("counter")
         class Counter:
@@ -39,11 +49,8 @@ def service(name: str) -> Callable[[C], C]:
                 self.total += amount
                 return self.total
 
-        cluster = await gs.launch(5, services=[Counter])
-        await cluster.call("n1", "counter", "add", 3)
-
-    ``node`` gives access to files, objects and the other nodes. Callers address the service by ``name``. Raises
-    ``TypeError`` for an invalid name.
+        async with gs.simulate(3, services=[Counter]) as cluster:
+            assert await cluster.call("n1", "counter", "add", 3) == 3
     """
     if not isinstance(name, str) or not name.isascii() or not name.isidentifier():
         raise TypeError(f'service({name!r}): expected a name, as in @gs.service("counter")')
@@ -58,7 +65,14 @@ def service(name: str) -> Callable[[C], C]:
 def remote(function: F) -> F:
     """Mark a method of a service as callable by other nodes and by clients. Use it as a decorator.
 
-    Raises ``TypeError`` if the method is not ``async def``.
+    Args:
+        function: The method. ``gs.service`` has an example.
+
+    Returns:
+        The same method.
+
+    Raises:
+        TypeError: The method is not ``async def``.
     """
     if not inspect.iscoroutinefunction(function):
         raise TypeError(f"{getattr(function, '__name__', function)!s}: a remote function must be `async def`")

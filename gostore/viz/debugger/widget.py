@@ -112,7 +112,11 @@ class DebuggerWidget(FallbackWidget):
         )  # fmt: skip
 
     def save(self, path: str | Path) -> Path:
-        """Write the debugger to an ``.html`` file, or its static diagram to a ``.pdf``, ``.svg`` or ``.png`` file."""
+        """Write the diagram or its debugger to a file, and return the path.
+
+        Args:
+            path: A ``.pdf``, ``.svg`` or ``.png`` file gets the static diagram, and an ``.html`` file the debugger.
+        """
         path = Path(path)
         if path.suffix.lower() != ".html":
             return self.space_time().save(path)

@@ -35,9 +35,14 @@ class PictureView(FallbackWidget):
         return Shot(Frame(Position(0.0), self.picture, self.ring), 0.0)
 
     def save(self, path: str | Path) -> Path:
-        """Write the widget's current image to a ``.pdf``, ``.svg`` or ``.png`` file.
+        """Write the widget's current image to a file, and return its path.
 
-        Raises ``ValueError`` for another file type, and ``OSError``.
+        Args:
+            path: A ``.pdf``, ``.svg`` or ``.png`` file.
+
+        Raises:
+            ValueError: The file has another type.
+            OSError: The file cannot be written.
         """
         return save(self.svg(), path)
 

@@ -26,6 +26,8 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from gostore.core.errors import NotSupported
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
+from gostore.core.view_arguments import UPDATE_S as UPDATE_S  # noqa: PLC0414 - the widgets import it from here
+from gostore.core.view_arguments import Show
 from gostore.sim.rerun import Rerun
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens
@@ -47,13 +49,10 @@ from gostore.viz.live.run_navigator import RunNavigator
 from gostore.viz.live.service_watch import watch_of
 from gostore.viz.live.simulation_clock import AUTO, SimulationClock
 from gostore.viz.live.steering import OPEN_VIEWS
-from gostore.viz.protocol_state.encodings import Show
 
 if TYPE_CHECKING:
     from gostore.viz.live.cluster_interface import ViewSource
 
-UPDATE_S: Final = 0.1
-"""Seconds between two updates to the front end while the cluster is active."""
 QUIET_UPDATE_S: Final = 1.0
 """Seconds between two updates to the front end while the only traffic is failure detection."""
 SNAPSHOT_S: Final = 1.0
@@ -230,6 +229,9 @@ class LiveViewController(Following, Filming):
         """Mark a key's position on the live view's token ring and highlight its replicas.
 
         Errors from the cluster propagate.
+
+        Args:
+            key: Any key. No object needs to have it.
         """
         self._track_location(lambda: key_mark(key, self._source.locate_sync(key)))
 
@@ -237,6 +239,9 @@ class LiveViewController(Following, Filming):
         """Mark where a file is stored on the live view's token ring, and highlight its replicas.
 
         Errors from the cluster propagate.
+
+        Args:
+            path: The file's path in the cluster.
         """
         self._track_location(lambda: file_mark(path, self._source.locate_file_sync(path)))
 
@@ -249,8 +254,13 @@ class LiveViewController(Following, Filming):
     def play(self, speed: float | str | None = None) -> None:
         """Let a simulated cluster's time pass while the view is on screen and no cell runs.
 
-        ``speed``: virtual seconds per real second, up to 100. For a protocol, ``"auto"`` slows down while messages are
-        in flight. Raises :class:`BadRequest` for an invalid speed, and :class:`NotSupported` for a real cluster.
+        Args:
+            speed: Virtual seconds per real second, up to 100. For a protocol, ``"auto"`` slows down while messages are
+                in flight.
+
+        Raises:
+            BadRequest: The speed is invalid.
+            NotSupported: The cluster consists of real processes.
         """
         self._simulation_clock().play(speed)
         self._draw()
@@ -261,9 +271,14 @@ class LiveViewController(Following, Filming):
         self._show_now()
 
     def step(self, seconds: float | None = None) -> None:
-        """Pause a simulated cluster and advance it by ``seconds``; by default by 0.1 s times the speed.
+        """Pause a simulated cluster, and advance its time.
 
-        Raises :class:`BadRequest` for an invalid time, and :class:`NotSupported` for a real cluster.
+        Args:
+            seconds: The virtual time to advance; by default 0.1 s times the speed.
+
+        Raises:
+            BadRequest: The time is invalid.
+            NotSupported: The cluster consists of real processes.
         """
         clock = self._simulation_clock()
         try:

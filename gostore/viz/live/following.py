@@ -35,8 +35,14 @@ class Following:
     def follow_write(self, target: str = SAMPLE_PATH, *value: Any, **options: Any) -> FollowedWrite:
         """Perform one write, play its hops in slow motion, and return them.
 
-        The arguments and errors are those of ``cluster.follow_write``. Raises :class:`NotSupported` unless the cluster
-        runs the store.
+        Args:
+            target: The path of a file, starting with ``/``, or a key.
+            *value: The content or value to write. Without one, no existing data changes.
+            **options: ``container``, ``via`` and ``timeout_s``, as for ``cluster.follow_write``.
+
+        Raises:
+            BadRequest: An argument is invalid.
+            NotSupported: The cluster does not run the store.
         """
         write: FollowedWrite = self._store_method("follow_write_sync")(target, *value, **options)
         self._rumour = None
@@ -46,8 +52,14 @@ class Following:
     def follow_rumour(self, node: str | None = None, state: str | None = None, *, epoch: int | None = None) -> Rumour:
         """Play in slow motion how a membership change has spread, and return it. By default this is the latest change.
 
-        The arguments and errors are those of ``cluster.follow_rumour``. Raises :class:`NotSupported` unless the cluster
-        runs the store.
+        Args:
+            node: The node whose membership has changed.
+            state: Its new state, such as ``"offline"`` or ``"online"``.
+            epoch: The epoch of the membership view with the change.
+
+        Raises:
+            NotFound: The cluster's events have no such change.
+            NotSupported: The cluster does not run the store.
         """
         rumour: Rumour = self._store_method("follow_rumour")(node, state, epoch=epoch)
         self._show_rumour(rumour, next(_ids))

@@ -24,6 +24,7 @@ from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.plural import plural
+from gostore.core.view_arguments import Show
 from gostore.faults.link_rules import LinkRule
 from gostore.protocol.request_discovery import find_request_kinds
 from gostore.protocol.rounds import ROUND_TIMER
@@ -39,7 +40,7 @@ from gostore.viz.cluster.fault_labels import weight_text
 from gostore.viz.cluster.partitions import running_nodes
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.protocol_state.attribute_choice import matches
-from gostore.viz.protocol_state.encodings import LAYOUTS, SELECTORS_MAX, Encodings, Show, property_names
+from gostore.viz.protocol_state.encodings import LAYOUTS, SELECTORS_MAX, Encodings, property_names
 from gostore.viz.protocol_state.network_sides import partition_of
 from gostore.viz.protocol_state.state_picture import Change, StatePicture
 from gostore.viz.protocol_state.step_narrator import Expiry, StepNarrator, describe_step

@@ -34,9 +34,9 @@ from gostore.viz.static_image import can_be_replaced, image, live
 if TYPE_CHECKING:
     import networkx as nx
 
+    from gostore.core.view_arguments import Encoding, Show
     from gostore.protocol.layer_views import Hide
     from gostore.viz.live.cluster_interface import ViewSource
-    from gostore.viz.protocol_state.encodings import Encoding, Show
 
 
 __all__ = ["ClusterView", "GraphView", "PictureView"]
@@ -47,25 +47,32 @@ NOT_LIVE: Final = "<p><i>Not live: this is a saved picture. Run the cell for the
 class ClusterView(PictureView, LiveViewController):
     """The notebook widget that shows a cluster live: ``cluster.view()``.
 
-    ``source`` is a cluster, or any object that implements :class:`gostore.viz.live.cluster_interface.ViewSource`. The
-    view stops updating when the cluster stops or :meth:`close` is called. Errors from the first call of
-    ``source.snapshot_sync()`` propagate.
+    For a protocol, ``color``, ``label``, ``edges``, ``log``, ``chart`` and ``layout`` each select a value of every
+    node. Pass the name of an attribute, a property or a node attribute of the graph, or a function of the node's
+    object. ``{"name": function}`` names a function, and False draws nothing. The view stops updating when the cluster
+    stops or :meth:`close` is called.
 
-    For a protocol, each of these takes the name of an attribute, a property or a node attribute of the graph, or a
-    function of a node's object. ``{"name": function}`` names a function, and False draws nothing.
+    Args:
+        source: A cluster, or any object that implements :class:`gostore.viz.live.cluster_interface.ViewSource`. Errors
+            from the first call of its ``snapshot_sync()`` propagate.
+        color: The value that colours each node. Numbers get a colour scale, and other values a colour each.
+        label: The value that is written beside each node, or a list of up to eight.
+        edges: A value that names or contains other nodes, such as ``"parent"``, to which arrows are drawn; or a list of
+            up to three.
+        log: A list, or a dictionary with integer keys, that is drawn aligned with those of the other nodes; or two of
+            them.
+        chart: A number that is plotted over time. The default is the number of the colour scale.
+        layout: The positions of the nodes. It is ``"ring"``, ``"grid"``, ``"spring"``, ``"tree"`` (of the arrows), a
+            layout function of networkx, or its result. A value of the nodes orders them on a ring, or places them if it
+            is a pair of numbers.
+        show: The attributes from which the view chooses whatever you do not specify; by default all. It is a list of
+            names, or a function of a node's object that returns a dictionary of values or a role.
+        hide: The class of a layer whose messages, timers and attributes are left out, or a list of such classes.
+        dock: If true, the view appears beside the notebook instead of below the cell.
+        update_s: The time between two updates of the drawing.
 
-    - ``color``: numbers get a colour scale, and other values a colour each.
-    - ``label``: the text beside a node; also a list of up to eight.
-    - ``edges``: arrows to the nodes that a value names or contains; also a list of up to three.
-    - ``log``: a list, or a dictionary with integer keys, aligned with those of the other nodes; also two.
-    - ``chart``: a number over time. By default it is that of the colour scale.
-    - ``layout``: a ring in the order of the value, or its position if it is a pair of numbers. It can also be
-      ``"ring"``, ``"grid"``, ``"spring"``, ``"tree"`` (of the arrows), a layout function of networkx, or its result.
-
-    What is not given is chosen automatically from ``show``: all attributes, a list of their names, or a function that
-    returns a dictionary of values or a role. :class:`BadRequest` is raised for an argument that fits no node.
-    ``hide`` is the class of a layer whose messages, timers and attributes are left out, or a list of such classes.
-    With ``dock``, the view appears beside the notebook; see :meth:`dock`.
+    Raises:
+        BadRequest: An argument fits no node.
     """
 
     walkthrough = traitlets.Dict().tag(sync=True)
@@ -205,8 +212,20 @@ class ClusterView(PictureView, LiveViewController):
 class GraphView(PictureView):
     """A view of any networkx graph, drawn like a cluster. Assign :attr:`graph` to draw another or a changed graph.
 
-    ``layout``: ``auto``, ``ring``, ``spring`` or ``tree``. For the attributes that are drawn, see
-    :func:`gostore.viz.cluster.view_model.graph_picture`. Raises ``ValueError`` for an unknown layout.
+    Args:
+        graph: The networkx graph. :func:`gostore.viz.cluster.view_model.graph_picture` lists the attributes that are
+            drawn.
+        layout: ``"auto"``, ``"ring"``, ``"spring"`` or ``"tree"``.
+        title: The title of the picture.
+
+    Raises:
+        ValueError: The layout is unknown.
+
+    Example::
+
+        import networkx as nx
+
+        gs.GraphView(nx.balanced_tree(2, 3), layout="tree")
     """
 
     def __init__(self, graph: nx.Graph, *, layout: str = "auto", title: str = "") -> None:
@@ -232,9 +251,15 @@ class GraphView(PictureView):
         self._keep()
 
     def pulse(self, start: Any, end: Any, kind: str = "call") -> None:
-        """Animate a message along an edge: ``call`` (dot), ``copy`` (square), ``gossip`` (diamond) or ``drop`` (cross).
+        """Animate a message along an edge.
 
-        Raises ``ValueError`` for another kind or an unknown node.
+        Args:
+            start: The node that sends the message.
+            end: The node that receives it.
+            kind: ``"call"`` draws a dot, ``"copy"`` a square, ``"gossip"`` a diamond and ``"drop"`` a cross.
+
+        Raises:
+            ValueError: The kind or a node is unknown.
         """
         if kind not in ("call", "copy", "gossip", "drop"):
             raise ValueError(f"kind must be one of call, copy, gossip, drop, got {kind!r}")

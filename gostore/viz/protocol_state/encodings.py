@@ -6,21 +6,14 @@ outline of each node, so the drawing code sees no difference between an attribut
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Container, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest
+from gostore.core.view_arguments import Selector, Show
 from gostore.protocol.layer_views import NOTHING_HIDDEN, HiddenLayers
 from gostore.protocol.state_outline import Field, Outline, fields_in, selected_field, without_layers
-
-Selector = str | Callable[[Any], Any]
-Encoding = Selector | Sequence[Selector] | Mapping[str, Selector] | bool | None
-"""An attribute's name or a function of a node's object; a list of them; or a dictionary that names them. None is the
-automatic choice, and False draws nothing.
-"""
-Show = Sequence[str] | Callable[[Any], Any] | None
-"""The attributes from which the automatic choice is made, or a function that returns them as a dictionary."""
 
 SELECTORS_MAX: Final = {"color": 1, "label": 8, "edges": 3, "log": 2, "chart": 1, "layout": 1}
 """The channels, and how many values each can show."""

@@ -136,7 +136,11 @@ class SpaceTime:
         return svg_of(self)
 
     def save(self, path: str | Path) -> Path:
-        """Write the diagram to a ``.pdf``, ``.svg`` or ``.png`` file, or the whole run's debugger to ``.html``."""
+        """Write the diagram or its debugger to a file, and return the path.
+
+        Args:
+            path: A ``.pdf``, ``.svg`` or ``.png`` file gets the static diagram, and an ``.html`` file the debugger.
+        """
         if Path(path).suffix.lower() == ".html":
             return Path(self.debugger().save(path))
         from gostore.viz.saving import save

@@ -1,0 +1,146 @@
+"""Shift-Tab explains every parameter of the public API, and the examples in the docstrings run."""
+
+import ast
+import asyncio
+import dataclasses
+import inspect
+import pydoc
+import re
+import textwrap
+
+import pytest
+
+import gostore as gs
+from docs.shared_parameters import outdated_sources, with_descriptions
+from gostore.protocol.callback_names import NETWORK_CALLBACKS
+from gostore.usercode.protocol_code import CALLBACKS
+from tests.test_api_reference import ENTRIES, ROOT, resolve
+
+WITHOUT_SECTIONS = ("gostore.lab.", "gostore.experiments.lessons.", "gostore.services.user.node_api.")
+"""The classes in these modules describe the parameters of their methods in prose."""
+
+PROSE_CLASSES = {"Step", "EventInvariant", "InvariantMonitor", "JournalResult", "Rumour", "Situations"}
+"""So do these helper classes."""
+
+
+def listed_methods(cls, options):
+    """Return the names of the methods that the entry of a class in the API reference shows."""
+    members = re.search(r":members:(.*)", options)
+    if members is None:
+        return []
+    names = re.findall(r"\w+", members[1]) or [name for name in vars(cls) if not name.startswith("_")]
+    excluded = re.findall(r"\w+", " ".join(re.findall(r":exclude-members: (.*)", options)))
+    shown = [name for name in names if name not in excluded and not name.endswith("_sync")]
+    return [name for name in shown if inspect.isfunction(getattr(cls, name, None))]
+
+
+def public_callables():
+    """Return the functions and classes of ``gs``, and the methods in the API reference, by name."""
+    found = {f"gs.{name}": resolve(f"gostore.{name}") for name in gs.__all__}
+    for name in ("algorithms", "Me", "Request"):  # a module, and two classes that only a node creates
+        del found[f"gs.{name}"]
+    for kind, name, options in ENTRIES:
+        if kind == "class" and not name.startswith(WITHOUT_SECTIONS) and resolve(name).__name__ not in PROSE_CLASSES:
+            cls = resolve(name)
+            found |= {f"{cls.__name__}.{method}": getattr(cls, method) for method in listed_methods(cls, options)}
+    return found
+
+
+def mismatches(function):
+    """Return the parameters without an entry under ``Args:``, and the entries without a parameter."""
+    section = re.search(r"^Args:\n((?: .*\n?)*)", inspect.getdoc(function) or "", re.M)
+    entries = re.findall(r"^    \**(\w+): \S", section[1], re.M) if section else []
+    parameters = set(inspect.signature(function).parameters) - {"self"}
+    return sorted(parameters.symmetric_difference(entries))
+
+
+def example_of(function):
+    block = re.search(r"^Example::\n\n((?: .*\n?|\n)*)", inspect.getdoc(function) or "", re.M)
+    return textwrap.dedent(block[1]) if block else ""
+
+
+CALLABLES = public_callables()
+
+FRAGMENTS = {"GraphCluster.set_graph"}
+"""These examples continue a program that they do not show."""
+
+EXAMPLES = [name for name, function in CALLABLES.items() if example_of(function) and name not in FRAGMENTS]
+
+
+def test_every_public_parameter_has_an_entry():
+    assert {"gs.explore", "Cluster.view", "Me.send", "FsHandle.write", "DbHandle.set"} <= CALLABLES.keys()
+    assert {name: wrong for name, function in CALLABLES.items() if (wrong := mismatches(function))} == {}
+
+
+def test_no_description_of_a_result_is_taken_for_a_type():
+    """The website reads the text before a colon in the first line under ``Returns:`` as the type."""
+    texts = {name: re.sub(r"``.*?``|:\w+:`.*?`", "", inspect.getdoc(one) or "") for name, one in CALLABLES.items()}
+    assert [name for name, text in texts.items() if re.search(r"^Returns:\n.*:", text, re.M)] == []
+
+
+def test_a_missing_and_a_stale_entry_are_found():
+    def function(described, forgotten):
+        """Do nothing.
+
+        Args:
+            described: A parameter. The word
+                forgotten: is only a part of this entry.
+            removed: An earlier parameter.
+        """
+
+    assert mismatches(function) == ["forgotten", "removed"]
+
+
+def test_shared_parameters_have_their_shared_description():
+    assert list(outdated_sources()) == [], "edit docs/shared_parameters.toml, and run python docs/generate.py"
+
+
+def test_a_shared_description_replaces_only_its_entry():
+    source = 'def f(a, b):\n    """Do.\n\n    Args:\n        a: Old\n            text.\n        b: Own.\n    """\n'
+    assert with_descriptions(source, "f", {"a": "New."}) == source.replace("Old\n            text.", "New.")
+
+
+@pytest.mark.parametrize("name", ["gs.explore", "gs.play"])
+def test_an_engine_takes_every_field_of_a_specification(name):
+    fields = {field.name for field in dataclasses.fields(gs.Specification)}
+    assert fields - set(inspect.signature(CALLABLES[name]).parameters) == set()
+
+
+@pytest.mark.parametrize("name", ["Cluster.view", "Client.view"])
+def test_view_has_the_options_and_defaults_of_the_widget(name):
+    def options(function):
+        return list(inspect.signature(function).parameters.values())[1:]
+
+    assert options(CALLABLES[name]) == options(gs.ClusterView.__init__)[1:]
+
+
+@pytest.mark.parametrize("name", ["launch", "explore", "check", "play", "replay", "lab"])
+def test_help_on_a_callable_package_begins_with_the_function(name):
+    beginning = "\n".join(pydoc.render_doc(getattr(gs, name), renderer=pydoc.plaintext).splitlines()[:8])
+    assert inspect.getdoc(CALLABLES[f"gs.{name}"]).splitlines()[0] in beginning
+    assert f"gs.{name}(" in beginning
+
+
+def test_the_reference_lists_every_name_and_callback():
+    index = (ROOT / "docs/reference/api.md").read_text("utf-8")
+    assert [name for name in gs.__all__ if f"`gs.{name}`" not in index] == []
+    protocols = (ROOT / "docs/reference/api-protocols.md").read_text("utf-8")
+    assert [name for name in (*CALLBACKS, *NETWORK_CALLBACKS) if f"| `{name}(" not in protocols] == []
+
+
+def test_the_main_entry_points_have_an_example():
+    assert {"gs.explore", "gs.simulate", "gs.launch", "gs.check", "gs.sweep", "Cluster.view"} <= set(EXAMPLES)
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_an_example_runs(name, tmp_path, monkeypatch):
+    """The example is a file, because nodes get the source of a class. It may use ``await``, as in a notebook."""
+    file = tmp_path / "example.py"
+    file.write_text(example_of(CALLABLES[name]), encoding="utf-8")
+    monkeypatch.chdir(tmp_path)
+    code = compile(file.read_text(encoding="utf-8"), str(file), "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+    namespace = {"__name__": "__main__", "__file__": str(file), "gs": gs}
+    if coroutine := eval(code, namespace):
+        asyncio.run(coroutine)
