@@ -16,11 +16,8 @@ from gostore.protocol.callback_names import NETWORK_CALLBACKS
 from gostore.usercode.protocol_code import CALLBACKS
 from tests.test_api_reference import ENTRIES, ROOT, resolve
 
-WITHOUT_SECTIONS = ("gostore.lab.", "gostore.experiments.lessons.", "gostore.services.user.node_api.")
-"""The classes in these modules describe the parameters of their methods in prose."""
-
-PROSE_CLASSES = {"Step", "EventInvariant", "InvariantMonitor", "JournalResult", "Rumour", "Situations"}
-"""So do these helper classes."""
+USED_BY_STUDENTS = ("gostore.lab.OpenLab", "gostore.lab.Grade", "gostore.lab.GradedCheck")
+"""The other classes of ``gostore.lab`` serve the authors of labs, and describe their parameters in prose."""
 
 
 def listed_methods(cls, options):
@@ -40,7 +37,7 @@ def public_callables():
     for name in ("algorithms", "Me", "Request"):  # a module, and two classes that only a node creates
         del found[f"gs.{name}"]
     for kind, name, options in ENTRIES:
-        if kind == "class" and not name.startswith(WITHOUT_SECTIONS) and resolve(name).__name__ not in PROSE_CLASSES:
+        if kind == "class" and (name in USED_BY_STUDENTS or not name.startswith("gostore.lab.")):
             cls = resolve(name)
             found |= {f"{cls.__name__}.{method}": getattr(cls, method) for method in listed_methods(cls, options)}
     return found

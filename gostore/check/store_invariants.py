@@ -82,7 +82,11 @@ class EventInvariant(Protocol):
     def kinds(self) -> tuple[str, ...]: ...
 
     def look(self, event: Event) -> str | None:
-        """Process an event of one of ``kinds``. Return a description of the violation, or None."""
+        """Process an event of one of ``kinds``. Return a description of the violation, or None.
+
+        Args:
+            event: The next event of the run.
+        """
         ...
 
 
@@ -135,7 +139,11 @@ class JournalResult(Verdict):
         return verdict_line(self.outcome, names, details[self.outcome])
 
     def space_time(self, **options: Any) -> Any:
-        """Raise :class:`BadRequest`, because a monitor keeps no events to draw."""
+        """Raise :class:`BadRequest`, because a monitor keeps no events to draw.
+
+        Args:
+            **options: Accepted as by the other results, and not used.
+        """
         raise BadRequest("this result keeps no events; call space_time() of the cluster or the journal")
 
     def text(self) -> str:
@@ -167,7 +175,11 @@ class InvariantMonitor:
                 self._wanting.setdefault(kind, []).append(invariant)
 
     def feed(self, event: Event) -> InvariantViolation | None:
-        """Pass an event to the invariants that need its kind. Return the first violation that it causes, or None."""
+        """Pass an event to the invariants that need its kind. Return the first violation that it causes, or None.
+
+        Args:
+            event: The next event of the run.
+        """
         self.events += 1
         if self._consecutive:
             self._count(event)
@@ -190,7 +202,11 @@ class InvariantMonitor:
         self._latest[event.node] = event.seq
 
     def gap(self, reason: str) -> None:
-        """Record that the invariant monitor has missed events, so it can no longer report that the invariants hold."""
+        """Record that the invariant monitor has missed events, so it can no longer report that the invariants hold.
+
+        Args:
+            reason: Why events are missing.
+        """
         if len(self._gaps) < GAPS_MAX:
             self._gaps[reason] = None
 

@@ -71,7 +71,11 @@ class Lesson:
     def told(self, operation: Operation) -> Event:
         """Return the event in which the client received the result of ``operation``.
 
-        Raises :class:`BadRequest` if the operation did not succeed.
+        Args:
+            operation: An operation of this run's history.
+
+        Raises:
+            BadRequest: The operation did not succeed.
         """
         at_s = operation.returned_s
         if operation.outcome is not Outcome.OK or at_s is None:
@@ -81,8 +85,13 @@ class Lesson:
     def diagram(self, operation: Operation | None = None, **options: Any) -> SpaceTime:
         """Return a space-time diagram of the events that led to the result of ``operation``.
 
-        The default is the reply that violated linearizability. If there is none, the diagram shows the end of the run.
-        ``options`` are passed to :func:`gostore.viz.space_time`.
+        Args:
+            operation: An operation of this run's history. The default is the reply that violated linearizability. If
+                there is none, the diagram shows the end of the run.
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
         """
         return space_time(self.journal, self.focus if operation is None else self.told(operation), **options)
 
@@ -93,8 +102,13 @@ class Lesson:
 
         :meth:`diagram` shows the messages.
 
-        ``other`` is a run with the same faults and another policy, which is shown next to this one. Raises
-        :class:`BadRequest` if this run is linearizable.
+        Args:
+            other: A run with the same faults and another policy, which is shown next to this one.
+            title: The title of this run.
+            other_title: The title of the other run.
+
+        Raises:
+            BadRequest: This run is linearizable.
         """
         if not self.guilty:
             raise BadRequest("this run is linearizable, so there is no violation to show; diagram() shows its messages")

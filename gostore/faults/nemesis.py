@@ -51,7 +51,11 @@ class Step:
     arguments: Arguments = field(default_factory=dict)
 
     def keeps_node_down(self, time_s: float) -> bool:
-        """Return whether this fault, which has begun by ``time_s``, still keeps its node from responding."""
+        """Return whether this fault, which has begun by ``time_s``, still keeps its node from responding.
+
+        Args:
+            time_s: A time of the schedule.
+        """
         return self.word == CRASH_STOP or (self.word in STOPPING and self.until_s > time_s)
 
     def __str__(self) -> str:

@@ -78,7 +78,17 @@ class GradedCheck(Verdict):
         return "\n".join([self.summary, *self.told[1:]])
 
     def space_time(self, **options: Any) -> Any:
-        """Return the space-time diagram of the check's run. Raises :class:`BadRequest` if there is none to draw."""
+        """Return the space-time diagram of the check's run.
+
+        Args:
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
+
+        Raises:
+            BadRequest: The run was not stored with this result.
+        """
         if self.draw is None:
             raise BadRequest(
                 "there is no diagram, because the run was not stored with this result; "

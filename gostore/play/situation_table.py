@@ -76,8 +76,13 @@ class Situations:
     def example(self, situation: str | int) -> Player:
         """Open an interactive game with a short execution in which ``situation``, such as a lost message, occurs.
 
-        ``situation`` is its text, or its position in ``counts``, counted from 1. See ``docs/protocols/play.md``. Raises
-        :class:`BadRequest`.
+        See ``docs/protocols/play.md``.
+
+        Args:
+            situation: The text of the situation, or its position in ``counts``, counted from 1.
+
+        Raises:
+            BadRequest: The situation is unknown, or no game can be opened for it.
         """
         names, situation = list(self.counts), current_situation(situation)
         if isinstance(situation, int) and not isinstance(situation, bool) and 1 <= situation <= len(names):

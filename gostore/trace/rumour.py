@@ -89,7 +89,11 @@ class Rumour:
         return tree
 
     def caption(self, arrival: Arrival) -> str:
-        """Describe one of the :attr:`arrivals` in a sentence."""
+        """Describe one of the :attr:`arrivals` in a sentence.
+
+        Args:
+            arrival: The arrival of the news at one node.
+        """
         if arrival is self.arrivals[0]:
             return f"{arrival.node}, the master, decides that {self.news}."
         return f"{arrival.node} learns it from {arrival.source or 'the log of the masters'}."

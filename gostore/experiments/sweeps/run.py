@@ -124,7 +124,7 @@ def sweep(
 
     Raises:
         ConfigError: The function does not take the settings, or ``seeds`` or ``jobs`` is invalid.
-        BadRequest: Another argument is invalid.
+        BadRequest: The sweep has too many rows, or a result has the name of another column.
     """
     exit_if_interrupted()
     pandas = _pandas()

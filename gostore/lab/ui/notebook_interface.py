@@ -143,9 +143,15 @@ class OpenLab:
     def grade(self, cls: Solution, seed: int = 1, seeds: int | None = None) -> NotebookGrade:
         """Run all checks, as ``gostore lab grade`` would. In a notebook, the result is a table of the failures.
 
-        ``cls`` is the class, or the name of a notebook or Python file that defines it. In Jupyter and VS Code, a
-        remark warns if the saved notebook may get another grade than the class in memory. Raises
-        :class:`~gostore.lab.errors.GraderError` if the grader itself fails.
+        In Jupyter and VS Code, a remark warns if the saved notebook may get another grade than the class in memory.
+
+        Args:
+            cls: Your class, or the name of a notebook or Python file that defines it.
+            seed: The seed of the run. A grade uses several seeds, which begin with this one.
+            seeds: The number of seeds; by default as many as the lab sets.
+
+        Raises:
+            GraderError: The grader itself has failed.
         """
         from gostore.lab.ui.grade_table import NotebookGrade
 
@@ -176,7 +182,11 @@ class OpenLab:
         )
 
     def watch(self, cls: type) -> GradeWatcher:
-        """Show the grade and a diagram of the first failure, and update them whenever a cell changes the class."""
+        """Show the grade and a diagram of the first failure, and update them whenever a cell changes the class.
+
+        Args:
+            cls: Your class, as a cell of this notebook defines it.
+        """
         from gostore.lab.ui.regrade_on_change import GradeWatcher
 
         return GradeWatcher(self, cls)
@@ -197,8 +207,15 @@ class OpenLab:
         """Return the space-time diagram of a check's run. If the check failed, it shows the events that led to that.
 
         A failure that the adversary has found is minimized first, so its values may differ from those in the grade.
-        ``options`` are passed to ``cluster.space_time``; for example, ``since_s`` and ``until_s`` select part of the
-        run.
+
+        Args:
+            cls: Your class, or the name of a notebook or Python file that defines it.
+            check: The name of the check.
+            seed: The seed of the run. A grade uses several seeds, which begin with this one.
+            **options: Options of the diagram. ``since_s``, ``until_s``, ``nodes`` and ``categories`` filter the events,
+                and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
+                ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
+                others.
         """
         from gostore.lab.ui.failure_diagram import draw_failure
         from gostore.lab.ui.play import take_over
@@ -234,11 +251,17 @@ class OpenLab:
     def play(self, cls: Solution, check: str | None = None, seed: int = 1) -> Any:
         """Open an interactive game in which you act as the network for your protocol class, choosing each next step.
 
-        An indicator shows whether the lab's safety property holds. With ``check``, the game starts from that check's
-        failure, reduced to as few steps as are needed. If the failure depends on more than the order of steps, such as
-        when a timer expires, the recorded run opens instead, and "Take over from here" starts the game at any step.
+        An indicator shows whether the lab's safety property holds.
 
-        Raises :class:`BadRequest` if the check simulates no cluster.
+        Args:
+            cls: Your class, or the name of a notebook or Python file that defines it.
+            check: The name of a check. The game then starts from that check's failure, reduced to as few steps as are
+                needed. If the failure depends on more than the order of steps, such as when a timer expires, the
+                recorded run opens instead, and "Take over from here" starts the game at any step.
+            seed: The seed of the run. A grade uses several seeds, which begin with this one.
+
+        Raises:
+            BadRequest: The check simulates no cluster.
         """
         from gostore.lab.ui.play import begin, open_run
 
@@ -250,9 +273,13 @@ class OpenLab:
     def break_it(self, node: int | None = None, schedule: Sequence[Any] | None = None) -> Any:
         """Play the "Break it" game: run your ``schedule`` of requests and faults to expose an injected bug.
 
-        ``node`` selects one of the lab's buggy classes, counted from 1. The result says whether the schedule exposed
-        its bug. Without ``schedule``, return the relevant part of that class's source. Without ``node``, return the
-        instructions.
+        Args:
+            node: The number of one of the lab's buggy classes, counted from 1.
+            schedule: The requests and faults to run against that class.
+
+        Returns:
+            Whether the schedule exposed the bug. Without ``schedule``, the result is the relevant part of the class's
+            source, and without ``node`` the instructions.
         """
         from gostore.lab.grading.break_it import game_of
 

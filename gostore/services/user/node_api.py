@@ -188,7 +188,11 @@ class ServiceNode:
         return self._membership.view.online
 
     def owners(self, key: str) -> tuple[str, ...]:
-        """Return the preference list of a key: its owner first, then the nodes that take over if the owner fails."""
+        """Return the preference list of a key: its owner first, then the nodes that take over if the owner fails.
+
+        Args:
+            key: Any key. No object needs to have it.
+        """
         return tuple(self._membership.view.resolve(key.encode()).owners)
 
     @property
@@ -201,7 +205,16 @@ class ServiceNode:
     async def call(
         self, to: str, function: str, *args: Any, service: str = "", timeout_s: float | None = None, **keywords: Any
     ) -> Any:
-        """Call a remote function of this service (or another one) on a member and return its value."""
+        """Call a remote function of this service (or another one) on a member and return its value.
+
+        Args:
+            to: The name of the member.
+            function: The name of the remote function.
+            *args: The function's positional arguments.
+            service: The name of another service; by default this one.
+            timeout_s: How long to wait for the reply.
+            **keywords: The function's keyword arguments.
+        """
         rpc = encode_call(function, args, keywords, self._classes)
         return await self._send(service or self._service, rpc, to, timeout_s)
 
@@ -222,15 +235,32 @@ class ServiceNode:
     ) -> Any:
         """Call a remote function of this service on the owner of ``key``, and return its value.
 
-        If the owner goes offline during the call, the next owner is tried, so the function may run twice. Raises the
-        function's own errors, and :class:`Unavailable` if no owner is left to try.
+        If the owner goes offline during the call, the next owner is tried, so the function may run twice. The
+        function's own errors propagate.
+
+        Args:
+            key: The key whose owner is called.
+            function: The name of the remote function.
+            *args: The function's positional arguments.
+            timeout_s: How long to wait for a reply.
+            **keywords: The function's keyword arguments.
+
+        Raises:
+            Unavailable: No owner is left to try.
         """
         request = partial(self._send, self._service, encode_call(function, args, keywords, self._classes))
         return await route_to_owner(self._directory, key, request, timeout_s, may_repeat=True)
 
     @forwards_keywords
     def cast(self, to: str, function: str, *args: Any, **keywords: Any) -> None:
-        """Call a remote function of this service on a member without waiting. The call may be lost silently."""
+        """Call a remote function of this service on a member without waiting. The call may be lost silently.
+
+        Args:
+            to: The name of the member.
+            function: The name of the remote function.
+            *args: The function's positional arguments.
+            **keywords: The function's keyword arguments.
+        """
         _note_effect()
         self._endpoint.cast(to, self._service, *encode_call(function, args, keywords, self._classes))
 
@@ -239,6 +269,9 @@ class ServiceNode:
 
         This raises an exception that ends the remote function. If ``to`` is this node, it returns and the function
         continues.
+
+        Args:
+            to: The name of the member.
         """
         if to != self.name:
             self._forward(Forward(to))
@@ -247,6 +280,12 @@ class ServiceNode:
         """Forward the current call to the owner of ``key``, or to the next one if that has failed.
 
         The function runs there from its beginning. On the owner itself, this returns normally.
+
+        Args:
+            key: The key whose owner gets the call.
+
+        Raises:
+            Unavailable: This node has not joined the cluster, so it knows no owner.
         """
         owners = self.owners(key)
         if not owners:
@@ -261,7 +300,11 @@ class ServiceNode:
         raise forward
 
     def start(self, coroutine: Coroutine[Any, Any, Any]) -> None:
-        """Run a coroutine in the background until it ends or the node stops. Its exception is a node failure."""
+        """Run a coroutine in the background until it ends or the node stops. Its exception is a node failure.
+
+        Args:
+            coroutine: A coroutine object, such as ``self.repair()``.
+        """
         _note_effect()
         self._life.spawn(coroutine)
 
@@ -273,7 +316,11 @@ class ServiceNode:
         return None if self._saved is None else unpack(self._saved, self._classes)
 
     async def save(self, value: Any) -> None:
-        """Store a value on this node's disk, replacing the previous one, and wait until it is durable."""
+        """Store a value on this node's disk, replacing the previous one, and wait until it is durable.
+
+        Args:
+            value: The value, of any type that can be sent.
+        """
         data = pack(value, self._classes)
         _note_effect()
         async with self._saving:
