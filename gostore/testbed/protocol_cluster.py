@@ -131,7 +131,9 @@ class Failure:
         return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{run}: {self.error}{where}"
 
 
-@hidden_members("classes", "late_nodes", "origin", "original_programs", "printed", "programs", "state_history")
+@hidden_members(
+    "classes", "late_nodes", "origin", "original_programs", "printed", "programs", "request_ids", "state_history"
+)
 @renamed_members(situations="coverage", apps="instances")
 class ProtocolCluster(GraphCluster):
     """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it for a class.
