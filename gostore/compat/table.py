@@ -997,8 +997,9 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.viz.graph:Drawn": "gostore.viz.cluster.networkx_graph:ClusterGraph",
     "gostore.viz.graph:standing": "gostore.viz.cluster.networkx_graph:order_around_ring",
     "gostore.viz.ink:dark": "gostore.viz.svg_colors:dark_style_sheet",
-    "gostore.viz.live.protocol_watch:Show": "gostore.viz.protocol_state.encodings:Show",
+    "gostore.viz.live.protocol_watch:Show": "gostore.core.view_arguments:Show",
     "gostore.viz.live:Live": "gostore.viz.live.controller:LiveViewController",
+    "gostore.viz.live:UPDATE_S": "gostore.core.view_arguments:UPDATE_S",
     "gostore.viz.moment:Moment": "gostore.viz.cluster.state:DisplayState",
     "gostore.viz.motion:in_turn": "gostore.viz.cluster.animation:animate_frames",
     "gostore.viz.motion:words_in": "gostore.viz.film.frames:frame_signature",
@@ -1132,6 +1133,7 @@ EXPORTS: Final[dict[str, str]] = {
     "gostore.viz.cluster.animation:frame_signature": "gostore.viz.film.frames:frame_signature",
     "gostore.viz.cluster.svg:text_at": "gostore.viz.cluster.svg_text:text_at",
     "gostore.viz.cluster.view_model:plural": "gostore.core.plural:plural",
+    "gostore.viz.live.controller:UPDATE_S": "gostore.core.view_arguments:UPDATE_S",
     "gostore.viz.live.journal_player:Recording": "gostore.viz.live.film_player:Recording",
 }
 """The same for names that a module imported and listed in ``__all__``."""

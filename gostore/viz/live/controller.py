@@ -26,7 +26,6 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from gostore.core.errors import NotSupported
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
-from gostore.core.view_arguments import UPDATE_S as UPDATE_S  # noqa: PLC0414 - the widgets import it from here
 from gostore.core.view_arguments import Show
 from gostore.sim.rerun import Rerun
 from gostore.testbed.protocol_cluster import ProtocolCluster

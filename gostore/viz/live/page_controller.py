@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from gostore.core.view_arguments import UPDATE_S
 from gostore.viz.live.cluster_interface import ViewSource
-from gostore.viz.live.controller import TRAITS, UPDATE_S, LiveViewController
+from gostore.viz.live.controller import TRAITS, LiveViewController
 
 
 class PageController(LiveViewController):

@@ -19,6 +19,7 @@ import traitlets
 
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
+from gostore.core.view_arguments import UPDATE_S
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.cluster.view_model import graph_picture, node_ids, ring_of
@@ -27,7 +28,7 @@ from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.frames import Frame
 from gostore.viz.film.picture_view import PictureView
 from gostore.viz.film.playback import Shot, stored_animation
-from gostore.viz.live.controller import UPDATE_S, LiveViewController
+from gostore.viz.live.controller import LiveViewController
 from gostore.viz.live.film_player import FilmPlayer
 from gostore.viz.static_image import can_be_replaced, image, live
 
