@@ -48,9 +48,7 @@ def watch(tools, page, source):
         tools.wait_for("arrows", lambda: page.find(".gs-arrow"))
         assert page.script(IN_SIGHT), source
     if "gs.predict" in source and "faults.partition" in source:
-        tools.wait_for(
-            "the answer to be hidden", lambda: tools.text(page, DOCK_STORY).startswith("Network partition. ")
-        )
+        tools.wait_for("the answer to be hidden", lambda: tools.text(page, DOCK_STORY).startswith("Network partition."))
     return calls
 
 

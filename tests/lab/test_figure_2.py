@@ -2,8 +2,8 @@
 
 Two rules have no test, because breaking one alone violates no guarantee. A vote for a candidate of an older term is
 harmless, since the reply carries the newer term and deposes it. A leader that ignores the newer term in a reply is
-deposed by that node's next request. Two more rules are left to the checks of lab 12: a leader's message resets the
-election timer, and a late vote does not count for a later term.
+deposed by that node's next request. Three rules of the election are left to the checks of lab 12: a leader sends
+heartbeats, they reset the election timer, and a late vote does not count for a later term.
 """
 
 from pathlib import Path
@@ -65,7 +65,6 @@ BROKEN_RULES = {
     "a candidate tries again": ("self.reset_timer()  # for a further election", "pass"),
     "a leader needs a majority of votes": ("self.is_majority(len(self.votes))", "len(self.votes) >= 2"),
     # Leaders
-    "a leader sends heartbeats": ('self.me.timer("heartbeat", 0.15)', "pass"),
     "a client waits for the commit": ("if index <= self.commit_index:", "if True:"),
     "a refusal lowers nextIndex": ("self.next_index[follower] = message.index\n", "return\n"),
     "an acknowledgement belongs to its term": (

@@ -8,12 +8,12 @@ from pathlib import Path
 from gostore.protocol.node import Me
 
 PAGE = Path(__file__).parents[2] / "docs" / "protocols" / "protocols.md"
-GRAPHS = PAGE.with_name("graphs.md")
+PAGES = [PAGE, *map(PAGE.with_name, ["graphs.md", "layers.md", "assumptions.md"])]
 
 
 def test_every_name_of_me_has_an_example() -> None:
-    code = "".join(re.findall(r"```python\n(.*?)```", PAGE.read_text() + GRAPHS.read_text(), re.DOTALL))
+    code = "".join(re.findall(r"```python\n(.*?)```", "".join(page.read_text() for page in PAGES), re.DOTALL))
     names = [name for name in vars(Me) if not name.startswith("_")]
-    assert len(names) == 20
+    assert len(names) == 24
     names = [name for name in names if name not in ("call", "quorum", "sleep")]  # they have a page of their own
     assert [name for name in names if f"me.{name}" not in code] == []
