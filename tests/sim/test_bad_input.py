@@ -301,7 +301,7 @@ def test_a_policy_that_never_returns_is_refused_before_anything_starts():
         ({"nodes": "3"}, "nodes must be between 1 and"),
         ({"nodes": True}, "nodes must be between 1 and"),
         ({"seed": 1.5}, "seed = 1.5: expected an integer or a string"),
-        ({"seed": None}, "seed = None"),
+        ({"seed": [1]}, r"seed = \[1\]: expected an integer or a string"),
         ({"timeout_s": "long"}, "timeout_s = 'long': expected a number above 0"),
         ({"policies": 5}, "policies = 5: expected slot -> class"),
         ({"net": 5}, "net = 5: expected a gostore.sim.net.NetConfig"),
