@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import re
-from importlib.metadata import PackageNotFoundError, requires
+from importlib.metadata import PackageNotFoundError, distributions, requires
 from typing import Final
 
 _REQUIREMENT: Final = re.compile(
@@ -21,12 +20,17 @@ _NOTEBOOK_SOFTWARE: Final = ("ipykernel", "jupyterlab")
 def how_to_install(extra: str = "") -> str:
     """Return the pip instruction that ends an error message. ``extra`` names a dependency group in pyproject.toml."""
     target = f"'.[{extra}]'" if extra else "."
-    if "COLAB_RELEASE_TAG" in os.environ:
+    if _is_colab():
         # The extra's lower bounds would replace packages that Colab pins. Without bounds, pip keeps what is installed.
         if packages := _packages_for_colab(extra):
             return f"run in a cell: %pip install {' '.join(packages)}"
         target = "."
     return f"run in the clone of GoStore's repository: pip install {target}"
+
+
+def _is_colab() -> bool:
+    """Return whether Colab's own package is installed, which pins the versions of many others."""
+    return any(True for _ in distributions(name="google-colab"))
 
 
 def _packages_for_colab(extra: str) -> list[str]:

@@ -481,7 +481,7 @@ def test_wrong_arguments():
         ({"timers": -1}, "must be between 0 and"),
         ({"always": "alone"}, "expected a function"),
         ({"always": len, "peek": 3}, "expected the name of a request"),
-        ({"channels": "radio"}, "must be one of lossy, fifo"),
+        ({"channels": "radio"}, "must be one of lossy, lossy-fifo, fifo"),
         ({"limit_s": 0}, "expected seconds"),
         ({"others": {"n7": Breaks}}, "node 'n7' does not exist"),
     ]:

@@ -284,7 +284,7 @@ def test_mistakes_are_told_before_anything_runs() -> None:
             gs.simulate(3, protocol=cls)
     with pytest.raises(ConfigError, match="node 'n7' does not exist"):
         gs.simulate(3, protocol=Counter, others={"n7": Counter})
-    with pytest.raises(ConfigError, match="lossy, fifo"):
+    with pytest.raises(ConfigError, match="lossy, lossy-fifo, fifo"):
         gs.simulate(3, protocol=Counter, channels="tcp")
     with pytest.raises(ConfigError, match="placement"):
         gs.simulate(3, protocol=Counter, placement=Counter)

@@ -7,7 +7,7 @@ import networkx as nx
 import pytest
 
 import gostore as gs
-from gostore.core.errors import BadRequest, ConfigError, NodeFailureWarning, NotSupported
+from gostore.core.errors import BadRequest, ConfigError, NodeFailureWarning
 
 
 class Store:
@@ -199,8 +199,6 @@ def test_labels_and_roles_select_the_nodes_of_a_graph():
         before = cluster.sample_sync(lambda nodes: {"data": nodes[0, 1].data}, seconds=0.3, every_s=0.1)
         assert set(cluster.load_sync((0, 1), mixed, clients=1, count=20).node) == {cluster.nodes[0, 1].name}
         assert cluster.load_sync("right", mixed, clients=1, count=20).node.nunique() == 2
-        with pytest.raises(NotSupported):
-            cluster.churn_sync(1, 1, fault="replace")
     assert before.to_dict("list") == {"time_s": [0, 0.1, 0.2, 0.3], "data": [{}] * 4}
 
 
