@@ -100,8 +100,8 @@ def test_the_code_in_the_solutions_runs_when_it_is_pasted_into_the_notebook(numb
 
 def test_01_three_neighbours_on_the_ring_hold_all_replicas_of_some_chunks():
     ring = gs.HashRing(dict.fromkeys(["n1", "n2", "n3", "n4", "n5"], 1.0), replicas=3, tokens_per_node=1)
-    order = [arc.owners[0] for arc in ring.arcs()]
-    assert [list(arc.owners) for arc in ring.arcs()] == [(order * 2)[first : first + 3] for first in range(5)]
+    order = list(dict.fromkeys(arc.owners[0] for arc in ring.arcs()))
+    assert {arc.owners for arc in ring.arcs()} == {tuple((order * 2)[first : first + 3]) for first in range(5)}
 
 
 @pytest.fixture

@@ -172,8 +172,19 @@ class _Packer:
             index = self._indexes[id(value)] = len(self.rows)
             self._visited.append(value)
             self.rows.append(None)
-            self.rows[index] = self._row(value)
+            try:
+                self.rows[index] = self._row(value)
+            except UncopyableState:
+                self._forget_from(index)
+                raise
         return [index]
+
+    def _forget_from(self, index: int) -> None:
+        """Remove the rows of a value that cannot be copied, so that no later value refers to an unfinished one."""
+        for value in self._visited[index:]:
+            del self._indexes[id(value)]
+        del self._visited[index:]
+        del self.rows[index:]
 
     def _all(self, values: Iterable[Any]) -> list[Any]:
         return [self.of(value) for value in values]

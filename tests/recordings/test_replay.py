@@ -137,7 +137,7 @@ def test_what_is_no_recording_is_refused(tmp_path: Path) -> None:
         (b"hello, world", Corrupt, "belong to another file format"),
         (whole[:-9], Corrupt, "ends early"),
         (whole[:200] + bytes([whole[200] ^ 1]) + whole[201:], Corrupt, "checksum"),
-        (MAGIC + b"\3\0" + whole[10:], NotSupported, "a newer one"),
+        (MAGIC + b"\4\0" + whole[10:], NotSupported, "a newer one"),
     ]:
         file.write_bytes(data)
         with pytest.raises(error, match=match):
