@@ -98,7 +98,8 @@ def _texts_in(identity: ValueIdentity) -> Iterator[str]:
         if isinstance(thing, os.PathLike) and not isinstance(thing, type):
             yield os.fsdecode(thing)
     for module in filter(_is_module, identity.used):  # the hash of a module has its text, not its constants
-        yield from ValueIdentity([value for value in vars(module).values() if is_plain(value)]).strings
+        variables = [value for name, value in vars(module).items() if not name.startswith("__")]  # such as __cached__
+        yield from ValueIdentity(list(filter(is_plain, variables))).strings
         if getattr(module, "__file__", None) and (known := module_text(module)) is not None:
             constants = (node.value for node in ast.walk(parse(known[0])) if isinstance(node, ast.Constant))
             yield from (constant for constant in constants if isinstance(constant, str))
