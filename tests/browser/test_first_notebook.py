@@ -28,7 +28,7 @@ const isInside = box.top >= 0 && box.left >= 0 && box.bottom <= innerHeight && b
 const isUncovered = stage.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2));
 return isInside && isUncovered && box.height >= 240;
 """
-DOCK_STORY = "[data-layout=beside] .gs-story"
+DOCK_STORY = "[data-layout=beside] .gs-story b"
 WATCHED = (".kill()", ".restart()", "faults.partition", "faults.heal", "view.follow_write", "view.follow_rumour")
 """The calls whose effect the reader must see without scrolling."""
 
