@@ -135,13 +135,21 @@ def search(
             interrupts.has_occurred = True
         except MemoryError:
             stopped = memory.recover()
+    budget = _budget_reached(budget, parts)
     stopped = INTERRUPTED if interrupts.has_occurred else stopped
     if stopped and not (parts and (parts[-1].violation or parts[-1].stopped == stopped)):
         parts.append(Findings(states=latest.states if latest else 0).cut_off(stopped))
-    if searched := parts[-1:] if parts[-1].violation else [part for part in parts if part.witness is None]:
-        budget = budget._replace(timers=min(part.timers or budget.timers for part in searched))
     result = build_result(spec, config, budget, parts, time.monotonic() - started_s, options)
     return replace(result, stopped=INTERRUPTED) if stopped == INTERRUPTED else result
+
+
+def _budget_reached(budget: Budget, parts: list[Findings]) -> Budget:
+    """Return the budget with the level of timers that the violation needed, or else that every search has covered."""
+    searched = [part for part in parts if part.witness is None]
+    if parts and parts[-1].violation:
+        searched = parts[-1:]
+    levels = [part.timers or budget.timers for part in searched]
+    return budget._replace(timers=min(levels, default=budget.timers))
 
 
 def _search_safety(config: Setup, limits: SearchLimits) -> Findings:
