@@ -76,7 +76,7 @@ fs cat /d/a
 fs cp /d/a /d/b
 fs mv /d/b /d/c
 fs truncate /d/c 1
-fs set /d/c --versions 2
+fs set /d/c --keep 2
 fs stat /d/c
 fs versions /d/c
 fs ls /d
@@ -84,13 +84,13 @@ fs du
 fs flush
 fs scrub
 fs get /d/a copy.txt
-fs sync tree :/tree
+fs sync tree gostore:/tree
 fs rm /d/c
-add n4
 remove n4
 """
 
 UP = "up --nodes 3 --set db.shards=1 --json"
+ADD = "add n4"
 AFTERWARDS = "recover --lost n2 --lost n3"
 
 JOURNAL = """
@@ -103,7 +103,7 @@ with gs.simulate(Echo, 1) as cluster:
 
 
 def all_commands():
-    return [line for line in [*ALONE.splitlines(), UP, *WITH_A_CLUSTER.splitlines(), AFTERWARDS] if line]
+    return [line for line in [*ALONE.splitlines(), UP, ADD, *WITH_A_CLUSTER.splitlines(), AFTERWARDS] if line]
 
 
 def install(place):
@@ -130,10 +130,12 @@ def problems_of(commands):
 
 
 @contextmanager
-def running_cluster():
-    with subprocess.Popen(["gostore", *UP.split()], stdout=subprocess.PIPE, text=True) as process:
+def running(command, sign):
+    """Keep a command running, from the moment at which it prints ``sign``."""
+    words = ["gostore", *command.split()]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
         try:
-            assert any(line.startswith("{") for line in process.stdout), "gostore up has ended"
+            assert any(sign in line for line in process.stdout), f"gostore {command} has ended"
             yield
         finally:
             process.terminate()
@@ -151,7 +153,7 @@ def main(place):
     version = subprocess.check_output(["gostore", "--version"], text=True)
     problems = [] if "version 0." in version and "ws2026" not in version else [f"a tag has set the {version}"]
     problems += problems_of(ALONE)
-    with running_cluster():
+    with running(UP, "{"), running(ADD, "n4"):
         problems += problems_of(WITH_A_CLUSTER)
     problems += problems_of(AFTERWARDS)
     os.chdir(ROOT)
