@@ -91,7 +91,7 @@ remove n4
 
 UP = "up --nodes 3 --set db.shards=1 --json"
 ADD = "add n4"
-AFTERWARDS = "recover --lost n2 --lost n3"
+AFTERWARDS = "recover --lost n2 --lost n3 --unsafe-accept-lost-writes"
 
 JOURNAL = """
 import gostore as gs
