@@ -47,8 +47,11 @@ SERVED: Final = {
 REPLACED: Final = ("ipykernel", "jupyterlab_widgets", "widgetsnbextension")
 """The kernel for browsers has its own, or the page needs none."""
 
-UNUSED: Final = re.compile(r"(^|/)tests/|^[^/]+\.data/|^jedi/third_party/(django-stubs|typeshed/stubs)/")
-"""Of other packages: their tests, files for JupyterLab, which the page has, and the types of libraries not in it."""
+UNUSED: Final = re.compile(
+    r"(^|/)tests/|^[^/]+\.data/|\.dist-info/RECORD$|^jedi/third_party/(django-stubs|typeshed/stubs)/"
+)
+"""Of other packages: their tests, files for JupyterLab, which the page has, the checksums that only an uninstallation
+needs, and the types of libraries that the page lacks."""
 
 SECTIONS: Final = {
     "notebooks": "Start here. Each notebook explains one topic, with code that you run and change.",
