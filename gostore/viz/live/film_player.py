@@ -26,7 +26,7 @@ from gostore.viz.protocol_state.encodings import Encodings
 class FilmPlayer(PictureView):
     """A widget that plays a film from its start. ``view.film()`` and ``gs.explore(...).film()`` return one."""
 
-    playback: traitlets.List[object] = traitlets.List().tag(sync=True)
+    playback: Any = traitlets.List().tag(sync=True)
 
     def __init__(self, film: Film) -> None:
         self._film = film
