@@ -22,7 +22,7 @@ from gostore.lab.checks import UNANSWERED, Draws, Inconclusive, Wrong
 from gostore.lab.fault_gate import FaultGate
 from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
-from gostore.lab.sandbox.node_proxy import source_for_nodes
+from gostore.lab.sandbox.node_proxy import NODE_START_S_MAX, source_for_nodes
 from gostore.protocol.roles import roles_in, with_protocol
 from gostore.protocol.topology import NetworkxGraph, Topology, topology_in
 from gostore.system.browser import IN_TAB
@@ -479,8 +479,9 @@ class ProtocolSubject(Subject):
             return
         program, self.used_real_nodes = self.program_of_processes(), True
         roles = roles_in(nodes)
-        real = launch(with_protocol(roles, program) or program, None if roles else cast(Any, nodes), channels=channels)
-        with real as cluster:
+        protocol = with_protocol(roles, program) or program
+        count = None if roles else cast(Any, nodes)
+        with launch(protocol, count, channels=channels, timeout_s=NODE_START_S_MAX) as cluster:
             try:
                 cluster.run(script(cluster))
             except (AssertionError, GoStoreError) as error:

@@ -61,6 +61,8 @@ if TYPE_CHECKING:
     from gostore.protocol import ProtocolArgument
 
 BEGIN_TIMEOUT_S: Final = 15.0
+"""The least time that a node gets to start its protocol. A longer limit for the start of the cluster replaces it."""
+
 POLL_TIMEOUT_S: Final = 1.0
 
 LOSS_S: Final = CASTS_WAITING_S_MAX + 0.5
@@ -345,7 +347,9 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
             args = (*args, peers_to_wire(peers_for(name, tuple(peers), self.topology, self.channels, departed)))
         connection = self._connection
         assert connection is not None
-        answer = await connection.call_node(name, "protocol", function, peers, *args, timeout_s=BEGIN_TIMEOUT_S)
+        # A node answers only between two callbacks, and creating its protocol object may take as long as any start.
+        timeout_s = max(self.start_timeout_s, BEGIN_TIMEOUT_S)
+        answer = await connection.call_node(name, "protocol", function, peers, *args, timeout_s=timeout_s)
         return answer.value
 
     async def _meet(self, *, but: str = "") -> None:

@@ -24,7 +24,7 @@ from gostore.lab.class_under_test import Subject, subject_of
 from gostore.lab.errors import NO_GRADE, GraderError, GraderUnavailable
 from gostore.lab.labs import Lab
 from gostore.lab.sandbox.connection import latest_incident
-from gostore.lab.sandbox.node_proxy import source_for_nodes
+from gostore.lab.sandbox.node_proxy import NODE_START_S_MAX, source_for_nodes
 from gostore.lab.submissions import extract_class_source, read_submission
 
 PROBE_TIMEOUT_S: Final = 60.0
@@ -73,7 +73,7 @@ def probe_real_nodes() -> None:
     from gostore.launch import launch
 
     try:
-        with launch(1, protocol=source_for_nodes(_PROBE)) as cluster:
+        with launch(1, protocol=source_for_nodes(_PROBE), timeout_s=NODE_START_S_MAX) as cluster:
             cluster.ask_sync("n1", "probe", timeout_s=PROBE_TIMEOUT_S)
     except Exception as error:
         raise GraderUnavailable(

@@ -12,12 +12,15 @@ import time
 from typing import Any, Final
 
 from gostore.core.policy_slots import PolicySource
-from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
+from gostore.lab.sandbox.client import START_S_MAX, RemoteProgram, SandboxProcess
 from gostore.protocol.class_loading import packed_role
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Me, Note, Reply, Request, Send, SetTimer, Write
 from gostore.protocol.request_identity import RequestNumber
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import pack, unpack
+
+NODE_START_S_MAX: Final = START_S_MAX + 30.0
+"""The time limit for the start of real nodes. It exceeds that of their sandbox processes, which start with them."""
 
 TEMPLATE: Final = """
 from gostore.lab.sandbox.node_proxy import SubmissionProxy
