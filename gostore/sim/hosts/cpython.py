@@ -214,14 +214,19 @@ class AllocationHook:
     """Calls ``on_new(cls, address)`` for each new instance of the added classes, while it is enabled.
 
     It replaces the classes' ``tp_alloc``. Unlike a ``__new__`` or an ``__init__``, that changes no signature, and also
-    sees the instances that ``copy`` and ``pickle`` make.
+    sees the instances that ``copy`` and ``pickle`` make. ``on_error`` gets an exception of ``on_new``.
     """
 
-    def __init__(self, on_new: Callable[[type, int], None]) -> None:
+    def __init__(self, on_new: Callable[[type, int], None], on_error: Callable[[BaseException], None]) -> None:
         def allocate(cls: type, items: int) -> int:
             address: int = _allocate(ctypes.py_object(cls), items)
-            with suppress(BaseException):  # After an exception, ctypes would return an undefined address.
+            try:
                 on_new(cls, address)
+            except BaseException as error:
+                # After an exception, ctypes would return an undefined address. At the recursion limit, even the
+                # report can raise one.
+                with suppress(BaseException):
+                    on_error(error)
             return address
 
         self._callback = ctypes.PYFUNCTYPE(_WORD, ctypes.py_object, ctypes.c_ssize_t)(allocate)

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from gostore.sim import determinism_guard, finalizer_suppression
 from gostore.sim.hosts.cpython import AllocationHook, Function, Patch, is_mutable_class, unpatched
-from gostore.sim.hosts.process import HostProcess, Replacement, current_process
+from gostore.sim.hosts.process import HostProcess, Replacement, current_process, report_callback_error
 
 _build_class: Final = unpatched(builtins.__build_class__)
 _register: Final[Function] = weakref.finalize.__init__
@@ -83,7 +83,7 @@ def _note_creator(cls: type, address: int) -> None:
         creators[address] = weakref.ref(process)
 
 
-_hook: Final = AllocationHook(_note_creator)
+_hook: Final = AllocationHook(_note_creator, report_callback_error)
 
 
 def _all_classes() -> list[type]:

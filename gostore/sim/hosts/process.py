@@ -64,6 +64,15 @@ def current_process() -> HostProcess | None:
     return getattr(determinism_guard._worlds.get(real_thread_id()), "process", None)
 
 
+def report_callback_error(error: BaseException) -> None:
+    """Make the run raise the error of a function that C code has called, and that therefore cannot raise it."""
+    process = current_process()
+    if process is not None:
+        process.scheduler.abort(error, process.name)
+    else:
+        traceback.print_exception(error)
+
+
 class Replacement(NamedTuple):
     """The simulated version of a function or method. It gets the process before the other arguments.
 

@@ -8,7 +8,6 @@ import random
 import sys
 import tempfile
 import time
-import traceback
 import uuid
 from collections.abc import Iterator
 from types import ModuleType
@@ -16,7 +15,7 @@ from typing import Any, Final
 
 from gostore.sim import determinism_guard
 from gostore.sim.hosts.cpython import Function, Patch, assignment, class_method_redirection
-from gostore.sim.hosts.process import HostProcess, Replacement, current_process
+from gostore.sim.hosts.process import HostProcess, Replacement, current_process, report_callback_error
 from gostore.usercode.module_origin import is_library
 
 _UUID_EPOCH: Final = 0x01B21DD213814000
@@ -69,14 +68,6 @@ def _today(cls: type[datetime.date]) -> datetime.date:
     return cls.fromtimestamp(time.time())
 
 
-def _report(error: BaseException) -> None:
-    """Make the run raise an error of these three functions, whose caller sees only a ``SystemError``."""
-    if (process := current_process()) is not None:
-        process.scheduler.abort(error, process.name)
-    else:
-        traceback.print_exception(error)
-
-
 def _seed(process: HostProcess, generator: random.Random, a: Any = None, version: int = 2) -> None:
     determinism_guard._real_seed(generator, process.entropy(16) if a is None else a, version)
 
@@ -103,9 +94,9 @@ def replacements() -> Iterator[Replacement | Patch]:
     yield Replacement(time, "strftime", _strftime)
     yield Replacement(os, "times", _times)
     yield Replacement(time, "sleep", HostProcess.sleep)
-    yield class_method_redirection(datetime.datetime.now, _now, _report)
-    yield class_method_redirection(datetime.datetime.utcnow, _utcnow, _report)
-    yield class_method_redirection(datetime.date.today, _today, _report)
+    yield class_method_redirection(datetime.datetime.now, _now, report_callback_error)
+    yield class_method_redirection(datetime.datetime.utcnow, _utcnow, report_callback_error)
+    yield class_method_redirection(datetime.date.today, _today, report_callback_error)
     yield assignment(datetime.datetime, "now", classmethod(_now))  # so that a wrong argument raises the usual error
 
     yield Replacement(os, "urandom", lambda process, size: process.entropy(size))

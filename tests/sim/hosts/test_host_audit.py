@@ -233,6 +233,22 @@ def test_the_test_code_neither_finalizes_an_object_of_a_host_nor_loses_its_own_f
     assert sorted(finalized) == ["outside", "test code"]
 
 
+def test_a_run_stops_if_the_finalizer_of_a_new_object_cannot_be_confined(monkeypatch):
+    class Finalized:
+        def __del__(self):
+            pass
+
+    def fail(cls):
+        raise MemoryError("no room for the wrapper")
+
+    async def main():
+        Finalized()
+
+    monkeypatch.setattr("gostore.sim.hosts.finalizers._wrap_finalizer", fail)
+    with pytest.raises(MemoryError, match="no room for the wrapper"), gs.simulate_hosts({"a": main}):
+        pass
+
+
 def test_a_shelf_that_a_host_leaves_open_creates_no_real_file():
     async def main():
         with shelve.Shelf(dumb.open("accounts")) as accounts:
