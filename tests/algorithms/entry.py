@@ -17,7 +17,15 @@ class Cost(NamedTuple):
 
     measured: float
     formula: float
+    case: str
+    """The quantity that was counted and the size of the run, for the gallery: "messages, n = 4"."""
     is_bound: bool = False
+
+    @property
+    def agrees(self) -> bool:
+        if self.is_bound:
+            return 0 < self.measured <= self.formula
+        return self.measured == self.formula
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -33,6 +33,10 @@ def directed_ring(rng, size):
     return graph
 
 
+def size_of(graph):
+    return f"n = {len(graph)}, m = {graph.size()}"
+
+
 @contextmanager
 def settled(protocol, nodes, **options):
     """Yield a simulation that has run until nothing is left to do."""

@@ -92,8 +92,7 @@ def test_the_same_runs_catch_a_planted_bug(entry, variant):
 def test_the_cost_matches_its_formula(entry):
     costs = list(entry.measure())
     assert costs
-    for cost in costs:
-        assert 0 < cost.measured <= cost.formula if cost.is_bound else cost.measured == cost.formula, costs
+    assert [cost for cost in costs if not cost.agrees] == []
 
 
 @pytest.mark.slow

@@ -32,8 +32,8 @@ async def flood_set_trial(trial):
 def flood_set_costs():
     for size, faulty in ((2, 1), (6, 2)):
         with settled(gs.role(gs.algorithms.FloodSet, faulty_max=faulty), size) as cluster:
-            yield Cost(cluster.totals_sync()["rounds"], faulty + 1)
-            yield Cost(sent(cluster), (faulty + 1) * size * (size - 1))
+            yield Cost(cluster.totals_sync()["rounds"], faulty + 1, f"rounds, n = {size}, f = {faulty}")
+            yield Cost(sent(cluster), (faulty + 1) * size * (size - 1), f"messages, n = {size}, f = {faulty}")
 
 
 class OneRoundShort(gs.algorithms.FloodSet):
@@ -53,8 +53,8 @@ async def phase_king_trial(trial):
 def phase_king_costs():
     for size, faulty in ((5, 1), (10, 2)):
         with settled(gs.algorithms.PhaseKing, size) as cluster:
-            yield Cost(cluster.totals_sync()["rounds"], 2 * (faulty + 1))
-            yield Cost(sent(cluster), (faulty + 1) * (size**2 - 1))
+            yield Cost(cluster.totals_sync()["rounds"], 2 * (faulty + 1), f"rounds, n = {size}, f = {faulty}")
+            yield Cost(sent(cluster), (faulty + 1) * (size**2 - 1), f"messages, n = {size}, f = {faulty}")
 
 
 class OneKingShort(gs.algorithms.PhaseKing):
@@ -80,7 +80,7 @@ def ben_or_costs():
         with gs.simulate(gs.algorithms.BenOr, size, latency=0.1) as cluster:
             cluster.ask_sync("n1", "propose", 1)
             cluster.wait_settled_sync()
-            yield Cost(sent(cluster), 3 * size * (size - 1))
+            yield Cost(sent(cluster), 3 * size * (size - 1), f"messages, n = {size}")
 
 
 class AlwaysFlips(gs.algorithms.BenOr):
@@ -111,7 +111,7 @@ def commit_costs(cls, phases):
         with gs.simulate(cls, size) as cluster:
             assert cluster.ask_sync("n1", "commit") == "commit"
             cluster.sleep_sync(3)
-            yield Cost(sent(cluster) - sent(cluster, "Heartbeat"), phases * (size - 1))
+            yield Cost(sent(cluster) - sent(cluster, "Heartbeat"), phases * (size - 1), f"messages, n = {size}")
 
 
 class AbortsWhenUncertain(gs.algorithms.TwoPhaseCommit):

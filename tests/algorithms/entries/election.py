@@ -22,9 +22,9 @@ async def ring_election_trial(trial):
 def chang_roberts_costs():
     for size in (2, 5, 30):
         with settled(gs.algorithms.ChangRoberts, nx.cycle_graph(range(size, 0, -1), nx.DiGraph)) as cluster:
-            yield Cost(sent(cluster), size * (size + 1) // 2 + size)
+            yield Cost(sent(cluster), size * (size + 1) // 2 + size, f"messages, n = {size}, descending labels")
         with settled(gs.algorithms.ChangRoberts, nx.cycle_graph(size, nx.DiGraph)) as cluster:
-            yield Cost(sent(cluster), 2 * size - 1 + size)
+            yield Cost(sent(cluster), 2 * size - 1 + size, f"messages, n = {size}, ascending labels")
 
 
 class PassesEveryLabel(gs.algorithms.ChangRoberts):
@@ -35,11 +35,15 @@ class PassesEveryLabel(gs.algorithms.ChangRoberts):
 
 
 def hirschberg_sinclair_costs():
-    for graph in (nx.cycle_graph(3), nx.cycle_graph(100), ring(Random(0), 100)):
+    rings = [("ascending", nx.cycle_graph(3)), ("ascending", nx.cycle_graph(100)), ("random", ring(Random(0), 100))]
+    for order, graph in rings:
         with settled(gs.algorithms.HirschbergSinclair, graph) as cluster:
             size = len(graph)
-            yield Cost(sent(cluster, "Probe", "Survived"), 8 * size * (1 + math.ceil(math.log2(size))), is_bound=True)
-            yield Cost(sent(cluster, "Elected"), size)
+            case = f"n = {size}, {order} labels"
+            measured = sent(cluster, "Probe", "Survived")
+            formula = 8 * size * (1 + math.ceil(math.log2(size)))
+            yield Cost(measured, formula, f"probes and replies, {case}", is_bound=True)
+            yield Cost(sent(cluster, "Elected"), size, f"announcements, {case}")
 
 
 class SwallowsNoProbe(gs.algorithms.HirschbergSinclair):
@@ -60,7 +64,7 @@ def bully_costs():
     for size in (2, 6):
         with gs.simulate(gs.algorithms.Bully, size, latency=0.01) as cluster:
             cluster.sleep_sync(2)
-            yield Cost(sent(cluster, "Election", "Alive", "Coordinator"), size**2 - 1)
+            yield Cost(sent(cluster, "Election", "Alive", "Coordinator"), size**2 - 1, f"messages, n = {size}")
 
 
 class TimeoutTooShort(gs.algorithms.Bully):
@@ -98,7 +102,7 @@ def messages_per_visit(cluster, node):
 def ricart_agrawala_costs():
     for size in (1, 2, 7):
         with settled(gs.algorithms.RicartAgrawala, size) as cluster:
-            yield Cost(messages_per_visit(cluster, "n1"), 2 * (size - 1))
+            yield Cost(messages_per_visit(cluster, "n1"), 2 * (size - 1), f"messages per entry, n = {size}")
 
 
 class NoTieBreak(gs.algorithms.RicartAgrawala):
@@ -111,9 +115,10 @@ class NoTieBreak(gs.algorithms.RicartAgrawala):
 def raymond_costs():
     graph = tree(Random(0), 20)
     with settled(gs.algorithms.Raymond, graph) as cluster:
-        yield Cost(sent(cluster), len(graph) - 1)
+        yield Cost(sent(cluster), len(graph) - 1, f"messages at the start, n = {len(graph)}")
         for holder, node in nx.utils.pairwise(graph):
-            yield Cost(messages_per_visit(cluster, node), 2 * nx.shortest_path_length(graph, holder, node))
+            distance = nx.shortest_path_length(graph, holder, node)
+            yield Cost(messages_per_visit(cluster, node), 2 * distance, f"messages per entry, d = {distance}")
 
 
 class DoesNotAskAgain(gs.algorithms.Raymond):

@@ -11,7 +11,7 @@ from gostore.algorithms import ghs
 from gostore.algorithms.chandy_lamport import LocalSnapshot
 from gostore.algorithms.safra import Terminated
 from tests.algorithms.entry import Cost, Entry, sent
-from tests.algorithms.networks import connected, directed_ring, settled
+from tests.algorithms.networks import connected, directed_ring, settled, size_of
 
 TITLE = "Graphs"
 
@@ -39,7 +39,7 @@ async def echo_trial(trial):
 def echo_costs():
     for graph in GRAPHS:
         with settled(gs.algorithms.Echo, graph) as cluster:
-            yield Cost(sent(cluster), 2 * graph.size())
+            yield Cost(sent(cluster), 2 * graph.size(), f"messages, {size_of(graph)}")
 
 
 class EchoesEarly(gs.algorithms.Echo):
@@ -58,8 +58,10 @@ async def search_trial(trial):
 def search_costs():
     for graph in GRAPHS:
         with settled(gs.algorithms.BreadthFirstSearch, graph) as cluster:
-            yield Cost(sent(cluster), 2 * graph.size() - len(graph) + 1)
-            yield Cost(cluster.totals_sync()["rounds"], nx.eccentricity(graph, next(iter(graph))) + 1, is_bound=True)
+            yield Cost(sent(cluster), 2 * graph.size() - len(graph) + 1, f"messages, {size_of(graph)}")
+            measured = cluster.totals_sync()["rounds"]
+            formula = nx.eccentricity(graph, next(iter(graph))) + 1
+            yield Cost(measured, formula, f"rounds, {size_of(graph)}", is_bound=True)
 
 
 class TakesLatestOffer(gs.algorithms.BreadthFirstSearch):
@@ -80,7 +82,7 @@ async def bellman_ford_trial(trial):
 def bellman_ford_costs():
     for graph in GRAPHS:
         with settled(gs.algorithms.BellmanFord, graph, latency=0.01) as cluster:
-            yield Cost(sent(cluster), 2 * graph.size() * (len(graph) - 1), is_bound=True)
+            yield Cost(sent(cluster), 2 * graph.size() * (len(graph) - 1), f"messages, {size_of(graph)}", is_bound=True)
 
 
 class TakesFirstOffer(gs.algorithms.BellmanFord):
@@ -102,7 +104,9 @@ async def ghs_trial(trial):
 def ghs_costs():
     for graph in GRAPHS:
         with settled(gs.algorithms.GHS, graph) as cluster:
-            yield Cost(sent(cluster), 5 * len(graph) * math.log2(len(graph)) + 2 * graph.size(), is_bound=True)
+            measured = sent(cluster)
+            formula = 5 * len(graph) * math.log2(len(graph)) + 2 * graph.size()
+            yield Cost(measured, formula, f"messages, {size_of(graph)}", is_bound=True)
 
 
 class AnswersTestAtOnce(gs.algorithms.GHS):
@@ -123,7 +127,8 @@ async def luby_trial(trial):
 def luby_costs():
     for size in (16, 256):
         with settled(gs.algorithms.Luby, connected(Random(size), size)) as cluster:
-            yield Cost(cluster.totals_sync()["rounds"], 3 * 4 * math.log2(size), is_bound=True)
+            measured = cluster.totals_sync()["rounds"]
+            yield Cost(measured, 3 * 4 * math.log2(size), f"rounds against 12 log₂ n, n = {size}", is_bound=True)
 
 
 class NoTieBreak(gs.algorithms.Luby):
@@ -143,8 +148,8 @@ async def colouring_trial(trial):
 def colouring_costs():
     for size, shortenings in ((6, 0), (8, 1), (16, 2), (100, 3), (300, 4)):
         with settled(gs.algorithms.ColeVishkin, directed_ring(Random(size), size)) as cluster:
-            yield Cost(cluster.totals_sync()["rounds"], shortenings + 6)
-            yield Cost(sent(cluster), size * (shortenings + 6))
+            yield Cost(cluster.totals_sync()["rounds"], shortenings + 6, f"rounds, n = {size}")
+            yield Cost(sent(cluster), size * (shortenings + 6), f"messages, n = {size}")
 
 
 class OmitsTheBit(gs.algorithms.ColeVishkin):
@@ -176,7 +181,7 @@ async def link_reversal_trial(trial):
 def link_reversal_costs():
     for bad in (1, 4, 7):
         with settled(gs.algorithms.LinkReversal, nx.path_graph(range(bad + 1, -1, -1))) as cluster:
-            yield Cost(len(cluster.deliveries), bad * (bad + 1) // 2)
+            yield Cost(len(cluster.deliveries), bad * (bad + 1) // 2, f"reversals, b = {bad}")
 
 
 class RisesTooLittle(gs.algorithms.LinkReversal):
@@ -221,7 +226,7 @@ def snapshot_costs():
         with gs.simulate(gs.algorithms.ChandyLamport, graph) as cluster:
             cluster.ask_sync(1, "snapshot")
             cluster.wait_settled_sync()
-            yield Cost(sent(cluster), 2 * graph.size())
+            yield Cost(sent(cluster), 2 * graph.size(), f"markers, {size_of(graph)}")
 
 
 class IgnoresChannels(gs.algorithms.ChandyLamport):
@@ -277,7 +282,7 @@ def termination_costs():
             for node in cluster.nodes:
                 cluster.ask_sync(node, "idle")
             cluster.wait_settled_sync()
-            yield Cost(sent(cluster), size)
+            yield Cost(sent(cluster), size, f"messages in one round, n = {size}")
 
 
 class OnlyCounts(gs.algorithms.Safra):
@@ -312,7 +317,7 @@ async def stabilization_trial(trial):
 def stabilization_costs():
     with gs.simulate(gs.role(gs.algorithms.DijkstraRing, period_s=1), 6) as cluster:
         cluster.sleep_sync(10.5)
-        yield Cost(sent(cluster), 10 * 6)
+        yield Cost(sent(cluster), 10 * 6, "messages in 10 periods, n = 6")
 
 
 class BottomNeverWaits(gs.algorithms.DijkstraRing):

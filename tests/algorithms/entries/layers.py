@@ -5,7 +5,7 @@ from random import Random
 import gostore as gs
 from gostore.algorithms.hybrid_logical_clock import Timestamp
 from tests.algorithms.entry import Cost, Entry, sent
-from tests.algorithms.networks import connected
+from tests.algorithms.networks import connected, size_of
 
 TITLE = "Layers"
 
@@ -37,7 +37,7 @@ def links_costs():
         for value in range(5):
             cluster.ask_sync("n1", "send", "n2", value)
         cluster.wait_settled_sync()
-        yield Cost(sent(cluster), 2 * 5)
+        yield Cost(sent(cluster), 2 * 5, "messages for 5 values")
 
 
 class KeepsDuplicates(gs.algorithms.PerfectLinks):
@@ -69,7 +69,7 @@ async def detector_trial(trial):
 def detector_costs(cls):
     with gs.simulate(cls, 4) as cluster:
         cluster.sleep_sync(0.95)
-        yield Cost(sent(cluster), 10 * 4 * 3)
+        yield Cost(sent(cluster), 10 * 4 * 3, "messages in 10 periods, n = 4")
 
 
 class NeverForgives(gs.algorithms.HeartbeatDetector):
@@ -122,7 +122,7 @@ def broadcast_costs(cls, formula):
         with gs.simulate(cls, size) as cluster:
             cluster.ask_sync("n2", "broadcast", "a")
             cluster.sleep_sync(5)
-            yield Cost(sent(cluster, "Data"), formula(size))
+            yield Cost(sent(cluster, "Data"), formula(size), f"values on the links, n = {size}")
 
 
 class ForgetsItself(gs.algorithms.BestEffortBroadcast):
@@ -203,7 +203,7 @@ def clock_costs():
     with gs.simulate(gs.algorithms.HybridLogicalClock, 2) as cluster:
         cluster.ask_sync("n1", "send", "n2", "a")
         cluster.wait_settled_sync()
-        yield Cost(sent(cluster), 1)
+        yield Cost(sent(cluster), 1, "messages for one value of the application")
 
 
 class IgnoresSender(gs.algorithms.HybridLogicalClock):
@@ -236,8 +236,8 @@ def synchronizer_costs():
         for node in graph:
             cluster.ask_sync(node, "round", {cluster.nodes[next(iter(graph[node]))].name: "a"})
         cluster.wait_settled_sync()
-        yield Cost(sent(cluster, "Safe"), 2 * graph.size())
-        yield Cost(sent(cluster, "Ack"), len(graph))
+        yield Cost(sent(cluster, "Safe"), 2 * graph.size(), f"Safe messages in one round, {size_of(graph)}")
+        yield Cost(sent(cluster, "Ack"), len(graph), f"acknowledgements for {len(graph)} values")
 
 
 class SafeWithoutAcks(gs.algorithms.AlphaSynchronizer):

@@ -10,7 +10,7 @@ import pytest
 import gostore as gs
 from gostore.algorithms import push_sum
 from tests.algorithms.entry import Cost, Entry, sent
-from tests.algorithms.networks import connected
+from tests.algorithms.networks import connected, size_of
 
 TITLE = "Overlays"
 
@@ -40,7 +40,8 @@ async def push_sum_trial(trial):
 
 def push_sum_costs():
     for size in (2, 20):
-        yield Cost(sent_in_periods(gs.algorithms.PushSum, connected(Random(size), size), 0.1), 10 * size)
+        measured = sent_in_periods(gs.algorithms.PushSum, connected(Random(size), size), 0.1)
+        yield Cost(measured, 10 * size, f"messages in 10 periods, n = {size}")
 
 
 class KeepsItsWeight(gs.algorithms.PushSum):
@@ -62,7 +63,7 @@ async def swim_trial(trial):
 
 def swim_costs():
     for size in (2, 30):
-        yield Cost(sent_in_periods(gs.algorithms.SWIM, size, 0.3), 10 * 2 * size)
+        yield Cost(sent_in_periods(gs.algorithms.SWIM, size, 0.3), 10 * 2 * size, f"messages in 10 periods, n = {size}")
 
 
 class NeverRefutes(gs.algorithms.SWIM):
@@ -89,7 +90,8 @@ async def cyclon_trial(trial):
 
 def cyclon_costs():
     for size in (10, 50):
-        yield Cost(sent_in_periods(gs.algorithms.Cyclon, size, 0.2, after=2), 10 * 2 * size)
+        measured = sent_in_periods(gs.algorithms.Cyclon, size, 0.2, after=2)
+        yield Cost(measured, 10 * 2 * size, f"messages in 10 periods, n = {size}")
 
 
 class KnowsItself(gs.algorithms.Cyclon):
@@ -114,8 +116,10 @@ async def hyparview_trial(trial):
 
 def hyparview_costs():
     protocol = gs.algorithms.HyParView
-    yield Cost(sent_in_periods(protocol, 40, 0.5, "KeepAlive", after=10), 10 * 40 * 5, is_bound=True)
-    yield Cost(sent_in_periods(protocol, 40, 0.5, "Shuffle", "ShuffleReply", after=10), 10 * 40 * 7, is_bound=True)
+    measured = sent_in_periods(protocol, 40, 0.5, "KeepAlive", after=10)
+    yield Cost(measured, 10 * 40 * 5, "keep-alives in 10 periods, n = 40", is_bound=True)
+    measured = sent_in_periods(protocol, 40, 0.5, "Shuffle", "ShuffleReply", after=10)
+    yield Cost(measured, 10 * 40 * 7, "shuffle messages in 10 periods, n = 40", is_bound=True)
 
 
 class EvictsSilently(gs.algorithms.HyParView):
@@ -153,8 +157,8 @@ def plumtree_costs():
             before = sent(cluster, "Gossip")
             cluster.ask_sync(1, "broadcast", "uses it")
             cluster.wait_settled_sync()
-            yield Cost(sent(cluster, "Gossip") - before, size - 1)
-            yield Cost(sent(cluster, "IHave"), 2 * (graph.size() - size + 1))
+            yield Cost(sent(cluster, "Gossip") - before, size - 1, f"messages with the value, {size_of(graph)}")
+            yield Cost(sent(cluster, "IHave"), 2 * (graph.size() - size + 1), f"announcements, {size_of(graph)}")
 
 
 class NeverGrafts(gs.algorithms.Plumtree):
@@ -197,7 +201,8 @@ def messages_per_lookup(protocol, size, label):
 def chord_costs():
     protocol = gs.role(gs.algorithms.Chord, is_joined=True, successors=1, period_s=1000)
     for size in (16, 128):
-        yield Cost(messages_per_lookup(protocol, size, "FindSuccessor"), math.log2(size) / 2 + 1, is_bound=True)
+        measured = messages_per_lookup(protocol, size, "FindSuccessor")
+        yield Cost(measured, math.log2(size) / 2 + 1, f"hops, mean of 100 lookups, n = {size}", is_bound=True)
 
 
 class GivesAwayItsOwnKey(gs.algorithms.Chord):
@@ -225,7 +230,8 @@ async def kademlia_trial(trial):
 def kademlia_costs():
     protocol = gs.role(gs.algorithms.Kademlia, is_joined=True, k=1, alpha=1, period_s=1000)
     for size in (16, 128):
-        yield Cost(messages_per_lookup(protocol, size, "Find"), math.log2(size), is_bound=True)
+        measured = messages_per_lookup(protocol, size, "Find")
+        yield Cost(measured, math.log2(size), f"steps, mean of 100 lookups, n = {size}", is_bound=True)
 
 
 class TrustsItsOwnTable(gs.algorithms.Kademlia):

@@ -36,7 +36,7 @@ def cost_of(cluster, node, *request):
 def measure_paxos():
     for n in (3, 4, 7):
         with gs.simulate(gs.algorithms.Paxos, n, latency=DELAY_S) as cluster:
-            yield Cost(cost_of(cluster, "n1", "propose", 1), 5 * (n - 1))
+            yield Cost(cost_of(cluster, "n1", "propose", 1), 5 * (n - 1), f"messages, n = {n}")
 
 
 def measure_leader(name):
@@ -47,8 +47,10 @@ def measure_leader(name):
                 cluster.sleep_sync(1)  # the next heartbeat is still 19 s away
                 leader = cluster.instances()["n1"].leader
                 follower = next(node for node in cluster.nodes if node != leader)
-                yield Cost(cost_of(cluster, leader, "write", 1), 2 * (n - 1))
-                yield Cost(cost_of(cluster, follower, "write", 2), 2 * (n - 1) + 2)
+                measured = cost_of(cluster, leader, "write", 1)
+                yield Cost(measured, 2 * (n - 1), f"messages, request at the leader, n = {n}")
+                measured = cost_of(cluster, follower, "write", 2)
+                yield Cost(measured, 2 * (n - 1) + 2, f"messages, request at a follower, n = {n}")
 
     return measure
 
@@ -57,30 +59,32 @@ def measure_chain():
     for n in (2, 3, 7):
         protocol = gs.role(gs.algorithms.ChainReplication, detector=gs.algorithms.PerfectDetector)
         with gs.simulate(protocol, n, latency=DELAY_S) as cluster:
-            yield Cost(cost_of(cluster, "n1", "write", 1), 2 * n - 1)
-            yield Cost(cost_of(cluster, "n1", "read"), 2)
+            yield Cost(cost_of(cluster, "n1", "write", 1), 2 * n - 1, f"messages per update, n = {n}")
+            yield Cost(cost_of(cluster, "n1", "read"), 2, f"messages per query, n = {n}")
 
 
 def measure_pbft():
     for n in (4, 5, 7):
         with gs.simulate(gs.role(gs.algorithms.PBFT, checkpoint_interval=2), n, latency=DELAY_S) as cluster:
-            yield Cost(cost_of(cluster, "n1", "write", 1), 2 * (n + 1) * (n - 1))
-            yield Cost(cost_of(cluster, "n2", "write", 2), 2 * (n + 1) * (n - 1) + n * (n - 1))
+            yield Cost(cost_of(cluster, "n1", "write", 1), 2 * (n + 1) * (n - 1), f"messages per request, n = {n}")
+            measured = cost_of(cluster, "n2", "write", 2)
+            formula = 2 * (n + 1) * (n - 1) + n * (n - 1)
+            yield Cost(measured, formula, f"messages per request with a checkpoint, n = {n}")
 
 
 def measure_abd():
     for n in (3, 4, 7):
         with gs.simulate(gs.algorithms.ABD, n, latency=DELAY_S) as cluster:
-            yield Cost(cost_of(cluster, "n1", "write", 1), 4 * (n - 1))
-            yield Cost(cost_of(cluster, "n2", "read"), 4 * (n - 1))
+            yield Cost(cost_of(cluster, "n1", "write", 1), 4 * (n - 1), f"messages per write, n = {n}")
+            yield Cost(cost_of(cluster, "n2", "read"), 4 * (n - 1), f"messages per read, n = {n}")
 
 
 def measure_dynamo():
     for n in (3, 5):
         with gs.simulate(gs.role(gs.algorithms.Dynamo, n=n), 7, latency=DELAY_S) as cluster:
             owner = cluster.instances()["n1"].preference_list(repr("x"))[0]
-            yield Cost(cost_of(cluster, owner, "write", "x", 1), 4 * (n - 1))
-            yield Cost(cost_of(cluster, owner, "read", "x"), 2 * (n - 1))
+            yield Cost(cost_of(cluster, owner, "write", "x", 1), 4 * (n - 1), f"messages per write, n = {n}")
+            yield Cost(cost_of(cluster, owner, "read", "x"), 2 * (n - 1), f"messages per read, n = {n}")
 
 
 def measure_streamlet():
@@ -88,7 +92,8 @@ def measure_streamlet():
         with gs.simulate(gs.algorithms.Streamlet, n, latency=DELAY_S) as cluster:
             messages = cost_of(cluster, "n2", "write", 1)
             blocks = cluster.instances()["n1"].height
-            yield Cost(messages, (n - 1) + blocks * (2 * n + 1) * (n - 1))
+            formula = (n - 1) + blocks * (2 * n + 1) * (n - 1)
+            yield Cost(messages, formula, f"messages for a request and {blocks} blocks, n = {n}")
 
 
 def measure_nakamoto():
@@ -96,7 +101,8 @@ def measure_nakamoto():
         with gs.simulate(gs.algorithms.Nakamoto, n, latency=1e-6) as cluster:
             cluster.ask_sync("n1", "write", 1)
             blocks = len(cluster.instances()["n1"].blocks) - 1
-            yield Cost(sent(cluster), (n - 1) + blocks * (n - 1))
+            measured = sent(cluster)
+            yield Cost(measured, (n - 1) + blocks * (n - 1), f"messages for a request and {blocks} blocks, n = {n}")
 
 
 ENTRIES = [
