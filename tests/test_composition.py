@@ -25,7 +25,7 @@ from gostore.core.errors import BadRequest, ConfigError
 from gostore.lab.checks import Inconclusive, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.random_orders import random_orders
-from gostore.sim.specified_run import unchecked_fields
+from gostore.sim.watched_run import unchecked_fields
 from gostore.usercode.capture.from_object import policy_source
 from tests.support.seeds import a_third_of
 
@@ -579,13 +579,16 @@ RUNNERS = {
     ),
     "replay of a token": Runner(
         replayed_counterexample,
-        tuple(f"explore/replay/{name}" for name in ("judge", "directed_nodes", "step_performer", "to_schedule")),
+        tuple(
+            f"explore/replay/{name}"
+            for name in ("counterexample_run", "directed_nodes", "step_performer", "to_schedule")
+        ),
         "no token",
         {"sometimes": ("no token", "no token")},
     ),
     "replay of a recording": Runner(
         lambda spec: gs.replay(finished_run(spec).recording_sync(), spec).outcome,
-        ("replay/recording_replay", "replay/turning_point"),
+        ("replay/recorded_run", "replay/turning_point"),
         weaker=_UNDECIDED | {"deadlock": ("holds", "holds")},  # it judges the replies that there are
         refused=("messages in flight",),
     ),
@@ -615,7 +618,7 @@ RUNNERS = {
         ("play/game",),
         weaker={"sometimes": ("holds", "holds")},  # no execution is a counterexample to play
     ),
-    "lab": Runner(lambda spec: graded(None, spec), (), refused=(*_INVARIANTS, *PREDICATES)),
+    "lab": Runner(lambda spec: graded(None, spec), ("lab/model_checking",), refused=(*_INVARIANTS, *PREDICATES)),
     "random orders of a lab": Runner(ordered_at_random, ("lab/random_orders",), refused=(*_INVARIANTS, *PREDICATES)),
 }
 
@@ -642,7 +645,7 @@ def test_every_runner_checks_every_kind_of_property_or_refuses_it(kind, name):
 
 def test_every_runner_is_listed():
     package = Path(gs.__file__).parent
-    uses = re.compile(r"\b(PropertyChecks|Invariants|SpecifiedRun|Steered(Network|Nodes)|satisfies)[()]")
+    uses = re.compile(r"\b(PropertyChecks|Invariants|(Specified|Watched)Run|Steered(Network|Nodes)|satisfies)[()]")
     files = (file for file in package.rglob("*.py") if "_materials" not in file.parts)
     found = {file.relative_to(package).as_posix()[:-3] for file in files if uses.search(file.read_text("utf-8"))}
     # These define the shared parts. The labs' scripted network steers messages, but takes no specification.
@@ -650,6 +653,7 @@ def test_every_runner_is_listed():
         "check/predicates",
         "sim/property_checks",
         "sim/steering",
+        "sim/watched_run",
         "sim/invariant_watchers",
         "lab/scripted_network",
     }

@@ -13,14 +13,13 @@ A search earns its points only if it has judged the class:
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
-from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.check.planned_requests import parse_client_requests
+from gostore.check.history import Outcome
+from gostore.check.planned_requests import PlannedRequest, parse_client_requests
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
 from gostore.core.errors import GoStoreError, PolicyError
@@ -37,6 +36,8 @@ from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
 from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.random_orders import random_orders
+from gostore.sim.specified_run import SpecifiedRun
+from gostore.testbed.protocol_cluster import ASK_TIMEOUT_S
 
 if TYPE_CHECKING:
     from gostore.lab.class_under_test import ProtocolSubject
@@ -159,7 +160,8 @@ def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyEr
             raise error
     subject.withhold_points(f"your class cannot be model-checked: {error.message}", NOT_SEARCHABLE)
     if start is None and spec.partition is None and spec.prune is None:
-        random_orders(partial(subject.simulate_scenario, spec), spec.without(*spec.predicates), answers=answers)
+        with suppress(Inconclusive):  # The points are withheld already, and the check goes on.
+            random_orders(partial(subject.simulate_scenario, spec), spec.without(*spec.predicates), answers=answers)
 
 
 def _continued_failure(result: Exploration, start: Any) -> Wrong:
@@ -207,18 +209,18 @@ def _ask_all(subject: ProtocolSubject, spec: Specification) -> list[str]:
 
     A search that is cut off cannot tell a request that is never answered from one whose answer it has not reached.
     """
-    clients = parse_client_requests(spec.ask, spec.names)
-    unanswered = dict.fromkeys(request.kind for requests in clients for request in requests)
     with subject.simulate_scenario(spec, 1) as cluster:
+        cluster.run(_CalmRun(Specification(ask=spec.ask), cluster).send_all_requests(ASK_TIMEOUT_S))
+    answered = {operation.kind for operation in cluster.history if operation.outcome is Outcome.OK}
+    kinds = (request.kind for requests in parse_client_requests(spec.ask, spec.names) for request in requests)
+    return [kind for kind in dict.fromkeys(kinds) if kind not in answered]
 
-        async def client(requests: Iterable[Any]) -> None:
-            for request in requests:
-                with contextlib.suppress(GoStoreError):
-                    await cluster.ask(spec.names[request.node], request.kind, *request.args)
-                    unanswered.pop(request.kind, None)
 
-        async def all_clients() -> None:
-            await asyncio.gather(*map(client, clients))
+class _CalmRun(SpecifiedRun):
+    """A run without faults or pauses, in which each client sends all its requests, whatever becomes of them."""
 
-        cluster.run(all_clients())
-    return list(unanswered)
+    async def wait_to_send(self, request: PlannedRequest) -> bool:
+        return True
+
+    def goes_on_after(self, error: GoStoreError) -> bool:
+        return True

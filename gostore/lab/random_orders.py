@@ -8,17 +8,18 @@ these runs. For a class, they only look for a failure to show.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from random import Random
 from typing import Any, Final
 
-from gostore.check.api import check as judge
 from gostore.check.deliveries import Delivered, is_delivery_check
-from gostore.check.planned_requests import route_request
-from gostore.check.predicates import Invariants, SkippedState, name_of
+from gostore.check.planned_requests import PlannedRequest
+from gostore.check.predicates import name_of
 from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
 from gostore.lab.checks import Inconclusive, Wrong
+from gostore.sim.specified_run import SpecifiedRun
+from gostore.sim.watched_run import CLOCK_FIELDS, unchecked_fields
 
 ORDERS: Final = 25
 """The number of runs with random message orders that replace one exhaustive search."""
@@ -37,109 +38,111 @@ their replies form a consistent cut.
 """
 
 
+JITTER_S: Final = 0.3
+"""The upper bound of the random time that such a run adds to each delay."""
+
+_DELAY_S_MAX: Final = 0.5
+"""A bound on the delay of a message in every run."""
+
+_SEARCH_HINT: Final = "Submit a Python class that can be model-checked."
+
+
 def random_orders(
     simulate: Callable[[int], Any], spec: Specification | None = None, *, answers: bool = True, **fields: Any
 ) -> None:
     """Run the requests with :data:`ORDERS` random message orders, and raise :class:`Wrong` on the first violation.
 
     ``simulate(seed)`` must return a new cluster. If ``answers`` is true, a request without a reply is a violation.
-    ``fields`` replace fields of the specification, such as ``ask`` and ``check``. Raises :class:`Inconclusive` for an
-    invariant that these runs cannot evaluate.
+    ``fields`` replace fields of the specification, such as ``ask`` and ``check``. Raises :class:`Inconclusive` for a
+    field that these runs cannot check.
     """
     spec = (spec or Specification()).replace(**fields)
-    ask, check, crashes = spec.ask, spec.check, spec.crashes
+    _refuse_unchecked(spec)
+    for seed in range(1, ORDERS + 1):
+        if spec.invariants:  # a run of its own, because its probe requests are no part of the checked history
+            with simulate(seed) as cluster:
+                run = _RandomOrder(spec, cluster, seed)
+                cluster.run(run.poll_nodes())
+            run.raise_failure()
+            if spec.check is None:
+                continue
+        with simulate(seed) as cluster:
+            run = _RandomOrder(spec, cluster, seed)
+            cluster.run(run.send_under_faults())
+            if is_delivery_check(spec.check):
+                cluster.sleep_sync(UNDER_WAY_S)
+        run.apply_check()
+        run.raise_failure()
+        expects_replies = answers and not spec.crashes and not isinstance(spec.check, Delivered | None)
+        if expects_replies and run.request_errors:
+            raise Wrong(run.request_errors[0])
+
+
+def _refuse_unchecked(spec: Specification) -> None:
+    """Raise :class:`Inconclusive` for a property that the runs cannot evaluate, or an assumption that they break."""
     if spec.message_invariants or (spec.invariants and spec.peek is None):
         raise Inconclusive(
             f"the invariant {spec.invariant_name} was not evaluated: random runs see only the nodes' replies to peek=",
-            hint="Submit a Python class that can be model-checked.",
+            hint=_SEARCH_HINT,
         )
     for argument, predicate in spec.single_predicates:
-        raise Inconclusive(
-            f"{argument}={name_of(predicate)} was not evaluated: random runs check only safety",
-            hint="Submit a Python class that can be model-checked.",
-        )
-    for seed in range(1, ORDERS + 1):
-        rng = Random(seed)
-        if spec.invariants:  # a run of its own, because its probe requests are no part of the checked history
-            with simulate(seed) as cluster:
-                cluster.run(_watch(cluster, spec, Random(seed)))
-            if check is None:
-                continue
-        with simulate(seed) as cluster:
-            late = cluster.run(_visit(cluster, ask or {}, crashes, rng))
-            if is_delivery_check(check):
-                cluster.sleep_sync(UNDER_WAY_S)
-        if check is None:
-            continue
-        if isinstance(check, Delivered):
-            if wrong := check(cluster.deliveries):
-                raise Wrong(wrong, time_s=cluster.sim.now)
-            continue
-        result = judge(cluster, check, **spec.check_options)
-        if result.verdict == "not":
-            raise Wrong(result.violation, time_s=result.time_s)
-        if answers and late and not crashes:
-            raise Wrong(late)
+        reason = f"{argument}={name_of(predicate)} was not evaluated: random runs check only safety"
+        raise Inconclusive(reason, hint=_SEARCH_HINT)
+    respected = set(_RandomOrder.respected_fields)
+    if spec.crashes:  # The runs restart the nodes that they crash.
+        respected.remove("restarts")
+    if spec.max_delay_s is not None and spec.max_delay_s < _DELAY_S_MAX:
+        respected.remove("max_delay_s")
+    for name in unchecked_fields(spec, respected):
+        raise Inconclusive(f"random runs do not respect the assumption {name}=", hint=_SEARCH_HINT)
 
 
-async def _visit(cluster: Any, ask: Mapping[str, Sequence[Any]], crashes: int, rng: Random) -> str:
-    """Send the requests while messages are delayed and nodes crash. Return the error of the first failed one, or ""."""
-    await cluster.faults.delay(0.0, 0.05)
-    late, _ = await asyncio.gather(_send_requests(cluster, ask), _crash(cluster, crashes, rng))
-    return late
+class _RandomOrder(SpecifiedRun):
+    """One run in which messages are delayed at random, and each client sends its requests without a pause."""
 
+    respected_fields = (*CLOCK_FIELDS, "max_delay_s", "restarts", "peek")  # Its clocks are perfect.
 
-async def _send_requests(cluster: Any, ask: Mapping[str, Sequence[Any]]) -> str:
-    """Let each client send its requests in sequence. Return the error of the first failed request, or ""."""
-    late: list[str] = []
+    def __init__(self, spec: Specification, cluster: Any, seed: int) -> None:
+        super().__init__(spec, cluster)
+        self.cut_partition()
+        self._rng = Random(seed)
 
-    async def client(name: str, requests: Sequence[Any]) -> None:
-        for request in requests:
-            node, entry = route_request(name, request, cluster.nodes)
-            kind, *arguments = (entry,) if isinstance(entry, str) else entry
-            try:
-                await cluster.ask(node, kind, *arguments, timeout_s=PATIENCE_S)
-            except GoStoreError as error:
-                late.append(error.message)
-                return
+    async def wait_to_send(self, request: PlannedRequest) -> bool:
+        return True
 
-    await asyncio.gather(*(client(name, requests) for name, requests in ask.items()))
-    return late[0] if late else ""
+    def goes_on_after(self, error: GoStoreError) -> bool:
+        return False
 
+    async def send_under_faults(self) -> None:
+        """Send the requests while messages are delayed and nodes crash."""
+        await self.cluster.faults.delay(0.0, 0.05)
+        await asyncio.gather(self.send_all_requests(PATIENCE_S), self._crash_nodes())
 
-async def _crash(cluster: Any, crashes: int, rng: Random) -> None:
-    for _ in range(crashes):
-        await cluster.sleep(rng.random() * 0.1)
-        node = rng.choice(list(cluster.nodes))
-        await cluster.faults.power_cut(node)
-        await cluster.faults.restart(node)
-
-
-async def _watch(cluster: Any, spec: Specification, rng: Random) -> None:
-    """Send the requests of ``spec``, and meanwhile check its invariants repeatedly on the nodes' replies to ``peek``.
-
-    Messages are delayed, and the crashes are injected halfway. Raises :class:`Wrong` on a violation.
-    """
-
-    def refuse(skipped: SkippedState) -> None:
-        raise Inconclusive(str(skipped))
-
-    async def reply_of(node: str) -> Any:
+    async def poll_nodes(self) -> None:
+        """Send the requests, and meanwhile evaluate the invariants on replies to ``peek``. Nodes crash halfway."""
+        await self.cluster.faults.delay(DELAY_MIN_S, JITTER_S)
+        clients = asyncio.create_task(self.send_all_requests(PATIENCE_S))
         try:
-            return await cluster.ask(node, spec.peek, timeout_s=PATIENCE_S)
-        except GoStoreError:
-            return None
+            for look in range(LOOKS):
+                if look == LOOKS // 2:
+                    await self._crash_nodes()
+                replies = await asyncio.gather(*(self.peek_at(node, PATIENCE_S) for node in self.names))
+                self.check_invariants(dict(zip(self.names, replies, strict=True)))
+                if self.is_over:
+                    return
+                await self.cluster.sleep(self._rng.random() * 0.2)
+        finally:
+            clients.cancel()
 
-    invariants = Invariants(spec.invariants, cluster.nodes, refuse)
-    await cluster.faults.delay(DELAY_MIN_S, 0.3)
-    clients = asyncio.create_task(_send_requests(cluster, spec.ask or {}))
-    try:
-        for look in range(LOOKS):
-            if look == LOOKS // 2:
-                await _crash(cluster, spec.crashes, rng)
-            replies = await asyncio.gather(*map(reply_of, cluster.nodes))
-            if violation := invariants.violation(dict(zip(cluster.nodes, replies, strict=True))):
-                raise Wrong(str(violation), time_s=cluster.sim.now)
-            await cluster.sleep(rng.random() * 0.2)
-    finally:
-        clients.cancel()
+    async def _crash_nodes(self) -> None:
+        for _ in range(self.spec.crashes):
+            await self.cluster.sleep(self._rng.random() * 0.1)
+            node = self._rng.choice(self.names)
+            await self.cluster.faults.power_cut(node)
+            await self.cluster.faults.restart(node)
+
+    def raise_failure(self) -> None:
+        """Raise :class:`Wrong` for the run's violation, or the exception of a property."""
+        self.raise_error()
+        if self.violation is not None:
+            raise Wrong(self.violation.text, time_s=self.violated_at_s)

@@ -27,10 +27,9 @@ from gostore.protocol import auxiliary_programs
 from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import RecordedStep, Recording, as_recording
 from gostore.replay.divergence import explain_divergence
-from gostore.replay.invariant_monitor import RecordedInvariant
+from gostore.replay.recorded_run import RecordedRun
 from gostore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
 from gostore.replay.turning_point import turning_point_of
-from gostore.sim.property_checks import PropertyChecks
 
 
 @renamed_members(parted="diverged_at", why="divergence_cause", broken_at="violated_at")
@@ -47,7 +46,8 @@ class RecordingReplay(ReplayResult):
         self, recording: Recording, programs: Mapping[str, Runnable], spec: Specification, until: int | None = None,
         steps: list[RecordedStep] | None = None,
     ) -> None:  # fmt: skip
-        if reading := spec.without("prune").message_functions:
+        watched = spec.without("prune")  # The recorded run has not stopped there.
+        if reading := watched.message_functions:
             raise BadRequest(
                 f"{name_of(reading[0])} reads the messages in flight, but a recording "
                 "does not say when a message was lost; check it with cluster.always(...) or gs.explore"
@@ -56,20 +56,17 @@ class RecordingReplay(ReplayResult):
         """The recording that is replayed."""
         self.spec = spec
         self._programs = programs
-        self._checks = PropertyChecks(spec)
-        self._invariant = (
-            RecordedInvariant(self._checks, programs) if spec.always is not None or spec.predicates else None
-        )
         try:
             self.steps = recording.steps() if steps is None else steps
             last = len(self.steps) if until is None else until
-            self.cluster = RecordedCluster(recording, programs, self.steps, last, self._invariant)
+            self.cluster = RecordedCluster(recording, programs, self.steps, last)
+            self._run = RecordedRun(watched, self.cluster)
             self.cluster.start_sync()
         except (ValueError, TypeError, IndexError, KeyError, struct.error) as error:
             raise Corrupt(
                 f"this recording cannot be replayed, because part of it is malformed: {error!r:.200}"
             ) from error
-        if (raised := self.cluster.invariant_error) is not None:
+        if (raised := self._run.error) is not None:
             self.cluster.stop_sync()
             raised.add_note(
                 f"while evaluating {spec.invariant_name or 'a predicate'} after step {self.step} of the recording"
@@ -82,6 +79,8 @@ class RecordingReplay(ReplayResult):
         """The operations, deliveries or events that together show the violation."""
         self._only_died = False
         """Whether a node died of an exception, but no property was violated."""
+        self._blames_exception = False
+        """Whether a node died of an exception, which is the likely cause of a violated ``check``."""
         self._judge()
 
     @property
@@ -92,11 +91,11 @@ class RecordingReplay(ReplayResult):
     @property
     def checked(self) -> CheckCoverage:
         """The properties that the replay evaluated, and how many steps, operations and deliveries it saw."""
-        return self._checks.coverage(self.cluster, self.step, len(self.steps))
+        return self._run.checks.coverage(self.cluster, self.step, len(self.steps))
 
     def _gaps(self) -> list[str]:
         failed = why_nodes_failed(self.cluster.node_failures())
-        gaps = [failed] if failed else self._checks.gaps()
+        gaps = [failed] if failed else self._run.checks.gaps()
         if self.diverged_at is not None:
             gaps.append(self.diverged_at.clause)
         elif self.step < len(self.steps):
@@ -107,9 +106,7 @@ class RecordingReplay(ReplayResult):
         return gaps
 
     def _subjects(self) -> list[str]:
-        if self.cluster.failures and not self.cluster.wrong:
-            return self._checks.subjects("") if self._only_died else [NO_EXCEPTIONS]
-        return self._checks.subjects(self._violation)
+        return [NO_EXCEPTIONS] if self._blames_exception else self._run.subjects()
 
     def _length(self) -> str:
         return plural(self.violated_at or self.step, "step")
@@ -144,19 +141,25 @@ class RecordingReplay(ReplayResult):
 
     def _judge(self) -> None:
         cluster = self.cluster
-        if cluster.wrong:
-            self._violation, self.violated_at = cluster.wrong, cluster.taken
+        run = self._run
+        if (broken := run.violation) is not None:  # An invariant has ended the replay.
+            self._violation = broken.text
+            self.violated_at = cluster.taken
             return
+        run.apply_check()
+        run.raise_error()
         if cluster.failures:
             first = cluster.failures[0]
-            self._violation, self.about = str(first), (first.event,)
+            self._violation = str(first)
+            self.about = (first.event,)
             self.violated_at = self._step_at(first.time_s)
-            self._only_died = self._checks.find_violation(cluster) is None
-            return
-        if (result := self._checks.find_violation(cluster)) is not None:
-            self._violation, self.about = result.violation, result.about
-            times = [time for fact in result.about if (time := _time_of(fact)) is not None]
-            self.violated_at = self._step_at(max(times, default=result.time_s or cluster.sim.now))
+            self._only_died = run.violation is None
+            self._blames_exception = not self._only_died
+        elif (violation := run.violation) is not None:
+            self._violation = violation.text
+            self.about = violation.about
+            times = [time for fact in violation.about if (time := _time_of(fact)) is not None]
+            self.violated_at = self._step_at(max(times, default=run.violated_at_s))
 
     def _step_at(self, time_s: float) -> int:
         """Return the number of steps that had been replayed by the time ``time_s``."""

@@ -21,7 +21,7 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from operator import attrgetter, itemgetter
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 from gostore.check.history import Operation
 from gostore.client.nodes import ProcessState
@@ -68,9 +68,6 @@ from gostore.testbed.graph_cluster import LINK_CHANGES, SET_GRAPH
 from gostore.testbed.protocol_cluster import PRINTED_MAX
 from gostore.testbed.state_history import StateHistory
 from gostore.usercode.runtime.virtual_time import Clock
-
-if TYPE_CHECKING:
-    from gostore.replay.invariant_monitor import RecordedInvariant
 
 VIRTUAL_S_MAX: Final = 1e9
 MOMENT_S: Final = 1e-7
@@ -190,8 +187,9 @@ class RecordedCluster(SimProtocolCluster):
     _step: RecordedStep | None = None
     """The step that is being replayed."""
 
-    def __init__(self, recording: Recording, programs: Mapping[str, Runnable], steps: list[RecordedStep], until: int,
-                 invariant: RecordedInvariant | None) -> None:  # fmt: skip
+    def __init__(
+        self, recording: Recording, programs: Mapping[str, Runnable], steps: list[RecordedStep], until: int
+    ) -> None:
         self.played = recording
         self.begun: dict[str, RecordedStep] = {}
         """Maps each node to the recorded step of its most recent start."""
@@ -201,10 +199,8 @@ class RecordedCluster(SimProtocolCluster):
         self.diverged_at: Divergence | None = None
         self.taken = 0
         """The number of recorded steps that have been replayed."""
-        self.wrong = ""
-        """The invariant violation after the latest step, or "". A violation ends the replay."""
-        self.invariant_error: Exception | None = None
-        """The exception that the invariant raised, which ends the replay. It is no sign of a damaged recording."""
+        self.must_stop: Callable[[], bool] = lambda: False
+        """Is called between the steps, and ends the replay by returning True."""
         self.latest_step: dict[str, int] = {}
         """Maps each node to the number of its most recent step."""
         first = {step.node: step for step in reversed(steps)}
@@ -217,7 +213,6 @@ class RecordedCluster(SimProtocolCluster):
         """The timers, as (node, key), that now run longer than they did, so they cannot expire at their recorded
         step.
         """
-        self._invariant = invariant
         self._original_programs = dict(programs)
         self.membership = RecordedMembership(steps)
         self._steps, self._until = steps, until
@@ -323,11 +318,11 @@ class RecordedCluster(SimProtocolCluster):
         ]
         for time_s, _, happen in heapq.merge(steps, moments, key=itemgetter(0)):
             await asyncio.sleep(max(time_s - self.sim.now, MOMENT_S))
-            if self._is_broken():
+            if self.must_stop():
                 return
             happen()
         await asyncio.sleep(MOMENT_S)
-        if self._is_broken():
+        if self.must_stop():
             return
         for name, why in self.played.ended.items() if self._until >= len(self._steps) else ():
             self._terminate(name, final_state(why))
@@ -559,14 +554,6 @@ class RecordedCluster(SimProtocolCluster):
         self.taken -= 1
         del self._replayed[self.taken :]
         return _ReplayEnded()
-
-    def _is_broken(self) -> bool:
-        if self._invariant is not None and not self.is_within_round:
-            try:
-                self.wrong = self._invariant.violation(self)
-            except Exception as error:
-                self.invariant_error = error
-        return bool(self.wrong) or self.invariant_error is not None
 
     # the interface for a search that starts from this state
 

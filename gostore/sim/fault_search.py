@@ -46,7 +46,7 @@ from gostore.sim.fault_trials import TrialRunner, Workload
 from gostore.sim.host_cluster import simulate_hosts
 from gostore.sim.host_program import Host
 from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.specified_run import refuse_unchecked_fields
+from gostore.sim.watched_run import refuse_unchecked_fields
 from gostore.system.browser_stubs import refuse_without
 
 SEEDS_MAX: Final = 1_000_000

@@ -20,7 +20,7 @@ from gostore.core.verdict import (
 from gostore.faults.scripted_scenario import Schedule
 from gostore.sim.errors import DeterminismError
 from gostore.sim.fault_search_result import Trial
-from gostore.sim.faulty_run import FaultyRun, RunEnded
+from gostore.sim.faulty_run import PATIENCE_S, FaultyRun, RunEnded
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.usercode.runtime.error_reports import describe_user_error, quiet
@@ -131,7 +131,7 @@ class TrialRunner:
             if self._workload is not None:
                 await _run_workload(self._workload, run.cluster)
             elif asking is not None:
-                await asking.send_all_requests()
+                await asking.send_all_requests(PATIENCE_S)
             run.duration_s = sim.now - run.began_s
 
         await asyncio.gather(work(), run.cluster.perform(run.schedule))
@@ -147,7 +147,7 @@ class TrialRunner:
             run.error = watched.error
             run.reason = f"a property raised {describe_user_error(watched.error)}"
         elif (violation := watched.violation) is not None:
-            run.violated = [watched.describe_violated(violation)]
+            run.violated = watched.subjects()
             run.violation = violation.text
             run.violated_at_s = violation.time_s
             run.verdict = checks.latest if violation.kind == "check" else None

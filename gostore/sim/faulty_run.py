@@ -9,14 +9,13 @@ from typing import Final
 from gostore.check.deliveries import is_delivery_check
 from gostore.check.history import Outcome
 from gostore.check.models import NEVER_BLOCKING
-from gostore.check.planned_requests import PlannedRequest, parse_client_requests
+from gostore.check.planned_requests import PlannedRequest
 from gostore.check.predicates import argument_of, subject_of
-from gostore.check.property_names import DEADLOCK_FREEDOM, describe_check, describe_property
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
 from gostore.faults.generators import LASTING_S
 from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.specified_run import RunViolation, SpecifiedRun
+from gostore.sim.specified_run import SpecifiedRun
 
 PATIENCE_S: Final = 120
 """The virtual time for which a client waits for a reply, and a healed run for ``eventually``."""
@@ -37,8 +36,12 @@ class RunEnded(Exception):
 class FaultyRun(SpecifiedRun):
     """A run whose clients pause at random, and whose properties apply to the nodes that are running."""
 
+    runner = "search_faults"
+    respected_fields = ("max_delay_s", "restarts")  # The search refuses the faults that would break them.
+
     def __init__(self, spec: Specification, cluster: SimProtocolCluster) -> None:
         super().__init__(spec, cluster)
+        self.watch_callbacks()
         self.cut_partition()
         self._pauses: dict[str, Random] = {}
         self._longest_pause_s = cluster.sim.rng("pauses").choice(PAUSES_S)
@@ -46,11 +49,6 @@ class FaultyRun(SpecifiedRun):
     def end(self) -> None:
         super().end()
         raise RunEnded
-
-    async def send_all_requests(self) -> None:
-        """Let the clients of ``ask`` run side by side."""
-        clients = parse_client_requests(self.spec.ask, self.names)
-        await asyncio.gather(*(self.send_requests(requests, PATIENCE_S) for requests in clients))
 
     async def wait_to_send(self, request: PlannedRequest) -> bool:
         # Each client has its own generator, so that it pauses equally with and without faults.
@@ -103,9 +101,3 @@ class FaultyRun(SpecifiedRun):
             f"the request {waiting[0]} got no reply within {PATIENCE_S} s without faults; gs.explore can tell whether "
             "that is a deadlock, and deadlock=False allows it"
         )
-
-    def describe_violated(self, violation: RunViolation) -> str:
-        """Return the words for the property that ``violation`` is about."""
-        if violation.kind in ("always", "eventually"):
-            return describe_property(violation.kind, violation.name)
-        return DEADLOCK_FREEDOM if violation.kind == "deadlock" else describe_check(self.spec)

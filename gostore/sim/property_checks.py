@@ -19,9 +19,7 @@ from gostore.check.predicates import (
     name_of,
     open_predicate,
     satisfies,
-    violated_invariant,
 )
-from gostore.check.property_names import describe_check, describe_properties, describe_property
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.check.specification import Specification
 from gostore.core.verdict import VIOLATED, CheckCoverage
@@ -78,7 +76,7 @@ class PropertyChecks:
         return answer
 
     def invariant(
-        self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None, future: Collection[str] = ()
+        self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None, future: Collection[str]
     ) -> str:
         """Evaluate the invariants on the nodes' objects or replies to ``peek``; return the violation, or "".
 
@@ -95,27 +93,18 @@ class PropertyChecks:
         return violation
 
     def observe(
-        self,
-        nodes: Mapping[str, Any],
-        messages: Sequence[MessageInFlight] | None = None,
-        arguments: Collection[str] | None = None,
+        self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None, arguments: Collection[str]
     ) -> None:
         """Evaluate the predicates on the nodes' objects or probe replies. ``arguments`` selects their fields."""
         for argument, predicate in self.spec.single_predicates:
             is_settled = argument == "sometimes" and self.is_satisfied(argument, predicate)
-            if not is_settled and (arguments is None or argument in arguments):
+            if not is_settled and argument in arguments:
                 is_true = satisfies(argument, predicate, nodes, self._names, messages)
                 self._is_true[argument, name_of(predicate)] = is_true
 
     def is_satisfied(self, argument: str, predicate: Predicate) -> bool:
         """Return whether a predicate of ``sometimes`` was true in any state, or one of ``eventually`` in the latest."""
         return self._is_true.get((argument, name_of(predicate)), False)
-
-    def subjects(self, violation: str) -> list[str]:
-        """Return the words for the invariant or check that ``violation`` is about; for all properties if it is ""."""
-        if invariant := violated_invariant(violation):
-            return [describe_property("always", invariant)]
-        return [describe_check(self.spec)] if violation else describe_properties(self.spec)
 
     def gaps(self) -> list[str]:
         """Return one clause for each property that was not evaluated conclusively."""

@@ -7,6 +7,7 @@ and clocks. Crashes need no steering, as ``cluster.faults`` injects them at any 
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -102,7 +103,7 @@ class TimerSetting(NamedTuple):
     clock_s: float
 
 
-class SteeredNodes:
+class SteeredNodes(ABC):
     """Stands between the nodes of a simulation and their drivers. A runner overrides the methods that it steers."""
 
     cluster: SimProtocolCluster
@@ -124,13 +125,13 @@ class SteeredNodes:
         links.default = replace(links.default, latency_s=0.0)
         return self.cluster
 
+    @abstractmethod
     def read_clock(self, node: str) -> float:
         """Return what the clock of ``node`` shows."""
-        raise NotImplementedError
 
+    @abstractmethod
     def delay_timer(self, node: str, name: Hashable, setting: TimerSetting) -> float | None:
         """Return the virtual seconds until a new timer fires, or None to hold it until ``cluster.fire`` is called."""
-        raise NotImplementedError
 
     def create_core(self, program: Runnable, node: str, peers: tuple[str, ...], start: StartArguments) -> Core:
         """Create the core of a node that starts."""

@@ -8,7 +8,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from gostore.check.predicates import violated_invariant
 from gostore.check.specification import specification_of
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest
@@ -42,16 +41,17 @@ class CounterexampleReplay(ReplayResult):
         self.token = director.token
         """The decoded replay token."""
         self.cluster = director.cluster
-        self.spec = director.judge.checks.spec
+        self.spec = director.found.spec
         self.step = len(director.began)
-        self.about = director.judge.about
+        self._run = director.run
+        self.about = () if self._run.violation is None else self._run.violation.about
         self._director = director
         self._turning: TurningPoint | None = None
 
     @property
     def violation(self) -> str:
         """The description of the violation in the simulated cluster, or "" if none was found."""
-        return str(self._director.judge.violation)
+        return "" if self._run.violation is None else self._run.violation.text
 
     @property
     def reproduced(self) -> bool:
@@ -59,19 +59,19 @@ class CounterexampleReplay(ReplayResult):
 
         For a replay token without a violation, as from an interactive game, it says whether all steps were reproduced.
         """
-        is_reached = partial(self._director.judge.checks.is_satisfied, "sometimes")
+        is_reached = partial(self._run.checks.is_satisfied, "sometimes")
         if self.token.kind == "sometimes" and not any(map(is_reached, self.token.predicates_in(self.spec))):
             return False
-        if not self.violation:
+        if self._run.violation is None:
             return not self.token.what and not self._director.strayed and self.step == len(self.token.steps)
         if self.token.kind in ("waits", "eventually"):  # a token of an earlier release describes these in other words
-            return self.step == len(self.token.steps) and not violated_invariant(self._director.judge.violation)
+            return self.step == len(self.token.steps) and self._run.violation.kind != "always"
         return self.violation == self.token.what or self.token.kind in ("check", "failed")
 
     @property
     def checked(self) -> CheckCoverage:
         """The properties that the replay evaluated, and how many steps, operations and deliveries it saw."""
-        return self._director.judge.checks.coverage(self.cluster, self.step, len(self.token.steps))
+        return self._run.checks.coverage(self.cluster, self.step, len(self.token.steps))
 
     def _gaps(self) -> list[str]:
         gaps = self._deviations()
@@ -79,15 +79,10 @@ class CounterexampleReplay(ReplayResult):
             gaps.append(f"only {self.step:,} of the {len(self.token.steps):,} steps were replayed")
         elif self.token.what:
             gaps.append(f"the simulation does not reproduce the violation of the search ({self.token.what})")
-        return gaps + self._director.judge.checks.gaps()
+        return gaps + self._run.checks.gaps()
 
     def _subjects(self) -> list[str]:
-        director = self._director
-        return (
-            [director.judge.violated]
-            if director.judge.violated
-            else director.judge.checks.subjects(director.judge.violation)
-        )
+        return self._run.subjects()
 
     def _length(self) -> str:
         return plural(self.step, "step")
@@ -168,7 +163,7 @@ class CounterexampleReplay(ReplayResult):
                 others.
         """
         shown: dict[str, Any] = {"title": self.violation or (self.token.what if self._is_failure else "")} | options
-        stall = self._director.judge.stall
+        stall = None if self._run.stalled is None else self._run.stalled.stall
         if stall is not None and stall.cycle and self.step == stall.length:
             began_s = self._director.began[-stall.cycle]
             before = [event for event in self.cluster.events if event.time_s < began_s]

@@ -2,7 +2,8 @@
 
 The cluster is a regular simulation, with events, a history and a diagram. The counterexample, rather than the seed,
 decides which message arrives next and which timer fires next. The director keeps the model and the cluster in step:
-:mod:`~gostore.explore.replay.step_performer` performs each step, and :mod:`~gostore.explore.replay.judge` checks it.
+:mod:`~gostore.explore.replay.step_performer` performs each step, and :mod:`~gostore.explore.replay.counterexample_run`
+sends the requests and checks the properties.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ from gostore.check.predicates import functions_in
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
+from gostore.explore.replay.counterexample_run import OF_NODES, CounterexampleRun, find_stalled_goal
 from gostore.explore.replay.directed_nodes import DirectedNodes
-from gostore.explore.replay.judge import OF_NODES, ReplayJudge, find_stall
 from gostore.explore.replay.step_performer import StepPerformer
 from gostore.explore.search.state_checker import is_reached_in, violation_in
 from gostore.explore.search_config import Setup
@@ -47,12 +48,12 @@ class Director:
         # Do a dry run first: only running the steps reveals which variables belong to a node's state.
         draws = found.settled(lambda: draws_by_incarnation(self._new_rules(), token.steps))
         found.settled(lambda: self._rehearse_functions(self._new_rules()))
-        stalled = find_stall(token, found)
+        stalled = find_stalled_goal(token, found)
         self._walk = Walk(self._new_rules())
         self._nodes = self._create_nodes(draws)
         self.cluster = self._nodes.cluster
-        self._performer = StepPerformer(found, self._nodes, self._walk)
-        self.judge = ReplayJudge(token, found, self._walk, self.cluster, stalled)
+        self.run = CounterexampleRun(token, found, self._walk, self.cluster, stalled)
+        self._performer = StepPerformer(found, self._nodes, self._walk, self.run)
 
     @property
     def strayed(self) -> bool:
@@ -93,28 +94,30 @@ class Director:
         """
         self.cluster.start_sync()
         self.cluster.run(self._perform())
+        self.run.raise_error()
 
     async def _perform(self) -> None:
-        performer, judge, walk = self._performer, self.judge, self._walk
-        await performer.settle()
+        run = self.run
+        walk = self._walk
+        run.start_clients()
+        await self._performer.settle()
         self._set_clocks(None)
-        await judge.check_properties(last=not self.token.steps)
-        judge.observe(None)
-        for number, step in enumerate(walk.along(map(walk.step_of, () if judge.violation else self._steps)), 1):
+        await run.check_step(None, is_last=not self.token.steps)
+        steps = () if run.is_over else self._steps
+        for number, step in enumerate(walk.along(map(walk.step_of, steps)), 1):
             sent = self.token.steps[number - 1][2]
-            if not performer.is_possible(step, sent):
+            if not self._performer.is_possible(step, sent):
                 break
             self.began.append(self.cluster.sim.now)
-            await performer.perform(step, sent)
+            await self._performer.perform(step, sent)
             self._set_clocks(step)
-            last = number == len(self.token.steps) or judge.violates_peek(step)
-            await judge.check_properties(last=last)
-            judge.observe(step)
-            if judge.violation or last:
+            is_last = number == len(self.token.steps) or run.violates_peek(step)
+            await run.check_step(step, is_last=is_last)
+            if run.is_over or is_last:
                 break
         if not self.strayed:
-            judge.check_end(len(self.began), has_open_request=not all(task.done() for task in performer.requests))
-        await performer.cancel_requests()
+            run.check_end(len(self.began))
+        await run.stop_clients()
 
     def _set_clocks(self, step: Step | None) -> None:
         """Set all clocks and the round to those that the model has after ``step``, or at the start if it is None."""

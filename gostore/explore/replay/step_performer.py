@@ -8,6 +8,7 @@ from typing import Any, Final
 from gostore.explore.model.global_state import Step
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
+from gostore.explore.replay.counterexample_run import CounterexampleRun
 from gostore.explore.replay.directed_nodes import DirectedNodes
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk
@@ -18,7 +19,6 @@ STEP_S: Final = 0.01
 """The virtual time between two steps, which lets the effects of the first one finish."""
 
 SETTLE_MAX: Final = 10_000
-ASK_TIMEOUT_S: Final = 1e6
 MOMENT_S: Final = 1e-6
 
 WAIT_S_MAX: Final = 600.0
@@ -31,8 +31,8 @@ class StepPerformer:
     In all methods, ``sent`` is the token's name for the message of a step: (sender, index among its messages).
     """
 
-    def __init__(self, config: Setup, nodes: DirectedNodes, walk: Walk) -> None:
-        self.requests: list[asyncio.Task[Any]] = []
+    def __init__(self, config: Setup, nodes: DirectedNodes, walk: Walk, run: CounterexampleRun) -> None:
+        self._run = run
         self._config = config
         self._nodes = nodes
         self._walk = walk
@@ -72,11 +72,6 @@ class StepPerformer:
                 return
             await asyncio.sleep(STEP_S)
 
-    async def cancel_requests(self) -> None:
-        for task in self.requests:
-            task.cancel()
-        await asyncio.gather(*self.requests, return_exceptions=True)
-
     def _message(self, sent: Any) -> SentMessage:
         sender, index = sent
         return self._network.sent[self._config.names[sender]][int(index)]
@@ -99,10 +94,7 @@ class StepPerformer:
             case StepKind.WAIT if timing := self._walk.rules.timing:
                 await asyncio.sleep(min(timing.wait_s(self._walk.state, step), WAIT_S_MAX))
             case StepKind.REQUEST:
-                client = self._config.asks[step.what]
-                ask = client[sum(task.get_name() == client[0].client for task in self.requests)]
-                coroutine = cluster.ask(name, ask.kind, *ask.args, client=ask.client, timeout_s=ASK_TIMEOUT_S)
-                self.requests.append(asyncio.create_task(coroutine, name=ask.client))
+                self._run.permit_request(step.what)
             case StepKind.CRASH | StepKind.RESTART:
                 if cluster.process_state(name).alive:
                     await cluster.faults.power_cut(name)

@@ -11,7 +11,7 @@ from __future__ import annotations
 import copy
 from typing import Any, Final
 
-from gostore.check.specification import Specification
+from gostore.check.specification import PREDICATES, Specification
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.model.global_state import Step
@@ -22,7 +22,7 @@ from gostore.faults.scripted_scenario import STEPS_MAX, request_step
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
 from gostore.sim import simulate
-from gostore.sim.property_checks import PropertyChecks
+from gostore.sim.watched_run import REPLAYED_FIELDS, WatchedRun
 from gostore.usercode.runtime.error_reports import collecting
 
 STEP_S: Final = 0.1
@@ -31,6 +31,12 @@ STEP_S: Final = 0.1
 SEED: Final = 1
 
 Steps = list[tuple[Any, ...]]
+
+
+class _ScheduledRun(WatchedRun):
+    """The run of a schedule, which repeats the delays and crashes of a counterexample."""
+
+    respected_fields = REPLAYED_FIELDS
 
 
 def schedule_of(token: Token, found: Setup) -> Steps | None:
@@ -107,12 +113,12 @@ def _reproduces(schedule: Steps, config: Setup) -> bool:
         simulate(config.names, protocol=first, others=programs, channels=config.channels, seed=SEED) as cluster,
     ):
         cluster.classes = config.classes
-        if config.invariants:
-            cluster.watch_invariants(config.invariants)
+        run = _ScheduledRun(config.spec.without("prune", *PREDICATES), cluster)
+        run.watch_callbacks()
         try:
             cluster.run(cluster.perform(schedule))
-        except (AssertionError, BaseExceptionGroup):
-            return bool(config.invariants)
         except GoStoreError:
-            return False
-        return bool(cluster.failures) or PropertyChecks(config.spec).find_violation(cluster) is not None
+            return run.violation is not None
+        run.check_failures()
+        run.apply_check()
+        return run.violation is not None

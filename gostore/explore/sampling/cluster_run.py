@@ -30,8 +30,9 @@ from gostore.protocol.class_loading import Runnable, StartArguments
 from gostore.protocol.node import Action, Core, Send
 from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.sim.loop import Processor
-from gostore.sim.specified_run import SpecifiedRun, unchecked_fields
+from gostore.sim.specified_run import SpecifiedRun
 from gostore.sim.steering import SentMessage, SteeredNetwork, SteeredNodes, TimerSetting
+from gostore.sim.watched_run import CLOCK_FIELDS, unchecked_fields
 from gostore.usercode.runtime.error_reports import quiet
 
 CALLBACKS_MAX: Final = 150
@@ -42,8 +43,6 @@ SLICE_CALLBACKS: Final = 25
 
 HORIZON_S: Final = 2.0**31
 """The virtual time at which a run ends. Up to here, floats have room for the quantum of time."""
-
-_RESPECTED_FIELDS: Final = ("clock_drift", "clock_resolution_s", "clock_ticks", "max_delay_s", "restarts")
 
 _FAILURE_KINDS: Final = {
     "exception": FailureKind.EXCEPTION,
@@ -57,7 +56,7 @@ _FAILURE_KINDS: Final = {
 
 def can_simulate(config: Setup) -> bool:
     """Return whether a run can check ``config``. Asking for ``peek`` would change it, and ``start`` has no copy."""
-    return config.is_local and config.start is None and not unchecked_fields(config.spec, _RESPECTED_FIELDS)
+    return config.is_local and config.start is None and not unchecked_fields(config.spec, ClusterRun.respected_fields)
 
 
 class ClusterRun(SpecifiedRun):
@@ -65,6 +64,8 @@ class ClusterRun(SpecifiedRun):
 
     ``durations_s`` collects the durations of timers, to which later runs adapt their delays.
     """
+
+    respected_fields = (*CLOCK_FIELDS, "max_delay_s", "restarts")
 
     def __init__(self, config: Setup, goal: Predicate | None, seed: int, durations_s: set[float]) -> None:
         self.timeouts = Counter[str]()
@@ -100,6 +101,7 @@ class ClusterRun(SpecifiedRun):
             self._network = SteeredNetwork(cluster, self._plan_arrivals)
         # If nothing is left to happen, a goal of either kind is violated only if it is false.
         super().__init__(config.spec.replace(sometimes=None, eventually=goal, eventually_always=None), cluster)
+        self.watch_callbacks()
 
     @property
     def finding(self) -> Violation | None:
