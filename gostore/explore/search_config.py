@@ -11,7 +11,7 @@ from gostore.check.consistency.hierarchy import LINEARIZABLE
 from gostore.check.custom_model import CustomModel
 from gostore.check.deliveries import BROADCAST_CHECKS, Delivered
 from gostore.check.planned_requests import REQUESTS_MAX, PlannedRequest, parse_client_requests
-from gostore.check.predicates import Invariants, SkippedState, argument_of
+from gostore.check.predicates import Invariants, SkippedState, argument_of, reads_messages
 from gostore.check.specification import Specification
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.user_properties import Replied
@@ -289,6 +289,13 @@ def validate_combination(spec: Specification, start: SimProtocolCluster | None) 
         raise ConfigError(f"{other}= needs continuous time; leave out clock_resolution_s= and clock_ticks=")
     if spec.channels == LOSSY_FIFO and spec.symmetric_groups:
         raise ConfigError(f"channels={LOSSY_FIFO!r} cannot be combined with symmetric; leave out symmetric")
+    # Here the losses before faults stop are steps of the search, which could lead out of the pruned states.
+    has_loss_steps = spec.channels == LOSSY_FIFO or (spec.channels == "lossy" and spec.is_timed)
+    if spec.goals and has_loss_steps and spec.prune is not None and reads_messages(spec.prune):
+        raise ConfigError(
+            f"{argument_of(spec.goals[0])}= cannot be combined with a prune= that reads the messages in flight, on "
+            f"{LOSSY_FIFO} channels or on lossy ones with time; let prune read only the nodes"
+        )
     if spec.channels == SYNCHRONOUS and (spec.symmetric_groups or spec.is_timed):
         other = "symmetric" if spec.symmetric_groups else timed
         raise ConfigError(

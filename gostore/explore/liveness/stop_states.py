@@ -61,8 +61,10 @@ class LivenessSearch:
         self._checked: dict[AnySearch, int] = {}
         """Maps each running search to the number of its states that have been checked."""
         if not rules.network.is_lossy:
-            has_busy_roots = rules.steering.renumbers_calls or rules.steering.prune is not None
-            has_losses = has_busy_roots and rules.steering.has_lossy_queues
+            # If faults may stop with messages in flight, a loss in the middle of a queue needs a step of its own.
+            steering = rules.steering
+            has_busy_roots = steering.renumbers_calls or steering.prune is not None or rules.timing is not None
+            has_losses = has_busy_roots and steering.has_lossy_queues
             self._checked[unpacked_search(rules, has_losses=has_losses)] = 0
         elif not can_pack(rules):
             once = rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES))

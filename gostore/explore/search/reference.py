@@ -52,7 +52,7 @@ class ReferenceSearch:
             # The rules lose a message when it is the first of its queue. Only a predicate can see an earlier loss.
             self._loses_any = bool(has_losses or self.checker.of_messages or rules.steering.prune_with_messages)
         self.has_losses = self._loses_any or rules.steering.has_lossy_queues
-        self._loses_when_pruned = has_losses and rules.steering.has_lossy_queues and rules.steering.prune is not None
+        self._loses_when_pruned = has_losses and rules.steering.prune is not None
         """Whether pruned states lose messages too, because the search for cycles continues from them."""
         symmetry = self.checker.symmetry
         self._representatives = None if symmetry is None else Representatives(symmetry)

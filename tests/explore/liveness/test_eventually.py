@@ -185,15 +185,55 @@ class SendsOnce:
         self.has_received |= message == "second"
 
 
+def has_sent(nodes):
+    return nodes["n1"].has_sent
+
+
+def has_received(nodes):
+    return nodes["n2"].has_received
+
+
+SENDS_ONCE = gs.Specification(SendsOnce, 2, ask={"n1": ["go"]}, eventually=has_received)
+
+
+@pytest.mark.parametrize("time", [{}, {"max_delay_s": 1}, {"clock_drift": 0.01}], ids=str)
 @pytest.mark.parametrize(
     ("channels", "outcome"), [("fifo", "holds"), ("lossy", "violated"), ("lossy-fifo", "violated")]
 )
-def test_the_messages_of_a_pruned_state_may_be_lost_before_faults_stop(channels, outcome):
-    def has_sent(nodes):
-        return nodes["n1"].has_sent
+def test_the_messages_of_a_pruned_state_may_be_lost_before_faults_stop(channels, outcome, time):
+    assert gs.explore(SENDS_ONCE, channels=channels, prune=has_sent, simulations=0, **time).outcome == outcome
 
-    def has_received(nodes):
-        return nodes["n2"].has_received
 
-    spec = gs.Specification(SendsOnce, 2, ask={"n1": ["go"]}, channels=channels, eventually=has_received)
-    assert gs.explore(spec, prune=has_sent, simulations=0).outcome == outcome
+def test_pruning_by_messages_is_refused_if_a_loss_would_be_a_step_out_of_the_pruned_state():
+    spec = SENDS_ONCE.replace(prune=lambda nodes, messages: bool(messages))
+    assert gs.explore(spec, simulations=0).outcome == "violated"
+    for fields in ({"channels": "lossy-fifo"}, {"max_delay_s": 1}):
+        with pytest.raises(ConfigError, match="let prune read only the nodes"):
+            gs.explore(spec, **fields)
+
+
+class Impatient(SendsOnce):
+    """n2 polls. It is stuck if the first message comes after a poll, and the second one never."""
+
+    def __init__(self, me):
+        super().__init__(me)
+        self.has_polled = False
+        self.is_stuck = False
+        if me.name == "n2":
+            me.timer("poll", 0.5)
+
+    def on_timer(self, name):
+        self.has_polled = True
+
+    def on_message(self, sender, message):
+        self.is_stuck = self.has_polled and message == "first"
+        self.has_received = True
+
+
+def test_a_timed_search_loses_a_message_in_the_middle_of_a_fifo_channel():
+    def is_free(nodes):
+        return not nodes["n2"].is_stuck
+
+    spec = gs.Specification(Impatient, 2, ask={"n1": ["go"]}, max_delay_s=1, timers=0, eventually_always=is_free)
+    assert gs.explore(spec, channels="fifo", simulations=0).outcome != "violated"
+    assert gs.explore(spec, channels="lossy-fifo", simulations=0).outcome == "violated"
