@@ -663,6 +663,22 @@ def test_every_runner_is_listed():
     assert with_properties <= {"explore", "replay", "play", "search_faults"}
 
 
+def test_every_run_refuses_a_field_that_it_does_not_know():
+    @dataclass(frozen=True)
+    class Extended(gs.Specification):
+        novelty: int = 0
+
+    spec = spec_with("model", is_wrong=True)
+    extended = Extended(**{one.name: getattr(spec, one.name) for one in fields(spec)}, novelty=1)
+    for token in (gs.explore(spec).token, finished_run(spec).recording_sync()):
+        with pytest.raises(ConfigError, match="gs.replay cannot check a specification with novelty="):
+            gs.replay(token, extended)
+    with pytest.raises(ConfigError, match="novelty="):
+        gs.search_faults(extended)
+    with pytest.raises(Inconclusive, match="novelty="):
+        ordered_at_random(extended)
+
+
 def test_every_field_of_a_specification_is_a_listed_property_or_part_of_the_scenario():
     properties = {name for *_, given in PROPERTIES.values() for name in given}
     adapting = {"consistency", "initial", "kinds", "peek", "deadlock", "fair_draws"}

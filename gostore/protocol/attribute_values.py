@@ -15,7 +15,7 @@ import enum
 import sys
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Mapping
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NoReturn, cast
 
 from gostore.core.errors import NotSupported
 from gostore.protocol.layers import LayerMe
@@ -157,7 +157,7 @@ def _contents_of(container: Any) -> tuple[list[Any], Any]:
 def _is_immutable_record(value: Any) -> bool:
     """Return whether ``value`` is of a kind that a message carries with its class, and that does not change."""
     if dataclasses.is_dataclass(value):
-        return bool(value.__dataclass_params__.frozen)  # type: ignore[union-attr]
+        return bool(cast(Any, value).__dataclass_params__.frozen)  # The type stubs lack this attribute.
     return isinstance(value, enum.Enum | StandIn) or (isinstance(value, tuple) and type(value) is not tuple)
 
 

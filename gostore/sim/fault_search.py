@@ -23,6 +23,7 @@ from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from itertools import islice
+from numbers import Real
 from random import Random
 from typing import Any, Final
 
@@ -36,9 +37,9 @@ from gostore.core.verdict import (
     CheckCoverage,
 )
 from gostore.faults.assumed_faults import DEFAULT_PROFILE, FaultPlan, plan_faults, punctual_kinds
-from gostore.faults.generators import LASTING_S, NETWORK, FaultKinds, kinds_of
+from gostore.faults.generators import KINDS, LASTING_S, NETWORK, FaultKinds, kinds_of
 from gostore.faults.nemesis import CRASH_STOP, Step
-from gostore.faults.scripted_scenario import Schedule
+from gostore.faults.scripted_scenario import PlannedStep, Schedule, read_schedule
 from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarning, assumptions_of
 from gostore.sim import simulate
 from gostore.sim.fault_search_result import NOT_EVALUATED, FaultSearchResult, Moment, Trial
@@ -195,7 +196,40 @@ def _respected_fields(spec: Specification, kinds: Collection[str], options: Mapp
     return respected
 
 
-def _fault_plan(system: Any, options: Mapping[str, Any], faults: FaultKinds | None, max_down: int | None) -> FaultPlan:
+def _refuse_broken_fields(
+    spec: Specification, faults: FaultKinds, schedule: Schedule | None, options: Mapping[str, Any]
+) -> None:
+    """Raise :class:`ConfigError` for a field of ``spec`` that ``schedule``, or else random ``faults``, may break."""
+    if schedule is None:
+        runner = f"search_faults with {faults=}"
+        kinds: Sequence[str] = kinds_of(faults)
+    else:
+        kinds = _kinds_in(schedule, spec.max_delay_s)
+        runner = f"search_faults with a schedule that has the faults {kinds}"
+    refuse_unchecked_fields(spec, runner, _respected_fields(spec, kinds, options))
+
+
+def _kinds_in(schedule: Schedule, max_delay_s: float | None) -> list[str]:
+    """Return the kinds of fault in a schedule. Delays count only if together they may exceed ``max_delay_s``."""
+    steps = read_schedule(schedule, math.inf, math.inf)
+    words = dict.fromkeys("kill" if step.word == "restart" else step.word for step in steps)
+    longest_s = _USUAL_DELAY_S_MAX + sum(_longest_delay_s(step) for step in steps if step.word == "delay")
+    if max_delay_s is not None and longest_s <= max_delay_s:
+        words.pop("delay", None)
+    return [word for word in words if word in KINDS]
+
+
+def _longest_delay_s(step: PlannedStep | Step) -> float:
+    """Return the sum of the delay and the jitter of a fault ``delay``, whose other arguments name nodes."""
+    keywords = step.arguments if isinstance(step, Step) else step.options
+    positional = () if isinstance(step, Step) else step.arguments
+    seconds = [*positional, keywords.get("delay_s"), keywords.get("jitter_s")]
+    return sum(float(one) for one in seconds if isinstance(one, Real))
+
+
+def _fault_plan(
+    system: Any, options: Mapping[str, Any], faults: FaultKinds | None, max_down: int | None, schedule: Schedule | None
+) -> FaultPlan:
     """Return the faults for the class's fault model, and all its assumptions that the arguments override."""
     protocol = options.get("protocol") or system
     spec = protocol if isinstance(protocol, Specification) else None
@@ -205,9 +239,13 @@ def _fault_plan(system: Any, options: Mapping[str, Any], faults: FaultKinds | No
     given = {name: options.get(name) for name in ("nodes", "protocol", "others", "channels", "byzantine")}
     with warnings.catch_warnings(action="ignore", category=AssumptionWarning):
         cluster = cluster_arguments(system, **given)
-    plan = plan_faults(assumed, faults, max_down, nodes=cluster.size, deviant=len(cluster.others or ()))
+    plan_for = partial(plan_faults, assumed, max_down=max_down, nodes=cluster.size, deviant=len(cluster.others or ()))
+    plan = plan_for(faults)
+    by_faults = plan.broken_assumptions
+    if schedule is not None:
+        by_faults = plan_for(_kinds_in(schedule, assumed.max_delay_s)).broken_assumptions
     byzantine = given["byzantine"] or (spec and spec.byzantine) or ()
-    return plan._replace(broken_assumptions=[*cluster.broken_assumptions(len(byzantine)), *plan.broken_assumptions])
+    return plan._replace(broken_assumptions=[*cluster.broken_assumptions(len(byzantine)), *by_faults])
 
 
 def _seed_list(seeds: Any) -> list[int | str]:
@@ -260,14 +298,12 @@ def search_faults(
 
     Raises:
         BadRequest: An argument is invalid. Any other exception that the test raises without faults propagates.
-        ConfigError: The specification has a field that random faults do not respect, such as ``max_delay_s``.
+        ConfigError: The specification has a field that the faults do not respect, such as ``max_delay_s``.
     """
     specs = _specifications(system, check, always, options)
-    faults, max_down, broken = _fault_plan(system, options, faults, max_down)
+    faults, max_down, broken = _fault_plan(system, options, faults, max_down, schedule)
     for spec in specs:
-        refuse_unchecked_fields(
-            spec, f"search_faults with {faults=}", _respected_fields(spec, kinds_of(faults), options)
-        )
+        _refuse_broken_fields(spec, faults, schedule, options)
     if not callable(workload) and (workload is not None or not specs):
         raise BadRequest(f"workload must be an async function of the cluster, got {workload!r:.60}")
     if isinstance(check, Specification) and not _has_hosts(system):
@@ -278,6 +314,7 @@ def search_faults(
     if broken:
         bounds = {**result.checked.bounds, OVERRIDDEN: list(broken)}
         result = replace(result, checked=replace(result.checked, bounds=bounds))
-    if trials.false_earlier and not result.violation:
-        warnings.warn(trials.false_earlier, RuntimeWarning, stacklevel=2)
+    warning = trials.false_earlier or trials.raised_earlier
+    if warning and not result.violation:
+        warnings.warn(warning, RuntimeWarning, stacklevel=2)
     return result

@@ -54,6 +54,8 @@ class TrialRunner:
         """The first notice that an invariant was not evaluated because a node was down, or ""."""
         self.false_earlier = ""
         """The warning that a function in ``check`` was false before the end of a run, or ""."""
+        self.raised_earlier = ""
+        """The warning that such a function raised an exception before the end of a run, or ""."""
 
     def run(self, seed: int | str, schedule: Schedule) -> Trial:
         cluster = self._create(seed=seed)
@@ -93,14 +95,21 @@ class TrialRunner:
     def _note_if_false(self, final: Invariants, run: Trial, nodes: Mapping[str, Any]) -> None:
         if self.false_earlier or not run.has_begun:
             return
-        with suppress(Exception):  # The function need only be defined after healing.
-            messages = run.cluster.messages_in_flight() if final.reads_messages else None
-            if violation := final.violation(nodes, messages):
-                self.false_earlier = (
-                    f"check={violation.invariant} is evaluated only after healing, but it was false at "
-                    f"{run.cluster.sim.now:.3f} s of seed {run.seed!r} ({violation}); if it must hold in every state, "
-                    f"pass always={violation.invariant}"
-                )
+        moment = f"{run.cluster.sim.now:.3f} s of seed {run.seed!r}"
+        messages = run.cluster.messages_in_flight() if final.reads_messages else None
+        try:
+            violation = final.violation(nodes, messages)
+        except Exception as error:  # The function need only be defined after healing, so the run goes on.
+            self.raised_earlier = self.raised_earlier or (
+                f"check= is evaluated only after healing, but at {moment} it raised {describe_user_error(error)}; if "
+                "it must hold in every state, pass it as always="
+            )
+            return
+        if violation:
+            self.false_earlier = (
+                f"check={violation.invariant} is evaluated only after healing, but it was false at {moment} "
+                f"({violation}); if it must hold in every state, pass always={violation.invariant}"
+            )
 
     def _perform(self, run: Trial, watched: Sequence[FaultyRun]) -> None:
         try:

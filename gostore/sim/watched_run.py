@@ -47,7 +47,8 @@ def unchecked_fields(spec: Specification, respected: Collection[str] = ()) -> di
     """Return the fields that ``spec`` sets, and that neither a run nor its runner respects, with their defaults."""
     known = {*_OF_CLUSTER, *_OF_RUN, *_OF_EXHAUSTIVE_SEARCH, *respected}
     plain = Specification()
-    defaults = {field.name: getattr(plain, field.name) for field in fields(spec) if field.name not in known}
+    unknown = [field for field in fields(spec) if field.name not in known]
+    defaults = {field.name: getattr(plain, field.name, field.default) for field in unknown}
     return {name: default for name, default in defaults.items() if getattr(spec, name) != default}
 
 

@@ -281,6 +281,14 @@ def test_a_function_as_check_is_evaluated_after_healing_with_a_warning():
     assert result.summary.startswith("No violation in 1 run: exclusive after healing")
 
 
+def test_a_function_as_check_that_is_undefined_before_healing_gets_a_warning():
+    def has_left(nodes):
+        return nodes["n2"].__dict__["is_inside"] is not None
+
+    with pytest.warns(RuntimeWarning, match="it raised KeyError"):
+        assert gs.search_faults(Door, both_enter, has_left, nodes=2, seeds=1, faults=[])
+
+
 @pytest.mark.parametrize("field", [{"peek": "look"}, {"max_delay_s": 1}, {"clock_drift": 0}])
 def test_a_field_that_random_faults_cannot_respect_is_refused(field):
     with pytest.raises(gs.GoStoreError, match=f"cannot check a specification with {next(iter(field))}="):
@@ -289,6 +297,39 @@ def test_a_field_that_random_faults_cannot_respect_is_refused(field):
 
 def test_a_bound_on_delays_is_accepted_with_faults_that_keep_it():
     assert gs.search_faults(DOORS.replace(max_delay_s=1), both_enter, faults=["kill", "loss"]).outcome == "violated"
+
+
+@pytest.mark.parametrize(
+    ("field", "schedule"),
+    [
+        ({"max_delay_s": 1}, [(0, "delay", 3.0)]),
+        ({"max_delay_s": 1}, [(0, "delay", 0.5, {"jitter_s": 0.6})]),
+        ({"max_delay_s": 1}, [(0, "delay", 0.6), Step(0, 1, "delay", {"delay_s": 0.6})]),
+        ({"max_delay_s": 1}, [Step(0, 2, "pause", {"node": "n1"})]),
+        ({"restarts": False}, [(0, "restart", "n1")]),
+    ],
+)
+def test_a_schedule_that_breaks_an_assumption_is_refused_whatever_the_random_faults_are(field, schedule):
+    with pytest.raises(gs.GoStoreError, match=f"schedule .* with {next(iter(field))}="):
+        gs.search_faults(DOORS.replace(**field), both_enter, faults=["loss"], schedule=schedule)
+
+
+def test_a_schedule_that_keeps_the_assumptions_is_accepted():
+    spec = DOORS.replace(max_delay_s=1, restarts=False)
+    schedule = [(0, "delay", 0.5, 0.3), (0, "loss", 0.1), (1, "heal")]
+    assert gs.search_faults(spec, both_enter, seeds=1, schedule=schedule).outcome == "violated"
+
+
+def test_a_schedule_that_breaks_an_assumption_of_the_class_is_reported():
+    @gs.assumes(faults="crash-stop", max_delay_s=1)
+    class Punctual(Door):
+        pass
+
+    def summary(delay_s):
+        return gs.search_faults(Punctual, both_enter, nodes=3, seeds=1, schedule=[(0, "delay", delay_s)]).summary
+
+    assert "no fault of the kinds delay" in summary(3.0)
+    assert "no fault of the kinds" not in summary(0.5)
 
 
 def test_a_workload_cannot_silently_drop_the_requests_of_a_specification():
