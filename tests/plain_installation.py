@@ -53,7 +53,7 @@ lab run 03
 lab wheel
 materials
 node --stdio echo.py:Echo
-reproduce two_choices --trials 2
+reproduce two-choices --trials 2
 sim --nodes 3 --shards 1 --seconds 1 --faults none
 test -w echo --nodes 1 --seconds 2 --save results -- python node.py
 trace run.jsonl --format svg -o run.svg
