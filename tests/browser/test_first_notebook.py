@@ -28,6 +28,8 @@ const isInside = box.top >= 0 && box.left >= 0 && box.bottom <= innerHeight && b
 const isUncovered = stage.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2));
 return isInside && isUncovered && box.height >= 240;
 """
+SET_SOURCE = "\ncells[arguments[0]].model.sharedModel.setSource(arguments[1]);"
+RESTART = 'view.show_nothing()\nawait cluster.nodes["n2"].restart()\nawait cluster.wait_settled()'
 DOCK_STORY = "[data-layout=beside] .gs-story b"
 WATCHED = (".kill()", ".restart()", "faults.partition", "faults.heal", "view.follow_write", "view.follow_rumour")
 """The calls whose effect the reader must see without scrolling."""
@@ -81,12 +83,14 @@ def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chro
             tools.wait_for(
                 "its event", lambda: "n2 is killed" in tools.text(page, "[data-mode=cluster] .gs-events-list")
             )
-        elif ".restart()" in source:
-            page.run_to_end(index, 300)
-            tools.wait_for("a ring of five again", lambda: tools.owners(page) == ["n1", "n2", "n3", "n4", "n5"])
         else:
             page.run_to_end(index, 300)
         watched |= watch(tools, page, source)
+        if "view.follow_rumour" in source:  # the reader reuses this cell to bring the node back
+            page.script(tools.CODE_CELLS + SET_SOURCE, index, RESTART)
+            page.run_to_end(index, 300)
+            tools.wait_for("a ring of five again", lambda: tools.owners(page) == ["n1", "n2", "n3", "n4", "n5"])
+            watched |= watch(tools, page, RESTART)
     assert watched == {".kill()", ".restart()", "view.follow_rumour"}
     assert page.script(tools.OVERLAPS) == []
     assert page.script(tools.SMALLEST) >= 11
