@@ -30,7 +30,8 @@ def course_files() -> dict[Path, str]:
     files = {CONTENTS: _contents(course), LABS_PAGE: _labs_page(course), TEACHING_PAGE: _teaching_page(course)}
     for part in course.parts:
         for unit in part.units:
-            header, following = _header(course, part, unit), _next_link(course, unit)
+            header = _header(course, part, unit)
+            following = _next_link(course, unit)
             if unit.is_lab:
                 files[unit.file] = _with_block(_with_block(_read(unit.file), "header", header), "next", following)
                 files[unit.file.with_name("lab.toml")] = _lab_settings(unit)
@@ -45,7 +46,8 @@ def _read(file: Path) -> str:
 
 def _with_block(text: str, name: str, content: str) -> str:
     """Replace what stands between the marks of the block ``name``."""
-    begin, end = f"<!-- {name}: written by docs/generate.py -->\n", "<!-- end -->"
+    begin = f"<!-- {name}: written by docs/generate.py -->\n"
+    end = "<!-- end -->"
     before, found, rest = text.partition(begin)
     if not found:
         raise ValueError(f"{text.splitlines()[0]}: add the lines {begin.strip()} and {end}")

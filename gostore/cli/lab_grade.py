@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, Final, NamedTuple, NoReturn
 
 import click
 
@@ -27,6 +27,7 @@ from gostore.system.process.command_line import split_command
 if TYPE_CHECKING:
     from gostore.lab.gradebook.student_records import ClassRecords, Row, StudentRecord, Submitter
     from gostore.lab.labs import Lab
+    from gostore.lab.results import GradedCheck
 
 NAMES_MAX: Final = 10
 """The maximum number of files that a warning lists by name."""
@@ -170,9 +171,11 @@ def _find_submitters(
     own = {path.resolve() for path in ignored if path is not None}
     for path in paths:  # an output folder that holds the submissions, as with `--feedback .`, must not hide them
         own -= {path.resolve(), *path.resolve().parents}
-    for file in () if is_one_student else left_out(paths, files, pattern):
-        if own.isdisjoint([file.resolve(), *file.resolve().parents]) and not _is_earlier_output(file):
-            files.append(file)
+    if not is_one_student:
+        for file in left_out(paths, files, pattern):
+            is_own = not own.isdisjoint([file.resolve(), *file.resolve().parents])
+            if not is_own and not _is_earlier_output(file):
+                files.append(file)
     unmatched = [str(file) for file in files if pattern is not None and not matched_student(file, paths, pattern)]
     if unmatched:
         names = ", ".join(unmatched[:NAMES_MAX]) + (", ..." if len(unmatched) > NAMES_MAX else "")
@@ -249,13 +252,13 @@ class _ResultWriter:
         """Write the remaining outputs. ``failure`` says why the grader has stopped early."""
         from gostore.lab import reports
 
-        rows, outputs = self._records.rows(), self._outputs
+        outputs = self._outputs
         if outputs.gradescope is not None and failure:
             reports.write_gradescope_failure(failure, outputs.gradescope)
         elif outputs.gradescope is not None:
             reports.write_gradescope(self._records.so_far()[0].best, outputs.gradescope)
         if outputs.junit is not None:
-            reports.write_junit(rows, outputs.junit, failure)
+            reports.write_junit(self._records.rows(), outputs.junit, failure)
         self._fill_platforms()
 
     def _fill_platforms(self) -> None:
@@ -280,7 +283,8 @@ def _conclude(records: ClassRecords) -> None:
     """Print the result for ``--json``, and exit with an error status unless every student has full marks."""
     from gostore.lab import reports
 
-    rows, students = records.rows(), records.so_far()
+    rows = records.rows()
+    students = records.so_far()
     _warn_not_counted(students)
     if len(records.submitters) == 1:
         print_json(reports.as_figures(rows[0]))
@@ -317,7 +321,7 @@ def _reference_of(entry: Lab) -> Path:
     return file
 
 
-def _print_first_failure(failed: Any) -> None:
+def _print_first_failure(failed: GradedCheck) -> None:
     """Print a submission's first failed check while the other checks are still running."""
     say(f"{failed.title}: {failed.told[0]}\nRunning the remaining checks.")
 
@@ -341,13 +345,21 @@ def _grade_program(entry: Lab, command: str, seed: int, seeds: int | None) -> No
     sys.exit(int(row.grade.points < row.grade.points_max))
 
 
+def _mark_of(outcome: GradedCheck) -> str:
+    """Return the word before a check's points. "part" marks a check that has judged only a part of the behaviour."""
+    if outcome:
+        return "ok"
+    if outcome.message:
+        return "FAIL"
+    return "part"
+
+
 def _show(row: Row) -> None:
     from gostore.lab import reports
 
     for outcome in row.grade.checks:
         value = f"   ({outcome.value:g})" if outcome.value is not None else ""
-        mark = "ok  " if outcome else "FAIL" if outcome.message else "part"
-        click.echo(f"{mark} {outcome.points}/{outcome.points_max}  {outcome.title}{value}")
+        click.echo(f"{_mark_of(outcome):4} {outcome.points}/{outcome.points_max}  {outcome.title}{value}")
         if outcome.told:
             click.echo("\n".join(f"     {line}" for line in reports.feedback(outcome).splitlines()))
     for remark in row.grade.remarks:

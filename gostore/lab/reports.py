@@ -17,8 +17,7 @@ from xml.etree import ElementTree
 from gostore.core.errors import GoStoreError, NotFound, NotSupported
 from gostore.core.glossary import pointer
 from gostore.lab.errors import NO_GRADE, GraderError, GraderUnavailable
-from gostore.lab.gradebook.student_records import Row as Row  # noqa: PLC0414
-from gostore.lab.gradebook.student_records import StudentRecord
+from gostore.lab.gradebook.student_records import Row, StudentRecord
 from gostore.lab.grading.grader import grade, zero_grade
 from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import SCHEDULES, Lab, load_lab

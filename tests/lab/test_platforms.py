@@ -20,12 +20,13 @@ from gostore.cli import main
 from gostore.core.errors import BadRequest, NotFound, NotSupported
 from gostore.lab import GraderError, Lab, grade
 from gostore.lab import lab as open_lab
+from gostore.lab.gradebook.student_records import Row
 from gostore.lab.handout import handout
 from gostore.lab.labs import load_lab
 from gostore.lab.lms.moodle import fill_moodle, read_moodle
 from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.lms.submitter_identity import read_secret, seed_of, student_of
-from gostore.lab.reports import Row, grade_files, write_gradescope, write_junit
+from gostore.lab.reports import grade_files, write_gradescope, write_junit
 from gostore.lab.results import Grade, GradedCheck
 from gostore.lab.sandbox import client, connection
 

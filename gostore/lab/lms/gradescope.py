@@ -20,11 +20,12 @@ from typing import Any, Final
 import gostore
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.verdict import USAGE_STATUS
+from gostore.lab.gradebook.student_records import Row
 from gostore.lab.grading.grader import zero_grade
 from gostore.lab.labs import Lab, load_lab
 from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.lms.submitter_identity import read_secret, seed_of
-from gostore.lab.reports import Row, grade_files, write_gradescope, write_gradescope_failure
+from gostore.lab.reports import grade_files, write_gradescope, write_gradescope_failure
 from gostore.system.extras import how_to_install
 from gostore.system.files.replacement import replace_file
 

@@ -15,8 +15,9 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.errors import BadRequest
+from gostore.lab.gradebook.student_records import Row
 from gostore.lab.lms.submitter_identity import in_file_names, moodle_folder
-from gostore.lab.reports import Row, as_text, feedback, glossary_pointer, replace_table
+from gostore.lab.reports import as_text, feedback, glossary_pointer, replace_table
 from gostore.lab.submissions import decoded
 from gostore.system.files.path_locks import locked
 

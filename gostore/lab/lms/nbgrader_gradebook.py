@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest, NotSupported
+from gostore.lab.gradebook.student_records import Row
 from gostore.lab.lms.nbgrader_penalties import update_penalty
 from gostore.lab.lms.submitter_identity import SUBMITTED, nbgrader_place
-from gostore.lab.reports import Row, feedback
+from gostore.lab.reports import feedback
 from gostore.system.files.replacement import replace_file
 
 AUTOGRADED: Final = "autograded"

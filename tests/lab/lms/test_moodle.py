@@ -13,9 +13,10 @@ from click.testing import CliRunner
 from gostore.cli import main
 from gostore.core.errors import BadRequest
 from gostore.lab import Lab
+from gostore.lab.gradebook.student_records import Row
 from gostore.lab.lms.moodle import fill_moodle, read_moodle
 from gostore.lab.lms.submission_folders import submissions_in
-from gostore.lab.reports import Row, grade_files
+from gostore.lab.reports import grade_files
 from gostore.lab.results import Grade, GradedCheck
 
 GOOD = "class Five:\n    def say(self):\n        return 5\n"
