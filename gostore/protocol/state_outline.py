@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import enum
 import numbers
+import re
 import sys
 from collections import deque
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
@@ -43,6 +44,7 @@ WIRE_PARTS: Final = 6
 """The number of a field's parts that a node sends. Released clients expect exactly these."""
 
 _SCALARS: Final = (*ATOMS, enum.Enum)
+_ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+")
 
 
 class Field(NamedTuple):
@@ -272,7 +274,8 @@ def compact_text(value: Any, depth: int = DEPTH_MAX) -> str:
         return _joined("()" if isinstance(value, tuple) else "[]", (compact_text(item, depth - 1) for item in value))
     if parts := _fields_of(value):
         return _joined("()", (compact_text(item, depth - 1) for item in parts.values() if not isinstance(item, Me)))
-    return short(value, CHARACTERS_MAX)
+    # A default repr has a memory address, by which equal states would differ between nodes, and between two runs.
+    return short(_ADDRESS.sub("", short(value, 4 * CHARACTERS_MAX)), CHARACTERS_MAX)
 
 
 def _joined(brackets: str, texts: Iterable[str]) -> str:

@@ -69,3 +69,14 @@ def test_the_outline_of_a_huge_or_hostile_state_is_small():
     packed = msgpack.packb(outline.to_wire())
     assert len(packed) < 6_000
     assert Outline.from_wire(msgpack.unpackb(packed)) == outline
+
+
+def test_equal_states_have_equal_outlines_whatever_their_addresses():
+    """Otherwise, a run with a stateless layer would seem not to repeat, and could be neither filmed nor rewound."""
+
+    class Stateless:
+        pass
+
+    first, second = ({"links": Stateless(), "marker": object(), "hooks": [lambda: None]} for _ in range(2))
+    assert fields_in(first, NODES) == fields_in(second, NODES)
+    assert [field.path for field in fields_in(first, NODES)] == ["links", "marker", "hooks"]
