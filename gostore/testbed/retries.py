@@ -35,24 +35,23 @@ async def ask_in_turn(
 ) -> Any:
     """Call ``attempt(node, seconds)`` for one node after another, and return the first reply.
 
-    After ``timeout_s``, raises the error of the last attempt. It is indefinite if any attempt may have taken effect.
+    After ``timeout_s``, raises the error of the last attempt that may have taken effect, because a later refusal does
+    not undo such an attempt. If there is none, raises the last attempt's error, which is definite.
     """
     clock = asyncio.get_running_loop().time
     deadline_s = clock() + timeout_s
-    is_definite = True
+    indefinite: GoStoreError | None = None
     while True:  # Each pass takes at least PAUSE_S, so the deadline bounds their number.
         began_s = clock()
         try:
             return await attempt(node, max(min(attempt_s, deadline_s - began_s), min(PAUSE_S, timeout_s)))
         except (RequestFailed, Timeout, Unavailable) as error:
-            is_definite = is_definite and error.definite
-            if max(clock(), began_s + PAUSE_S) + PAUSE_S > deadline_s:
-                _mark(error, is_definite=is_definite)
-                raise
+            latest = error
+        if not latest.definite:
+            indefinite = latest
+        if max(clock(), began_s + PAUSE_S) + PAUSE_S > deadline_s:
+            if indefinite is not None and indefinite is not latest:
+                raise indefinite from latest
+            raise latest
         await asyncio.sleep(max(0.0, began_s + PAUSE_S - clock()))
         node = next_node(node)
-
-
-def _mark(error: GoStoreError, *, is_definite: bool) -> None:
-    """Make the last error speak for all attempts: a refusal does not undo an earlier attempt that timed out."""
-    error.definite = is_definite
