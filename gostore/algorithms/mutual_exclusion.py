@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Hashable
 
 import gostore as gs
 
 
+@gs.assumes(sticky_clients=True)
 class MutualExclusion(ABC):
     """Serves the requests ``enter`` and ``leave`` of a node's clients, one client at a time.
+
+    A client enters and leaves at one node, so it also retries there. A retried request takes effect once.
 
     As a layer, call :meth:`enter`, wait for the delivery of the node's name, and call :meth:`leave`.
     """
@@ -16,6 +20,7 @@ class MutualExclusion(ABC):
     def __init__(self, me: gs.Me) -> None:
         self.me = me
         self.waiting: list[gs.Request | None] = []
+        self.served: set[Hashable] = set()  # the ids of the requests that have taken effect
         self.is_inside = False
 
     @abstractmethod
@@ -48,14 +53,23 @@ class MutualExclusion(ABC):
         if request is None:
             self.me.deliver(self.me.name)
         else:
-            request.reply()
+            self.serve(request)
+
+    def serve(self, request: gs.Request) -> None:
+        self.served.add(request.id)
+        request.reply()
 
     def on_request(self, request: gs.Request) -> None:
+        waiting_ids = [earlier and earlier.id for earlier in self.waiting]
         match request.kind, *request.args:
+            case _ if request.id in self.served:
+                request.reply()
+            case ("enter",) if request.id in waiting_ids:
+                self.waiting[waiting_ids.index(request.id)] = request  # the client now waits for this attempt
             case ("enter",):
                 self.enter(request)
             case ("leave",) if self.is_inside:
-                request.reply()
+                self.serve(request)
                 self.leave()
             case _:
                 request.fail("expected enter, or leave after it")

@@ -73,6 +73,7 @@ class Assumptions:
     faults: str | None = None
     tolerates: str | int | None = None
     max_delay_s: float | None = None
+    sticky_clients: bool | None = None
 
     def __post_init__(self) -> None:
         _check_choice("channels", self.channels, CHANNELS)
@@ -89,6 +90,8 @@ class Assumptions:
             raise ConfigError(f"max_delay_s must be a positive number of seconds, got {delay_s!r:.60}")
         if delay_s is not None and self.channels == SYNCHRONOUS:
             raise ConfigError("max_delay_s: a synchronous round waits for its messages; leave the bound out")
+        if not isinstance(self.sticky_clients, bool | None):
+            raise ConfigError(f"sticky_clients must be True or False, got {self.sticky_clients!r:.60}")
 
     @property
     def restarts(self) -> bool:
@@ -174,6 +177,7 @@ def assumes(
     faults: str | None = None,
     tolerates: str | int | None = None,
     max_delay_s: float | None = None,
+    sticky_clients: bool | None = None,
 ) -> Callable[[C], C]:
     """Declare the system model of a protocol class, which engines and random faults then take as their defaults.
 
@@ -193,6 +197,8 @@ def assumes(
         tolerates: How many nodes may be faulty: a number, ``"all but one"``, or less than half (``"minority"``), a
             ``"third"`` or a ``"quarter"``. The default is a third for Byzantine faults, and otherwise a minority.
         max_delay_s: A bound on the delay of messages, on which the class's timeouts rely.
+        sticky_clients: Whether a client must stay with one node, as that of a lock does. ``retry=`` then repeats a
+            request at the same node.
 
     Returns:
         A class decorator.
@@ -207,6 +213,7 @@ def assumes(
         "faults": faults,
         "tolerates": tolerates,
         "max_delay_s": max_delay_s,
+        "sticky_clients": sticky_clients,
     }
 
     def declare(cls: C) -> C:

@@ -35,6 +35,7 @@ from gostore.core.errors import (
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
+from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.graph_change import GraphNode
@@ -238,7 +239,8 @@ class ProtocolCluster(GraphCluster):
             retry: If true, the request goes to the next running node of the same role whenever a node refuses it, is
                 down, or is silent for a second, until ``timeout_s`` is over. A number gives that wait in seconds
                 instead. All attempts have the same ``request.id``, and are one operation in the history. Several may
-                take effect, unless the protocol recognizes the ``request.id``.
+                take effect, unless the protocol recognizes the ``request.id``. If the class assumes
+                ``sticky_clients``, all attempts go to ``node``.
 
         Returns:
             The value with which the node has replied.
@@ -286,6 +288,8 @@ class ProtocolCluster(GraphCluster):
 
         Byzantine nodes are skipped: the history names only the first node, so a check would trust their reply.
         """
+        if self.origin is not None and assumptions_of(self.origin.protocol).sticky_clients:
+            return node
         names = list(self.nodes)
         programs = self.original_programs()
         after = names.index(node) + 1 if node in names else 0

@@ -40,9 +40,10 @@ def test_all_attempts_share_one_id_and_one_operation(start):
 
 def test_a_refusal_after_a_timeout_leaves_the_outcome_unknown():
     with gs.simulate(Picky, 2) as cluster:
-        with pytest.raises(RequestFailed) as raised:
+        with pytest.raises(Timeout) as raised:
             cluster.ask_sync("n1", "go", retry=True, timeout_s=1.08)
         assert not raised.value.definite
+        assert isinstance(raised.value.__cause__, RequestFailed)
         assert cluster.history.latest.outcome is Outcome.INFO
         with pytest.raises(Timeout):
             cluster.ask_sync("n2", "go", retry=True, timeout_s=0.5)
@@ -70,6 +71,28 @@ def test_a_load_retries():
         table = cluster.load_sync(None, "go", clients=3, count=30, retry=0.1)
         assert set(table.outcome) == {"ok"}
         assert len(set(table.result)) == len(cluster.history) == 30
+
+
+def test_a_load_does_not_count_a_request_as_refused_after_an_attempt_has_timed_out():
+    with gs.simulate(Picky, 2) as cluster:
+        table = cluster.load_sync("n1", "go", clients=1, count=1, retry=True, timeout_s=1.08)
+        assert len(cluster.instances()["n2"].seen) == 1
+        assert list(table.outcome) == ["timeout"]
+
+
+@pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
+def test_a_sticky_client_retries_at_the_same_node(start):
+    @gs.assumes(sticky_clients=True)
+    class Sticky(Picky):
+        def on_request(self, request):
+            self.seen.append(request.id)
+            if len(self.seen) > 1:
+                request.reply((self.me.name, set(self.seen)))
+            elif self.me.name != "n1":
+                request.reply(self.me.name)
+
+    with start(Sticky, 2) as cluster:
+        assert cluster.ask_sync("n1", "go", retry=0.2, timeout_s=60) == ("n1", {("n1", 1)})
 
 
 def test_a_search_gives_the_ids_of_a_simulation_and_continues_them():
