@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -10,8 +9,12 @@ import gostore as gs
 from gostore.algorithms.best_effort_broadcast import BestEffortBroadcast
 from gostore.algorithms.broadcast import Broadcast
 from gostore.algorithms.perfect_links import DirectLinks, PerfectLinks
+from gostore.algorithms.value_checks import flaw_of
 
-NOT_COMPARABLE: Final = "votes are compared with ==, so a value must equal its copy: no NaN or NumPy array"
+VALUE_CHARACTERS_MAX: Final = 500_000
+"""The printed length of the largest value. A Byzantine origin could otherwise send one that no echo has room for."""
+
+NUMBERS: Final = 2**64
 
 
 @dataclass(frozen=True)
@@ -56,16 +59,10 @@ def with_vote(votes: dict[str, Any], sender: str, value: Any) -> dict[str, Any]:
     return dict(sorted([*votes.items(), (sender, value)]))
 
 
-def is_equal(first: Any, second: Any) -> bool:
-    """Comparing NumPy arrays raises an error, with which a Byzantine node could crash the correct ones."""
-    try:
-        return bool(first == second)
-    except ValueError:
-        return False
-
-
-def is_comparable(value: Any) -> bool:
-    return is_equal(value, copy.deepcopy(value))
+def refusal_of(value: object) -> str | None:
+    """Return why a value cannot be broadcast, or None if it can. Votes are compared with ``==``."""
+    flaw = flaw_of(value, VALUE_CHARACTERS_MAX)
+    return flaw and f"a value {flaw}"
 
 
 @gs.assumes(channels="lossy", topology="complete", nodes_min=4, faults="byzantine")
@@ -78,7 +75,7 @@ class BrachaBroadcast(Broadcast):
     Assumptions: those of the links; n > 3f for f Byzantine nodes, which cannot forge their names.
 
     Guarantee: all correct nodes deliver the same ``(origin, value)`` for a broadcast, or none does. A correct origin's
-    value is delivered.
+    value is delivered. A value may have 500,000 characters when printed, and must equal its copy.
 
     Cost: (n - 1)(2n + 1) messages on the links.
 
@@ -99,27 +96,39 @@ class BrachaBroadcast(Broadcast):
         self.delivered: set[tuple[str, int]] = set()
 
     def broadcast(self, value: Any) -> None:
-        """Send a value to all nodes. Raises ``ValueError`` unless it equals its copy."""
-        if not is_comparable(value):
-            raise ValueError(NOT_COMPARABLE)
+        """Send a value to all nodes. Raises ``ValueError`` if they could not relay and compare it."""
+        if refusal := refusal_of(value):
+            raise ValueError(refusal)
+        self.below.broadcast(Initial(self.next_number(value), value))
+
+    def next_number(self, value: Any) -> int:
+        """Return the number of a new broadcast. The nodes deliver at most one value for each origin and number."""
         self.count += 1
-        self.below.broadcast(Initial(self.count, value))
+        return self.count
 
     def on_request(self, request: gs.Request) -> None:
-        if all(map(is_comparable, request.args)):
-            super().on_request(request)
-        else:
-            request.fail(NOT_COMPARABLE)
+        for value in request.args:
+            if refusal := refusal_of(value):
+                request.fail(refusal)
+                return
+        super().on_request(request)
 
     def on_vote(self, delivery: tuple[str, object]) -> None:
         sender, message = delivery
         match message:  # anything else comes from a Byzantine node
-            case Initial(int(number), value) if (sender, number) not in self.delivered:
+            case Initial(int(number), value) if self.heeds(sender, number, value):
                 self.on_initial(sender, number, value)
-            case Echoed(str(origin), int(number), value) if (origin, number) not in self.delivered:
+            case Echoed(str(origin), int(number), value) if self.heeds(origin, number, value):
                 self.on_echo(sender, origin, number, value)
-            case Ready(str(origin), int(number), value) if (origin, number) not in self.delivered:
+            case Ready(str(origin), int(number), value) if self.heeds(origin, number, value):
                 self.on_ready(sender, origin, number, value)
+
+    def heeds(self, origin: str, number: int, value: Any) -> bool:
+        return (origin, number) not in self.delivered and self.is_valid(number, value)
+
+    def is_valid(self, number: int, value: Any) -> bool:
+        """Return whether a correct origin could broadcast this. All nodes must give the same answer at any time."""
+        return 0 <= number < NUMBERS and refusal_of(value) is None
 
     def on_initial(self, origin: str, number: int, value: Any) -> None:
         votes = self.votes_for(origin, number)
@@ -143,8 +152,8 @@ class BrachaBroadcast(Broadcast):
 
     def advance(self, origin: str, number: int, value: Any) -> None:
         votes = self.votes[origin, number]
-        echoes = sum(is_equal(vote, value) for vote in votes.echoes.values())
-        readies = sum(is_equal(vote, value) for vote in votes.readies.values())
+        echoes = list(votes.echoes.values()).count(value)
+        readies = list(votes.readies.values()).count(value)
         if self.me.name not in votes.readies and self.may_be_ready(echoes, readies):
             votes.echoes = {}
             self.below.broadcast(Ready(origin, number, value))  # its own copy leads back here

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -13,6 +13,7 @@ from gostore.algorithms.parameters import check_count
 from gostore.algorithms.perfect_links import DirectLinks
 from gostore.algorithms.replica import MempoolReplica
 from gostore.algorithms.state_machines import Command, Result
+from gostore.algorithms.value_checks import is_comparable, is_hashable, is_tuple_of
 
 DOUBLINGS_MAX: Final = 6
 """How often the timeout doubles while views fail one after another."""
@@ -81,6 +82,24 @@ def matching(votes: dict[str, Any], vote: object) -> int:
     return list(votes.values()).count(vote)
 
 
+class ViewChangeBroadcast(BrachaBroadcast):
+    """Gives all correct replicas the same ViewChange message of a replica for a view, or none.
+
+    The view is the number of the broadcast. With two broadcasts for one view, a faulty replica could make the others
+    derive different assignments from one NewView message, so that no view would ever make progress.
+    """
+
+    def __init__(self, me: gs.Me, is_view_change: Callable[[object], bool]) -> None:
+        super().__init__(me, links=DirectLinks)
+        self.is_view_change = is_view_change
+
+    def next_number(self, value: ViewChange) -> int:
+        return value.view
+
+    def is_valid(self, number: int, value: Any) -> bool:
+        return super().is_valid(number, value) and self.is_view_change(value) and value.view == number
+
+
 @gs.assumes(channels="reliable", topology="complete", nodes_min=4, faults="byzantine", tolerates="third")
 class PBFT(MempoolReplica):
     """PBFT orders each command in three phases (pre-prepare, prepare, commit), and replaces a primary that stalls.
@@ -98,7 +117,8 @@ class PBFT(MempoolReplica):
     messages.
 
     Left out: Digests, so messages carry whole commands and a request is limited to 1,000 characters; batching;
-    read-only requests; and proactive recovery. Bracha's broadcast replaces the acknowledgements of ViewChange messages.
+    read-only requests; proactive recovery; and the bounds on the set Q and on the messages that wait for a later view
+    or number. Bracha's broadcast replaces the acknowledgements of ViewChange messages.
 
     Source: Castro and Liskov, "Practical Byzantine Fault Tolerance and Proactive Recovery", ACM TOCS 20(4), 2002,
     section 4. Unlike that of OSDI 1999, its view change needs no signatures.
@@ -135,7 +155,7 @@ class PBFT(MempoolReplica):
         self.view_changes: dict[int, dict[str, ViewChange]] = {}
         self.latest_views = dict.fromkeys(me.nodes(), 0)
         self.new_views: dict[int, NewView] = {}
-        self.reliable = me.use(BrachaBroadcast, on_deliver=self.on_view_change, links=DirectLinks)
+        self.reliable = me.use(ViewChangeBroadcast, on_deliver=self.on_view_change, is_view_change=self.is_view_change)
 
     @classmethod
     def example(cls) -> gs.Specification:
@@ -167,6 +187,11 @@ class PBFT(MempoolReplica):
         return self.slots.setdefault((assignment.view, assignment.number), Slot())
 
     def on_message(self, sender: str, message: object) -> None:
+        if self.is_well_formed(message):
+            self.handle(sender, message)
+
+    def handle(self, sender: str, message: object) -> None:
+        """Apply the rule for a well-formed message."""
         match message:
             case PrePrepare(view, number) if number > self.low and sender == self.primary_of(view):
                 slot = self.slot_of(message)
@@ -197,11 +222,45 @@ class PBFT(MempoolReplica):
             self.use_checkpoints()
         self.watch_primary()
 
+    # The form of messages. A faulty replica can send any value, and the rules may assume these types and sizes.
+
+    def is_well_formed(self, message: object) -> bool:
+        """Return whether a message has a form that a correct replica sends. Any other one is ignored."""
+        match message:
+            case PrePrepare():
+                return self.is_assignment(message)
+            case Prepare(assignment) | Commit(assignment):
+                return self.is_assignment(assignment)
+            case Checkpoint(int(), commands):
+                return is_tuple_of(commands, self.is_log_entry, self.interval)
+            case NewView(int(), tuple(replicas)):
+                return all(isinstance(replica, str) for replica in replicas)
+            case Result(command_id, _, str()):
+                return is_hashable(command_id) and is_comparable(message)
+        return self.is_command(message)
+
+    def is_log_entry(self, entry: object) -> bool:
+        return entry is None or self.is_command(entry)
+
+    def is_assignment(self, assignment: object) -> bool:
+        match assignment:
+            case PrePrepare(int(), int(), command):
+                return self.is_log_entry(command)
+        return False
+
+    def is_view_change(self, change: object) -> bool:
+        """A correct replica prepares one assignment per number, and accepts one per number and earlier view."""
+        numbers = len(self.window)
+        match change:
+            case ViewChange(int(view), int(), prepared, accepted) if is_tuple_of(prepared, self.is_assignment, numbers):
+                return is_tuple_of(accepted, self.is_assignment, numbers * view)
+        return False
+
     # Clients (section 4.2)
 
     def route(self, command: Command) -> None:
         self.broadcast(command)
-        self.on_message(self.me.name, command)
+        self.handle(self.me.name, command)
 
     def on_command(self, command: Command) -> None:
         if self.is_duplicate(command):
@@ -308,12 +367,12 @@ class PBFT(MempoolReplica):
 
     def watch_primary(self) -> None:
         """Run the timer for the oldest command or, in a view change, from the time at which a quorum takes part."""
-        if self.is_active:
-            awaited = next(iter(self.pool), None)
-        elif sum(view >= self.view for view in self.latest_views.values()) >= self.quorum_size():
+        has_quorum = sum(view >= self.view for view in self.latest_views.values()) >= self.quorum_size()
+        awaited: Hashable = None
+        if self.is_active and self.pool:
+            awaited = ("command", next(iter(self.pool)))  # with a tag, since a faulty replica can choose any id
+        elif not self.is_active and has_quorum:
             awaited = ("view", self.view)
-        else:
-            awaited = None
         if awaited == self.awaited:
             return
         self.awaited = awaited
@@ -339,7 +398,7 @@ class PBFT(MempoolReplica):
 
     def on_view_change(self, delivery: tuple[str, ViewChange]) -> None:
         replica, change = delivery
-        self.view_changes.setdefault(change.view, {}).setdefault(replica, change)
+        self.view_changes.setdefault(change.view, {})[replica] = change
         self.latest_views[replica] = max(change.view, self.latest_views[replica])
         joined_by_a_correct_replica = sorted(self.latest_views.values(), reverse=True)[self.f]
         if joined_by_a_correct_replica > self.view:

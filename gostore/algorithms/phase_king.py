@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 import gostore as gs
+from gostore.algorithms.value_checks import is_comparable
 
 
 @dataclass(frozen=True)
@@ -79,7 +80,10 @@ class PhaseKing:
             for peer in self.me.peers:
                 self.me.send(peer, own)
         senders = {self.me.name} if own == wanted else set()
-        return senders | {sender for sender, message in await self.me.round() if message == wanted}
+        for sender, message in await self.me.round():
+            if is_comparable(message) and message == wanted:  # comparing a NumPy array would raise an error
+                senders.add(sender)
+        return senders
 
     @classmethod
     def example(cls) -> gs.Specification:

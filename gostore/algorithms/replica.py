@@ -11,17 +11,17 @@ A protocol implements :meth:`Replica.route`, which starts a command on its way i
 
 from __future__ import annotations
 
-import math
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable
-from dataclasses import fields, is_dataclass
+from copy import deepcopy
 from itertools import islice
 from typing import Any, Final, Generic, TypeVar
 
 import gostore as gs
 from gostore.algorithms.parameters import check_seconds
 from gostore.algorithms.state_machines import Command, Register, Result, run_command
+from gostore.algorithms.value_checks import flaw_of, is_hashable
 
 BATCH_ENTRIES_MAX: Final = 64
 """The most entries that one message carries, and that one callback executes."""
@@ -44,22 +44,6 @@ def batch_of(entries: Iterable[T]) -> tuple[T, ...]:
     return tuple(batch)
 
 
-def equals_its_copy(value: object) -> bool:
-    """Return whether ``==`` recognizes a copy of ``value``, which it does not if that contains NaN or an array."""
-    parts = [value]
-    while parts:
-        part = parts.pop()
-        if isinstance(part, dict):
-            parts.extend(part.items())
-        elif isinstance(part, list | tuple | set | frozenset):
-            parts.extend(part)
-        elif is_dataclass(part):
-            parts.extend(getattr(part, field.name) for field in fields(part))
-        elif hasattr(type(part), "__array__") or (isinstance(part, float) and math.isnan(part)):
-            return False
-    return True
-
-
 def unsendable(result: Result, error: Exception) -> Result:
     """Return the substitute for a result that fits into no message. Its error would crash one leader after another."""
     return Result(result.id, error=f"the request was executed, but its result is lost: {error}")
@@ -74,7 +58,7 @@ class Replica(ABC):
     """
 
     request_characters_max = BATCH_CHARACTERS_MAX
-    """The size of the largest request, as the length of the ``repr`` of its arguments."""
+    """The size of the largest request, as the length of the ``repr`` of its command's fields."""
 
     def __init__(self, me: gs.Me, state_machine: Callable[[], object] = Register, timeout_s: float = 0.5) -> None:
         self.me = me
@@ -97,25 +81,33 @@ class Replica(ABC):
     # The client's side
 
     def on_request(self, request: gs.Request) -> None:
-        if self.is_too_long(request):
-            request.fail(f"a request may have at most {self.request_characters_max:,} characters; split the value")
-            return
-        if not equals_its_copy(request.args):
-            # Replicas compare their copies of a command, so this one would get no quorum and block all later ones.
-            request.fail("a request may not contain NaN or a NumPy array; use None, a list or bytes")
+        command = Command(request.id, self.me.name, request.kind, request.args)
+        if refusal := self.refusal_of(command):
+            request.fail(refusal)
             return
         self.requests[request.id] = request
-        self.submit(Command(request.id, self.me.name, request.kind, request.args))
-
-    def is_too_long(self, request: gs.Request) -> bool:
-        """Return whether a request exceeds ``request_characters_max``."""
-        try:
-            return len(request.kind) + len(ascii(request.args)) > self.request_characters_max
-        except ValueError:  # an integer has more digits than Python prints
-            return True
+        self.attempt(command)
 
     def submit(self, command: Command) -> None:
-        """Get ``command`` into the log, and retry until it has a result. The owner of a layer calls this."""
+        """Get ``command`` into the log, and retry until it has a result. The owner of a layer calls this.
+
+        Raises:
+            ValueError: The command is malformed or too long, or replicas could not compare their copies of it.
+        """
+        if refusal := self.refusal_of(command):
+            raise ValueError(refusal)
+        self.attempt(deepcopy(command))  # the owner may change the arguments afterwards
+
+    def refusal_of(self, command: object) -> str | None:
+        """Return why ``command`` may not enter the log, where it would block all later ones, or None if it may."""
+        match command:
+            case Command(command_id, str(origin), str(kind), tuple(args)) if is_hashable(command_id):
+                flaw = flaw_of((command_id, origin, kind, args), self.request_characters_max)
+                return flaw and f"a request {flaw}"
+        return "expected Command(id, origin, kind, args) with a hashable id, two strings and a tuple"
+
+    def attempt(self, command: Command) -> None:
+        """Route a command that has no result yet, and set the timer for the next attempt."""
         if command.id in self.results:
             self.answer(self.results[command.id])
             return
@@ -126,7 +118,7 @@ class Replica(ABC):
     def resubmit(self) -> None:
         """Retry the oldest pending commands at once, because their route has changed. Timers retry the others."""
         for command in list(islice(self.pending.values(), BATCH_ENTRIES_MAX)):
-            self.submit(command)
+            self.attempt(command)
 
     def answer(self, result: Result) -> None:
         """Stop retrying a command, and reply to its client if that waits at this node."""
@@ -146,7 +138,7 @@ class Replica(ABC):
     def on_timer(self, name: Hashable) -> None:
         match name:
             case ("retry", command_id):
-                self.submit(self.pending[command_id])
+                self.attempt(self.pending[command_id])
             case "execute":
                 self.execute_backlog()
 
@@ -213,6 +205,10 @@ class MempoolReplica(Replica):
     def on_message(self, sender: str, message: object) -> None:
         if isinstance(message, Command):
             self.on_command(message)
+
+    def is_command(self, command: object) -> bool:
+        """Return whether a part of a message is a command that a correct node could have submitted."""
+        return self.refusal_of(command) is None
 
     def on_command(self, command: Command) -> None:
         """Keep a command until it is executed."""

@@ -8,6 +8,8 @@ from typing import Any, Final
 
 import gostore as gs
 from gostore.algorithms.blockchain import Block, Blockchain, common_prefix
+from gostore.algorithms.replica import BATCH_ENTRIES_MAX, batch_of
+from gostore.algorithms.value_checks import is_tuple_of
 
 EPOCHS_PER_LEADER: Final = 5
 """The liveness proof needs five consecutive epochs with correct leaders. Each leader provides them on its own."""
@@ -117,9 +119,23 @@ class Streamlet(Blockchain):
     def announce(self, message: Propose | Vote | Echo) -> None:
         """Send a message to all nodes, including this one."""
         self.broadcast(message)
-        self.on_message(self.me.name, message)
+        self.handle(self.me.name, message)
 
     def on_message(self, sender: str, message: object) -> None:
+        if self.is_well_formed(message):
+            self.handle(sender, message)
+
+    def is_well_formed(self, message: object) -> bool:
+        """Return whether a message has the types and sizes that a correct node sends. Any other one is ignored."""
+        if not isinstance(message, Propose | Vote | Echo):
+            return self.is_command(message)
+        match message.block:
+            case Block(int(epoch), int(parent), commands) if 0 <= parent < epoch:
+                return is_tuple_of(commands, self.is_command, BATCH_ENTRIES_MAX) and batch_of(commands) == commands
+        return False
+
+    def handle(self, sender: str, message: object) -> None:
+        """Apply the rule for a well-formed message."""
         match message:
             case Propose(block) if block.id >= self.epoch and sender == self.leader_of(block.id):
                 self.proposals.setdefault(block.id, block)
@@ -135,7 +151,7 @@ class Streamlet(Blockchain):
 
     def may_vote(self, block: Block) -> bool:
         """The voting rule: the block extends one of the longest notarized chains that this node has seen."""
-        return self.heights.get(block.parent) == self.height and block.parent < block.id
+        return self.heights.get(block.parent) == self.height
 
     def vote(self) -> None:
         """Vote for the first proposal of the current epoch, as soon as the voting rule allows it."""

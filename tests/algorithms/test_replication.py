@@ -108,6 +108,40 @@ def test_a_log_is_a_layer():
         assert len({tuple(node.posts) for node in cluster.instances().values()}) == 1
 
 
+def test_a_command_that_an_owner_submits_is_checked_like_a_request_and_copied():
+    class Owner:
+        def __init__(self, me):
+            self.log = me.use(gs.algorithms.Raft, on_deliver=me.deliver)
+
+        def on_request(self, request):
+            command = Command(*request.args)
+            try:
+                self.log.submit(command)
+            except ValueError as error:
+                request.fail(str(error))
+            else:
+                command.args[0].clear()
+                request.reply()
+
+    deep = []
+    for _ in range(60):
+        deep = [deep]
+    refusals = [
+        ((1, "n1", "write", (float("nan"),)), "NaN"),
+        ((1, "n1", "write", ("x" * 200_000,)), "split the value"),
+        ((1, "n1", "write", (deep,)), "50 levels"),
+        ((1, "n1", "write", "value"), "a tuple"),
+        (([], "n1", "write", (1,)), "hashable id"),
+    ]
+    with gs.simulate(Owner, 3, seed=1) as cluster:
+        for command, reason in refusals:
+            with pytest.raises(RequestFailed, match=reason):
+                cluster.ask_sync("n1", "submit", *command)
+        cluster.ask_sync("n1", "submit", 1, "n1", "write", (["value"],))
+        cluster.eventually_sync(lambda nodes: all(node.log.results for node in nodes.values()), within_s=10)
+        assert [command.args for command in cluster.delivered("n2")] == [(["value"],)]
+
+
 def test_the_owner_of_a_log_may_submit_when_it_gets_a_delivery():
     class Follower:
         def __init__(self, me):
