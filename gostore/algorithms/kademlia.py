@@ -13,10 +13,11 @@ from gostore.algorithms.parameters import check_seconds
 
 @dataclass(frozen=True)
 class Find:
-    """Asks for the closest nodes to ``target`` that the receiver knows, and for the value if it stores one."""
+    """Asks for the closest nodes to ``target`` that the receiver knows, and for the value of ``key`` if it has one."""
 
     lookup: int
     target: int
+    key: str | None = None
 
 
 @dataclass(frozen=True)
@@ -30,10 +31,18 @@ class Found:
 
 @dataclass(frozen=True)
 class Store:
-    """Asks the receiver to store a value."""
+    """Asks the receiver to store a value. ``key`` is a key's ``repr``, since 1 and "1" have the same identifier."""
 
-    target: int
+    lookup: int
+    key: str
     value: Any
+
+
+@dataclass(frozen=True)
+class Stored:
+    """The reply to :class:`Store`."""
+
+    lookup: int
 
 
 @dataclass
@@ -46,6 +55,14 @@ class Lookup:
     asked: set[str] = field(default_factory=set)
     waiting: set[str] = field(default_factory=set)
     silent: set[str] = field(default_factory=set)
+    stored: set[str] = field(default_factory=set)
+
+    @property
+    def wanted_key(self) -> str | None:
+        """The ``repr`` of the key whose value the lookup is to find, or None if it only looks for nodes."""
+        if self.request is None or self.request.kind != "get":
+            return None
+        return repr(self.request.args[0])
 
 
 @gs.assumes(channels="reliable", topology="complete", faults="crash-stop")
@@ -54,14 +71,15 @@ class Kademlia:
 
     Bucket i holds up to k nodes at a distance from 2^i to 2^(i+1). A lookup asks the closest nodes that it knows for
     closer ones, ``alpha`` at a time, until the k closest have all replied. The requests are ``lookup(key)``, which
-    replies with these nodes, ``put(key, value)``, which sends them the value, and ``get(key)``.
+    replies with these nodes, ``put(key, value)``, which replies with them once they have stored the value, and
+    ``get(key)``. A key's ``str`` determines its identifier, and its ``repr`` tells it from other keys.
 
     Assumptions: a reply arrives within ``timeout_s``; the contact runs until the others have joined; a key is put once.
 
     Guarantee: once the buckets are fresh, a lookup finds the k closest running nodes with high probability. A value is
     found while one of the nodes that store it is among them.
 
-    Cost: O(log n) steps for a lookup, and k messages more to store a value.
+    Cost: O(log n) steps for a lookup, and 2k messages more to store a value.
 
     Left out: republishing, caching and expiry of values. A full bucket pings nobody: a node leaves it when it fails to
     reply to a lookup, which keeps the paper's preference for old contacts.
@@ -95,7 +113,7 @@ class Kademlia:
         self.contact = contact_of(me, contact)
         self.identifier = identifier_of(me.name)
         self.buckets: dict[int, list[str]] = {}
-        self.values: dict[int, Any] = {}
+        self.values: dict[str, Any] = {}
         self.lookups: dict[int, Lookup] = {}
         self.count = 0
         self.next_bucket = IDENTIFIER_BITS  # one beyond the farthest bucket stands for the node's own identifier
@@ -133,49 +151,64 @@ class Kademlia:
         for node in closest:
             if node not in lookup.asked and len(lookup.waiting) < self.alpha:
                 lookup.asked.add(node)
-                lookup.waiting.add(node)
-                self.me.send(node, Find(number, lookup.target))
-                self.me.timer((number, node), self.timeout_s)
+                self.ask(node, Find(number, lookup.target, lookup.wanted_key))
         if self.is_finished(lookup):
-            self.finish(number, closest)
+            self.use_closest(number, closest)
+
+    def ask(self, node: str, message: Find | Store) -> None:
+        self.lookups[message.lookup].waiting.add(node)
+        self.me.send(node, message)
+        if node != self.me.name:  # this node is running, so a lookup always ends with at least one node
+            self.me.timer((message.lookup, node), self.timeout_s)
 
     def is_finished(self, lookup: Lookup) -> bool:
         return not lookup.waiting
 
-    def finish(self, number: int, closest: list[str], value: Any = None) -> None:
+    def use_closest(self, number: int, closest: list[str]) -> None:
+        """End a lookup, unless it is a ``put`` whose value some of the closest nodes have yet to store."""
+        lookup = self.lookups[number]
+        request = lookup.request
+        missing = [node for node in closest if node not in lookup.stored]
+        if request is not None and request.kind == "put" and missing:
+            key, value = request.args
+            # The lookup goes on, so the next closest node takes the place of one that stays silent.
+            for node in missing:
+                self.ask(node, Store(number, repr(key), value))
+        else:
+            self.finish(number, closest if lookup.wanted_key is None else None)
+
+    def finish(self, number: int, result: Any) -> None:
         lookup = self.lookups.pop(number)
         for node in sorted(lookup.waiting):
             self.me.cancel((number, node))
-        if lookup.request is None:
-            return
-        if lookup.request.kind == "put":
-            for node in closest:
-                self.me.send(node, Store(lookup.target, lookup.request.args[1]))
-        lookup.request.reply(value if lookup.request.kind == "get" else closest)
+        if lookup.request is not None:
+            lookup.request.reply(result)
 
-    def on_message(self, sender: str, message: Find | Found | Store) -> None:
+    def on_message(self, sender: str, message: Find | Found | Store | Stored) -> None:
         self.remember(sender)
         match message:
-            case Find(number, target):
-                values = [self.values[target]] if target in self.values else []
+            case Find(number, target, key):
+                values = [self.values[key]] if key is not None and key in self.values else []
                 self.me.send(sender, Found(number, self.closest(self.known_nodes(), target), values))
-            case Found(number) if number in self.lookups:
-                self.on_found(sender, message)
-            case Store(target, value):
-                self.values[target] = value
+            case Found(number, _, [value]) if number in self.lookups:
+                self.finish(number, value)
+            case Found(number, nodes) if number in self.lookups:
+                self.lookups[number].candidates.update(nodes)
+                self.on_reply(number, sender)
+            case Store(number, key, value):
+                self.values[key] = value
+                self.me.send(sender, Stored(number))
+            case Stored(number) if number in self.lookups:
+                self.lookups[number].stored.add(sender)
+                self.on_reply(number, sender)
 
-    def on_found(self, sender: str, found: Found) -> None:
-        lookup = self.lookups[found.lookup]
-        lookup.waiting.discard(sender)
-        self.me.cancel((found.lookup, sender))
-        if found.values and lookup.request is not None and lookup.request.kind == "get":
-            self.finish(found.lookup, [], found.values[0])
-        else:
-            lookup.candidates.update(found.nodes)
-            self.continue_lookup(found.lookup)
+    def on_reply(self, number: int, node: str) -> None:
+        self.lookups[number].waiting.discard(node)
+        self.me.cancel((number, node))
+        self.continue_lookup(number)
 
     def on_silence(self, number: int, node: str) -> None:
-        if node != self.me.name and node in self.bucket_of(node):
+        if node in self.bucket_of(node):
             self.bucket_of(node).remove(node)
         self.lookups[number].waiting.remove(node)
         self.lookups[number].silent.add(node)

@@ -2,6 +2,7 @@
 
 import hashlib
 import math
+from itertools import chain
 from random import Random
 
 import networkx as nx
@@ -212,14 +213,22 @@ class GivesAwayItsOwnKey(gs.algorithms.Chord):
         return identifier == self.identifier or super().owns(successor, identifier)
 
 
+def has_fresh_buckets(nodes):
+    """The invariant of the paper's proof: a bucket has a running node if one exists in the bucket's range."""
+
+    def indices(name, others):
+        return {(position_of(name) ^ position_of(other)).bit_length() for other in others if other in nodes}
+
+    return all(
+        indices(name, chain([name], *node.buckets.values())) == indices(name, nodes) for name, node in nodes.items()
+    )
+
+
 async def kademlia_trial(trial):
-    await eventually(trial, lambda nodes: all(sum(map(len, node.buckets.values())) >= 2 for node in nodes.values()))
-    if trial.is_simulated:
-        await trial.cluster.sleep(10)
+    await eventually(trial, has_fresh_buckets)
     holders = {key: await trial.cluster.ask(trial.rng.choice(trial.names), "put", key, key * 2) for key in "abcde"}
     await trial.under_faults()
-    if trial.is_simulated:
-        await trial.cluster.sleep(20)
+    await eventually(trial, has_fresh_buckets)
     for key, stored_at in holders.items():
         closest = sorted(trial.running, key=lambda name: position_of(name) ^ position_of(key))[: len(stored_at)]
         assert (await trial.cluster.ask(trial.rng.choice(trial.running), "lookup", key))[0] == closest[0]
