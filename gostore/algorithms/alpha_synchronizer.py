@@ -63,14 +63,15 @@ class AlphaSynchronizer:
         self.safe: Counter[int] = Counter()
         self.inboxes: dict[int, dict[str, Any]] = {}
 
-    def send_round(self, outbox: Mapping[str, Any]) -> None:
+    def send_round(self, outbox: Mapping[Any, Any]) -> None:
         """Give the values of the next round, by neighbour. They leave when the earlier rounds have ended."""
-        self.outboxes.append(copy.deepcopy(dict(outbox)))
+        by_name = {self.me.name_of(peer) or peer: value for peer, value in outbox.items()}
+        self.outboxes.append(copy.deepcopy(by_name))
         self.advance()
 
     def on_request(self, request: gs.Request) -> None:
         match request.kind, *request.args:
-            case "round", dict(outbox) if all(peer in self.me.peers for peer in outbox):
+            case "round", dict(outbox) if all(self.me.name_of(peer) in self.me.peers for peer in outbox):
                 self.send_round(outbox)
                 request.reply()
             case _:

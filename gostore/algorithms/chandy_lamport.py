@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -67,7 +67,7 @@ class ChandyLamport:
         """The number of the last marker on each incoming channel."""
         self.latest: LocalSnapshot | None = None
 
-    def send(self, to: str, value: Any) -> None:
+    def send(self, to: Hashable, value: Any) -> None:
         """Send a message of the application to a neighbour."""
         self.balance += 1
         self.me.send(to, Payload(value))
@@ -85,7 +85,7 @@ class ChandyLamport:
 
     def on_request(self, request: gs.Request) -> None:
         match request.kind, *request.args:
-            case "send", to, value if to in self.me.peers:
+            case "send", to, value if self.me.name_of(to) in self.me.peers:
                 self.send(to, value)
                 request.reply()
             case ("snapshot",):

@@ -23,7 +23,7 @@ class Elected:
     leader: str
 
 
-@gs.assumes(channels="reliable", topology="directed ring", nodes_min=2, faults="none")
+@gs.assumes(channels="reliable", topology="directed ring", faults="none")
 class ChangRoberts:
     """Elects the node with the largest label.
 
@@ -44,7 +44,7 @@ class ChangRoberts:
 
     def __init__(self, me: gs.Me) -> None:
         self.me = me
-        self.successor = me.peers[0]
+        self.successor = me.peers[0] if me.peers else me.name
         self.leader: str | None = None
 
     def on_start(self) -> None:

@@ -36,6 +36,8 @@ class ColeVishkin:
     """
 
     def __init__(self, me: gs.Me) -> None:
+        if not me.peers:
+            raise ValueError("this node has no successor whose colour could differ; use a ring of at least two nodes")
         self.me = me
         self.colour = me.nodes().index(me.name)
         self.is_done = False

@@ -46,6 +46,7 @@ class DijkstraRing:
         if self.states < 2:
             raise ValueError(f"states = {states!r}: expected at least 2")
         self.period_s = check_seconds("period_s", period_s)
+        self.successor = me.peers[0] if me.peers else me.name
         self.is_bottom = me.name == me.nodes()[0]
         self.value = 0
 
@@ -53,7 +54,7 @@ class DijkstraRing:
         self.me.timer("send", self.period_s)
 
     def on_timer(self, name: str) -> None:
-        self.me.send(self.me.peers[0], State(self.value))
+        self.me.send(self.successor, State(self.value))
         self.me.timer("send", self.period_s)
 
     def on_message(self, sender: str, message: State) -> None:
@@ -82,5 +83,5 @@ class DijkstraRing:
 
 
 def one_is_privileged(nodes: Mapping[str, DijkstraRing]) -> bool:
-    links = [(node, nodes[node.me.peers[0]]) for node in nodes.values()]
+    links = [(node, nodes[node.successor]) for node in nodes.values()]
     return sum((sender.value == receiver.value) == receiver.is_bottom for sender, receiver in links) == 1

@@ -31,7 +31,7 @@ class Elected:
     leader: str
 
 
-@gs.assumes(channels="reliable", topology="ring", nodes_min=3, faults="none")
+@gs.assumes(channels="reliable", topology="ring", faults="none")
 class HirschbergSinclair:
     """Elects the node with the largest label.
 
@@ -58,14 +58,17 @@ class HirschbergSinclair:
         self.leader: str | None = None
 
     def on_start(self) -> None:
-        self.probe()
+        if self.me.peers:
+            self.probe()
+        else:
+            self.announce(self.me.name, self.me.name)
 
     def probe(self) -> None:
         for peer in self.me.peers:
             self.me.send(peer, Probe(self.me.label, self.reach - 1))
 
     def on_message(self, sender: str, message: Probe | Survived | Elected) -> None:
-        [onward] = [peer for peer in self.me.peers if peer != sender]
+        onward = next((peer for peer in self.me.peers if peer != sender), sender)  # a ring of two has one edge
         match message:
             case Probe(label) if label == self.me.label:
                 self.announce(self.me.name, onward)
@@ -85,7 +88,7 @@ class HirschbergSinclair:
 
     def count_reply(self) -> None:
         self.replies += 1
-        if self.replies == 2:
+        if self.replies == len(self.me.peers):
             self.replies = 0
             self.reach *= 2
             self.probe()

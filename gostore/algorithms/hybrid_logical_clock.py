@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -52,7 +52,7 @@ class HybridLogicalClock:
         """Return the timestamp of a new local event."""
         return self.advance_past(self.latest)
 
-    def send(self, to: str, value: Any) -> Timestamp:
+    def send(self, to: Hashable, value: Any) -> Timestamp:
         """Send a value to the node ``to``, and return the timestamp of that event."""
         self.me.send(to, Stamped(self.tick(), value))
         return self.latest
@@ -77,7 +77,7 @@ class HybridLogicalClock:
         match request.kind, *request.args:
             case ("tick",):
                 request.reply(self.tick())
-            case "send", to, value if to in self.me.peers:
+            case "send", to, value if self.me.name_of(to) in self.me.peers:
                 request.reply(self.send(to, value))
             case _:
                 request.fail("expected tick or send(peer, value)")

@@ -20,13 +20,14 @@ def contact_of(me: gs.Me, contact: str | None) -> str:
     """Return the name of the node through which the others join. None stands for the first node.
 
     Raises:
-        ValueError: If no node has the name ``contact``.
+        ValueError: If no node has the name or the label ``contact``.
     """
     if contact is None:
         return me.nodes()[0]
-    if contact != me.name and contact not in me.peers:
-        raise ValueError(f"contact = {contact!r}: expected the name of a node")
-    return contact
+    name = me.name_of(contact)
+    if name is None:
+        raise ValueError(f"contact = {contact!r}: expected the name or the label of a node")
+    return name
 
 
 def check_size(name: str, size: int, least: int = 1) -> int:

@@ -27,7 +27,7 @@ class DirectLinks:
 
     def on_request(self, request: gs.Request) -> None:
         match request.kind, *request.args:
-            case "send", to, value if to in self.me.peers:
+            case "send", to, value if self.me.name_of(to) in self.me.peers:
                 self.send(to, value)
                 request.reply()
             case _:
@@ -83,20 +83,14 @@ class PerfectLinks(DirectLinks):
 
     def send(self, to: Hashable, value: Any) -> None:
         """Send a value to the node with the name or label ``to``. Raises ``ValueError`` if no link leads there."""
-        name = self.name_of(to)
+        name = self.me.name_of(to)  # the acknowledgement will come from a name
+        if name is None:
+            raise ValueError(f"send to {to!r}: there is no such node; me.peers lists the neighbours")
         number = self.next_number.get(name, 0)
         self.me.send(name, Data(number, value))
         self.next_number[name] = number + 1
         self.unacknowledged[name, number] = copy.deepcopy(value)
         self.await_ack((name, number), self.timeout_s)
-
-    def name_of(self, node: Hashable) -> str:
-        """An acknowledgement comes from a name, so a label must be translated."""
-        if isinstance(node, str) and node in self.me.peers:
-            return node
-        label = self.me.label_of(node)
-        names = (name for name in (*self.me.peers, *self.me.nodes()) if self.me.label_of(name) == label)
-        return next(names, str(node))
 
     def await_ack(self, key: tuple[str, int], wait_s: float) -> None:
         self.waits_s[key] = wait_s

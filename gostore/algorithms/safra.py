@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -59,7 +59,7 @@ class Safra:
         self.token = Token(0, is_black=True) if self.is_initiator else None
         self.has_detected = False
 
-    def send(self, to: str, value: Any) -> None:
+    def send(self, to: Hashable, value: Any) -> None:
         """Send a message of the computation. Raises ``ValueError`` if this node is passive."""
         if not self.is_active:
             raise ValueError("a passive node may not send; call idle() only after the last send")
@@ -73,7 +73,7 @@ class Safra:
 
     def on_request(self, request: gs.Request) -> None:
         match request.kind, *request.args:
-            case "send", to, value if to in self.me.nodes():
+            case "send", to, value if self.me.name_of(to) is not None:
                 if self.is_active:
                     self.send(to, value)
                 request.reply(self.is_active)

@@ -263,6 +263,23 @@ class Me(Handle):
             return name
         raise ValueError(f"me.label_of({node!r}): the label of this node is not known; me.nodes() lists the names")
 
+    def name_of(self, node: object) -> str | None:
+        """Return the name of a node that is given by its name or its label, such as the argument of a request.
+
+        Args:
+            node: Any value.
+
+        Returns:
+            The name, as it occurs in :attr:`peers` and as a message's sender, or None if there is no such node.
+        """
+        try:
+            name = self._core.name_of(node)
+        except TypeError:  # no label is unhashable
+            return None
+        if isinstance(name, str) and (self._core.can_send(name) or name in self.nodes()):
+            return name
+        return None
+
     @property
     def data(self) -> dict[str, Any]:
         """A copy of this node's attributes in the graph. Without a graph, there are none."""

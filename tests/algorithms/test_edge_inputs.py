@@ -8,6 +8,8 @@ import pytest
 
 import gostore as gs
 from gostore.algorithms.bracha_broadcast import Initial
+from gostore.core.errors import RequestFailed
+from tests.algorithms.entries import ENTRIES
 
 
 class SendsOnce:
@@ -92,3 +94,50 @@ def test_bracha_survives_nonsense_and_refuses_a_value_that_it_cannot_compare():
         cluster.ask_sync("n2", "broadcast", "a")
         cluster.sleep_sync(2)
         assert cluster.delivered("n3") == [("n2", "a")]
+
+
+@pytest.mark.parametrize("name", ["PerfectLinks", "HybridLogicalClock", "ChandyLamport", "Safra"])
+def test_a_send_request_takes_a_label_and_refuses_what_is_no_node(name):
+    with gs.simulate(getattr(gs.algorithms, name), nx.grid_2d_graph(1, 2)) as cluster:
+        for nobody in ((5, 5), "nobody", [0, 1], ([],), None):
+            with pytest.raises(RequestFailed, match="expected"):
+                cluster.ask_sync((0, 0), "send", nobody, "a")
+        cluster.ask_sync((0, 0), "send", (0, 1), "a")
+        cluster.wait_settled_sync()
+        assert [delivery[:2] for delivery in cluster.delivered((0, 1))] == [("n0_0", "a")]
+
+
+def test_a_round_of_the_synchronizer_takes_labels():
+    with gs.simulate(gs.algorithms.AlphaSynchronizer, nx.path_graph(2)) as cluster:
+        cluster.ask_sync(0, "round", {1: "a"})
+        cluster.ask_sync(1, "round", {})
+        cluster.wait_settled_sync()
+        assert cluster.delivered(1) == [(1, {"n0": "a"})]
+
+
+@pytest.mark.parametrize("size", [1, 2])
+@pytest.mark.parametrize("name", ["ChangRoberts", "HirschbergSinclair"])
+def test_the_smallest_rings_elect_a_leader(name, size):
+    with gs.simulate(getattr(gs.algorithms, name), size) as cluster:
+        cluster.wait_settled_sync()
+        assert [delivery.value for delivery in cluster.deliveries] == [f"n{size}"] * size
+
+
+TOO_FEW_NODES = {"ColeVishkin": "at least two nodes", "Dynamo": "n = 3: expected"}
+
+
+@pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
+@pytest.mark.parametrize(("name", "message"), TOO_FEW_NODES.items())
+def test_an_entry_that_cannot_run_on_one_node_says_so(name, message):
+    with pytest.raises(gs.GoStoreError, match=message), gs.simulate(getattr(gs.algorithms, name), 1):
+        pass
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
+@pytest.mark.parametrize("name", [entry.name for entry in ENTRIES if entry.name not in TOO_FEW_NODES])
+def test_an_entry_starts_on_one_node_and_on_two(name):
+    for size in (1, 2):
+        with gs.simulate(getattr(gs.algorithms, name), size) as cluster:
+            cluster.sleep_sync(3)
+            assert cluster.failures == []
