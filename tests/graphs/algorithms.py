@@ -1,25 +1,6 @@
 """Textbook algorithms on graphs and in rounds."""
 
-
-class Echo:
-    """Builds a spanning tree from the first node, with two messages on each edge."""
-
-    def on_start(self):
-        self.parent, self.heard, self.done = None, 0, False
-        self.is_root = self.me.name == self.me.nodes()[0]
-        for peer in self.me.peers if self.is_root else ():
-            self.me.send(peer, "wave")
-
-    def on_message(self, sender, message):
-        if self.parent is None and not self.is_root:
-            self.parent = sender
-            for peer in self.me.peers:
-                if peer != sender:
-                    self.me.send(peer, "wave")
-        self.heard += 1
-        self.done = self.heard == len(self.me.peers)
-        if self.done and not self.is_root:
-            self.me.send(self.parent, "echo")
+from gostore.algorithms import Echo
 
 
 class ImportCheckingEcho(Echo):

@@ -4,8 +4,9 @@ import networkx as nx
 import pytest
 
 import gostore as gs
+from gostore.algorithms import Echo
 from gostore.core.errors import BadRequest, ConfigError
-from tests.graphs.algorithms import AwaitingFloodSet, Echo, FloodSet, Inspector, Routing, in_lock_step
+from tests.graphs.algorithms import AwaitingFloodSet, FloodSet, Inspector, Routing, in_lock_step
 
 
 def flood_set(rounds, crashes, cls=FloodSet, nodes=4, **properties):
@@ -79,7 +80,7 @@ def test_reliable_broadcast_needs_relaying_and_a_second_path(channels, relays, g
 
 
 def spans(nodes):
-    return not nodes[0].done or nx.is_tree(nodes.graph(edges="parent"))
+    return not nodes[0].is_done or nx.is_tree(nodes.graph(edges="parent"))
 
 
 def is_breadth_first(nodes):
@@ -89,7 +90,7 @@ def is_breadth_first(nodes):
 
 def test_echo_builds_a_tree_that_is_breadth_first_only_in_rounds():
     spec = gs.Specification(Echo, nx.cycle_graph(4), channels="reliable", always=spans)
-    assert gs.explore(spec, eventually=lambda nodes: nodes[0].done).outcome == "holds"
+    assert gs.explore(spec, eventually=lambda nodes: nodes[0].is_done).outcome == "holds"
     assert gs.explore(spec, always=is_breadth_first, channels="synchronous").outcome == "holds"
     assert gs.explore(spec, nx.trivial_graph()).outcome == "holds"
     result = gs.explore(spec, always=is_breadth_first)

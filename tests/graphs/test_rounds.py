@@ -4,9 +4,10 @@ import networkx as nx
 import pytest
 
 import gostore as gs
+from gostore.algorithms import Echo
 from gostore.core.errors import ConfigError, PolicyError, Timeout
 from gostore.protocol import prepare
-from tests.graphs.algorithms import AwaitingFloodSet, Echo, FloodSet, in_lock_step
+from tests.graphs.algorithms import AwaitingFloodSet, FloodSet, in_lock_step
 
 
 @pytest.mark.parametrize("cls", [FloodSet, AwaitingFloodSet])

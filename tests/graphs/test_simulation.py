@@ -7,10 +7,11 @@ import numpy as np
 import pytest
 
 import gostore as gs
+from gostore.algorithms import Echo
 from gostore.core.errors import BadRequest, ConfigError, NotSupported, PolicyError, Timeout, Unavailable
 from gostore.protocol import CHANNELS, prepare
 from gostore.protocol.topology import Topology
-from tests.graphs.algorithms import Echo, Inspector, Routing
+from tests.graphs.algorithms import Inspector, Routing
 
 SEEDS = [range(8), pytest.param(range(8, 100), marks=pytest.mark.slow)]
 
@@ -35,6 +36,7 @@ def test_echo_spans_the_karate_club():
     assert cluster.graph().nodes[11].items() >= {"club": "Mr. Hi", "parent": 0, "name": "n11"}.items()
 
 
+@pytest.mark.filterwarnings("ignore:.*reliable channels")  # without faults, the lossy channels lose nothing
 @pytest.mark.parametrize("seeds", SEEDS)
 def test_echo_sends_two_messages_on_each_edge(seeds):
     for seed in seeds:
@@ -205,7 +207,7 @@ def test_wait_settled_says_what_is_busy():
 def test_wait_settled_returns_soon_after_the_last_message(delay):
     with gs.simulate(Echo, nx.path_graph(6), **delay) as cluster:
         cluster.wait_settled_sync()
-        assert cluster.instances()["n0"].done
+        assert cluster.instances()["n0"].is_done
         assert 10 <= cluster.sim.now <= 10.5
 
 
