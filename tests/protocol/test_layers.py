@@ -86,6 +86,28 @@ def test_layers_run_in_the_sandbox():
         assert gs.explore(RemoteProgram(student), 2, ask=TWO_BROADCASTS, check="fifo").outcome == "holds"
 
 
+WATCHERS = """
+class Watcher:
+    def on_request(self, request):
+        self.me.watch("n2")
+        request.reply()
+
+class Owner:
+    def on_request(self, request):
+        self.me.use(Watcher).on_request(request)
+"""
+
+
+@pytest.mark.parametrize("name", ["Watcher", "Owner"])
+def test_the_sandbox_refuses_the_oracle_to_a_class_and_to_its_layer(name):
+    with closing(SandboxProcess(extract_class_source(WATCHERS, name), protocol=True)) as student:
+        with pytest.raises(gs.GoStoreError, match="HeartbeatDetector"), gs.simulate(RemoteProgram(student), 2) as run:
+            run.ask_sync("n1", "watch")
+        found = gs.explore(RemoteProgram(student), 2, ask={"n1": ["watch"]}, always=lambda nodes: True)
+        assert found.kind == "exception"
+        assert "HeartbeatDetector" in found.violation
+
+
 @pytest.mark.slow
 def test_layers_run_in_sandboxes_on_real_processes():
     with gs.launch(source_for_nodes(submission("Counters")), 2) as cluster:
@@ -223,9 +245,13 @@ def test_a_search_gives_each_layer_its_own_rounds():
 
 
 def test_early_messages_and_calls_wait_for_their_layer():
+    def is_call_waiting(node):
+        stack = node.me._core.layers
+        return stack is not None and stack.has_early_calls()
+
     async def call_early():
         call = asyncio.ensure_future(cluster.ask("n1", "call", 9))
-        await cluster.sleep(0.1)
+        await cluster.eventually(lambda nodes: is_call_waiting(nodes["n2"]))
         assert await cluster.ask("n2", "read") == []
         for slot in (9, 8.0, ("term", 7)):
             await cluster.ask("n2", "open", slot)

@@ -257,12 +257,10 @@ async def termination_trial(trial):
     async def compute():
         for step in range(1000):
             await trial.think(0.5)
-            await cluster.flush_events()
+            await trial.until(lambda: active or cluster.deliveries[seen:])
             if take_deliveries():
                 return
-            if not active:
-                await cluster.sleep(0.1)
-            elif step < 20 and rng.random() < 0.6:
+            if step < 20 and rng.random() < 0.6:
                 in_flight.add(step)
                 if not await cluster.ask(rng.choice(sorted(active)), "send", rng.choice(trial.names), step):
                     in_flight.remove(step)
