@@ -134,6 +134,11 @@ class Trial:
             await self.cluster.sleep(step_s)
         raise AssertionError(f"no progress within {within_s:g} s")
 
+    async def settle(self) -> None:
+        """Wait until nothing is left to do, and the deliveries of real processes have been reported."""
+        await self.cluster.wait_settled()
+        await self.cluster.flush_events()
+
     async def graph(self) -> Any:
         """Return ``cluster.graph()``, which on real processes must not be called from the cluster's own thread."""
         return self.cluster.graph() if self.is_simulated else await asyncio.to_thread(self.cluster.graph)

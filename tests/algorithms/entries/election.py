@@ -14,7 +14,7 @@ TITLE = "Election and mutual exclusion"
 
 async def ring_election_trial(trial):
     await trial.under_faults()
-    await trial.cluster.wait_settled()
+    await trial.settle()
     largest = trial.cluster.nodes[max(trial.network)].name
     assert all(trial.cluster.delivered(node) == [largest] for node in trial.names)
 

@@ -21,7 +21,7 @@ GRAPHS = [connected(Random(size), size) for size in (2, 9, 40)]
 async def finished(trial):
     """Return the graph with the nodes' states, and the label of the first node, once nothing is left to do."""
     await trial.under_faults()
-    await trial.cluster.wait_settled()
+    await trial.settle()
     return await trial.graph(), next(iter(trial.network))
 
 
@@ -171,7 +171,7 @@ async def link_reversal_trial(trial):
                 await trial.cluster.fail_link(*edge)
 
     await trial.under_faults(fail_links())
-    await trial.cluster.wait_settled()
+    await trial.settle()
     hops = dict((await trial.graph()).nodes(data="next_hop"))
     assert hops.pop(next(iter(remaining))) is None
     assert all(remaining.has_edge(*hop) for hop in hops.items())
@@ -212,7 +212,7 @@ async def snapshot_trial(trial):
             await cluster.ask(rng.choice(trial.names), "snapshot")
 
     await trial.under_faults(send_payments(), take_snapshots())
-    await cluster.wait_settled()
+    await trial.settle()
     parts = [delivery.value for delivery in cluster.deliveries if isinstance(delivery.value, LocalSnapshot)]
     assert set(Counter(part.number for part in parts).values()) == {len(names)}
     for number in {part.number for part in parts}:

@@ -224,7 +224,7 @@ async def synchronizer_trial(trial):
             await cluster.ask(node, "round", {to: at for at, sender, to in used if (at, sender) == (number, node)})
 
     await trial.under_faults(*map(take_part, trial.names))
-    await cluster.wait_settled()
+    await trial.settle()
     for node in trial.names:
         inboxes = [{sender: at for at, sender, to in used if (at, to) == (number, node)} for number in rounds]
         assert cluster.delivered(node) == list(zip(rounds, inboxes, strict=True))
