@@ -4,11 +4,12 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 
 import gostore as gs
-from gostore.core.errors import GoStoreError
+from gostore.core.errors import GoStoreError, Timeout
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates
 from gostore.lab.attacks.search import FORGOTTEN
@@ -324,7 +325,8 @@ def a_leader_within_three_seconds(leader, rng):
         await cluster.faults.partition([second], [first, third])
         await cluster.faults.delay(0.05, source=[first, third], target=[first, third])
         await cluster.faults.heal(cut)
-        known, end_s = len(observer.terms), cluster.sim.now + WITHIN_S
+        known = len(observer.terms)
+        end_s = cluster.sim.now + WITHIN_S
         while len(observer.terms) == known and cluster.sim.now < end_s:
             await observer.ask(first)
             await cluster.sleep(0.01)
@@ -411,6 +413,40 @@ def only_a_majority_elects(leader, rng):
     play(leader, rng, long_minority, hint="Three nodes have been silent for long. Do they still count for a majority?")
 
 
+async def hold_back_vote(cluster, candidate, voter, rival, has_pre_vote):
+    """Delay a vote by seconds, and cut off its candidate, so that the other two nodes can elect a leader meanwhile.
+
+    Return the time at which the vote arrives. The candidate then stands for a later term, in which nobody voted for it.
+    """
+
+    async def next_message(sender, receiver):
+        with suppress(Timeout):  # a solution may need fewer messages
+            await cluster.events.wait_for(
+                "send", node=sender, where=lambda event: event.data["to"] == receiver, timeout_s=2.0
+            )
+
+    for node in (candidate, voter, rival):
+        await cluster.faults.power_cut(node)
+    await cluster.faults.delay(0.05, source=candidate, target=voter)
+    await cluster.faults.restart(candidate)
+    await cluster.sleep(0.4)  # its election timeout expires first
+    await cluster.faults.restart(voter)
+    if has_pre_vote:
+        await next_message(voter, candidate)
+    slow = await cluster.faults.delay(3.0, source=voter, target=candidate)
+    await next_message(voter, candidate)
+    arrival_s = cluster.sim.now + 3.0
+    if has_pre_vote:  # the next term needs another pre-vote, whose reply arrives just before the old vote
+        await next_message(candidate, voter)
+        await cluster.faults.heal(slow)
+        await cluster.faults.delay(arrival_s - cluster.sim.now - 0.15, source=voter, target=candidate)
+        await cluster.sleep(0.1)
+    await cluster.faults.partition([candidate], [voter], one_way=True)
+    await cluster.faults.partition([candidate], [rival])
+    await cluster.faults.restart(rival)
+    return arrival_s
+
+
 @check(points=2, title="A node votes once per term", hint=SAVED_VOTE, once=True)
 def one_vote_per_term(leader, rng):
     """Directed: n3 is asked by n1 and n2, who cannot reach each other; then it loses its power in between."""
@@ -452,6 +488,13 @@ def one_vote_per_term(leader, rng):
         await competing_candidates(cluster)
         await observer.watch(1.0)
 
+    async def old_vote(cluster, observer, nodes, has_pre_vote):
+        """A candidate gets a vote from its earlier election, when another node already leads its term."""
+        _, old = await observer.begun(nodes)
+        candidate, voter = [node for node in nodes if node != old]
+        arrival_s = await hold_back_vote(cluster, candidate, voter, old, has_pre_vote)
+        await observer.watch(arrival_s + 0.2 - cluster.sim.now)
+
     for _ in range(3):
         play(leader, rng, asked_twice, 3, ONE_VOTE)
         play(leader, rng, all_restart, 3, "Every node was restarted. Did they save their terms?")
@@ -464,6 +507,9 @@ def one_vote_per_term(leader, rng):
         play(leader, rng, crowded, hint=LATE_VOTE)
         rng.number += 1
     voters_crash(leader, rng)
+    for has_pre_vote in (False, True) * 2:  # twice, since a random timeout can spoil the schedule
+        play(leader, rng, partial(old_vote, has_pre_vote=has_pre_vote), 3, LATE_VOTE)
+        rng.number += 1
 
 
 @check(

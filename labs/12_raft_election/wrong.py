@@ -294,4 +294,11 @@ MISTAKES = [
             "            self.become_candidate(self.current_term + 2)\n",
         ),
     ),
+    Mistake(
+        "ignores the term of a vote",
+        "one_vote_per_term",
+        "A vote arrives late. Does it belong to the present term and round of the election?",
+        ('self.count_vote(sender, "vote", term)', 'self.count_vote(sender, "vote", self.current_term)'),
+        origin=GUIDE,
+    ),
 ]

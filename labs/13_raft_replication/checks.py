@@ -47,6 +47,7 @@ ANY_TEXT = "A command may be empty, and may contain any characters."
 BEYOND = "A message carries only some of the missing entries. Does the follower commit only up to the last of them?"
 OLD_BATCH = "A majority has a batch of old entries, but no entry of the leader's own term. Is that batch committed?"
 EARLY_RESTART = "A node restarted during an election, and then got a reply. Does it have all attributes from the start?"
+LATE_VOTE = "A vote arrives late. Does it belong to the present term and round of the election?"
 LONG = 130
 """More entries than a solution is likely to send in one message."""
 UNUSUAL = ("noop", "no-op", "NOOP", "None", "grüße ✓", "long " * 60 + "a", "long " * 60 + "b")
@@ -248,6 +249,40 @@ async def elect_and_cut_off(cluster, candidate, voter, messages):
             )
     await cluster.faults.partition([candidate], [voter], one_way=True)
     await cluster.sleep(0.1)
+
+
+async def hold_back_vote(cluster, candidate, voter, rival, has_pre_vote):
+    """Delay a vote by seconds, and cut off its candidate, so that the other two nodes can elect a leader meanwhile.
+
+    Return the time at which the vote arrives. The candidate then stands for a later term, in which nobody voted for it.
+    """
+
+    async def next_message(sender, receiver):
+        with suppress(Timeout):  # a solution may need fewer messages
+            await cluster.events.wait_for(
+                "send", node=sender, where=lambda event: event.data["to"] == receiver, timeout_s=2.0
+            )
+
+    for node in (candidate, voter, rival):
+        await cluster.faults.power_cut(node)
+    await cluster.faults.delay(0.05, source=candidate, target=voter)
+    await cluster.faults.restart(candidate)
+    await cluster.sleep(0.4)  # its election timeout expires first
+    await cluster.faults.restart(voter)
+    if has_pre_vote:
+        await next_message(voter, candidate)
+    slow = await cluster.faults.delay(3.0, source=voter, target=candidate)
+    await next_message(voter, candidate)
+    arrival_s = cluster.sim.now + 3.0
+    if has_pre_vote:  # the next term needs another pre-vote, whose reply arrives just before the old vote
+        await next_message(candidate, voter)
+        await cluster.faults.heal(slow)
+        await cluster.faults.delay(arrival_s - cluster.sim.now - 0.15, source=voter, target=candidate)
+        await cluster.sleep(0.1)
+    await cluster.faults.partition([candidate], [voter], one_way=True)
+    await cluster.faults.partition([candidate], [rival])
+    await cluster.faults.restart(rival)
+    return arrival_s
 
 
 COMMANDS = {"n1": ["a", "x"], "n2": ["b", "x"], "n3": ["c", "x"]}
@@ -510,8 +545,19 @@ def committed_commands_are_never_lost(log, rng):
         await cluster.faults.heal()
         await client.append("later", nodes)
 
+    async def old_vote(cluster, client, nodes, has_pre_vote):
+        """A candidate that has missed a command gets a vote from its earlier election."""
+        old = await client.append("first", nodes)
+        candidate, voter = [node for node in nodes if node != old]
+        await cluster.sleep(0.5)
+        arrival_s = await hold_back_vote(cluster, candidate, voter, old, has_pre_vote)
+        await client.append("kept", [old, voter])
+        await cluster.sleep(max(arrival_s + 0.05 - cluster.sim.now, 0.0))
+        await cluster.faults.heal()
+        await client.try_once(candidate, "other")
+
     for _ in range(12):
-        play(log, rng, crowded, "A vote arrives late. Does it belong to the present term and round of the election?")
+        play(log, rng, crowded, LATE_VOTE)
         rng.number += 1
     play(log, rng, by_number, "The entry with this number is committed. Is it still the command of the waiting client?")
     play(
@@ -527,6 +573,9 @@ def committed_commands_are_never_lost(log, rng):
     hint = "A node voted, restarted, and then followed the old leader again. Did it save the new term?"
     for messages in (1, 2, 3):
         play(log, rng, partial(restarted_voter, messages=messages), hint)
+    for has_pre_vote in (False, True) * 2:  # twice, since a random timeout can spoil the schedule
+        play(log, rng, partial(old_vote, has_pre_vote=has_pre_vote), LATE_VOTE, nodes=3)
+        rng.number += 1
 
 
 @check(

@@ -251,4 +251,11 @@ MISTAKES = [
         (" and self.term_at(index) == self.current_term", ""),
         origin="Ongaro and Ousterhout (2014), figure 8",
     ),
+    Mistake(
+        "ignores the term of a vote",
+        "committed_commands_are_never_lost",
+        "A vote arrives late. Does it belong to the present term and round of the election?",
+        ('self.count_vote(sender, "vote", term)', 'self.count_vote(sender, "vote", self.current_term)'),
+        origin=GUIDE,
+    ),
 ]

@@ -782,7 +782,8 @@ def new_leader_continues(store, rng):
         await cluster.sleep(0.5)
         await cluster.faults.partition([old, follower], others)
         await cluster.faults.delay(3.0, source=follower, target=old)
-        request, competing = clients.request("ann"), clients.request("bob")
+        request = clients.request("ann")
+        competing = clients.request("bob")
         await clients.try_once(old, request)
         await cluster.sleep(1.75)
         for node in others:

@@ -1,6 +1,7 @@
 """A correct solution of lab 13 of another design than the reference: the text of the paper's figure 2, with batches.
 
-It has no pre-vote, sends at most 16 entries at a time, and skips a whole term after a conflict.
+``Log`` has no pre-vote, sends at most 16 entries at a time, and skips a whole term after a conflict. ``Leader`` solves
+lab 12 with the same code, and adds the pre-vote that this lab's requirement of stability needs.
 """
 
 from dataclasses import dataclass
@@ -37,7 +38,20 @@ class Appended:
     index: int  # the last index that matches, or the index to try next
 
 
+@dataclass(frozen=True)
+class PreVote:
+    term: int  # the sender's current term, not the next one
+
+
+@dataclass(frozen=True)
+class PreVoteReply:
+    term: int
+    is_granted: bool
+
+
 class Log:
+    heartbeat_s = 0.15
+
     def __init__(self, me):
         self.me = me
         self.term = me.storage.get("term", 0)
@@ -76,11 +90,14 @@ class Log:
         if name == "heartbeat" and self.role == "leader":
             self.replicate_all()
         elif name == "election" and self.role != "leader":
-            self.role, self.votes = "candidate", {self.me.name}
-            self.set_term(self.term + 1, self.me.name)
-            self.reset_timer()  # for a further election
-            for peer in self.me.peers:
-                self.me.send(peer, RequestVote(self.term, self.log[-1][0], len(self.log) - 1))
+            self.start_election()
+
+    def start_election(self):
+        self.role, self.votes = "candidate", {self.me.name}
+        self.set_term(self.term + 1, self.me.name)
+        self.reset_timer()  # for a further election
+        for peer in self.me.peers:
+            self.me.send(peer, RequestVote(self.term, self.log[-1][0], len(self.log) - 1))
 
     def on_request(self, request):
         if self.role != "leader":
@@ -104,7 +121,7 @@ class Log:
     def replicate_all(self):
         for peer in self.me.peers:
             self.replicate(peer)
-        self.me.timer("heartbeat", 0.15)
+        self.me.timer("heartbeat", self.heartbeat_s)
 
     def replicate(self, peer):
         prev = self.next_index[peer] - 1
@@ -195,3 +212,47 @@ class Log:
             self.commit_index += 1
             if (command := self.log[self.commit_index][1]) is not None:
                 self.me.deliver([self.commit_index, command])
+
+
+class Leader(Log):
+    heartbeat_s = 0.22  # four followers and their replies make 36 messages per second
+
+    def __init__(self, me):
+        super().__init__(me)
+        self.leaders = {}  # by term
+        self.has_live_leader = False
+        self.supporters = set()  # empty unless this node is in a pre-vote
+
+    def on_request(self, request):
+        request.reply([self.term, self.me.name if self.role == "leader" else self.leaders.get(self.term)])
+
+    def on_timer(self, name):
+        if name == "leader silent":
+            self.has_live_leader = False
+        elif name == "election" and self.role != "leader":
+            self.supporters = {self.me.name}
+            self.reset_timer()
+            for peer in self.me.peers:
+                self.me.send(peer, PreVote(self.term))
+        else:
+            super().on_timer(name)
+
+    def on_message(self, sender, message):
+        if message.term > self.term:
+            self.supporters = set()
+        super().on_message(sender, message)
+        is_current = message.term == self.term
+        is_leaderless = self.role != "leader" and not self.has_live_leader
+        match message:
+            case Append() if is_current:
+                self.leaders = {self.term: sender}
+                self.has_live_leader = True
+                self.supporters = set()
+                self.me.timer("leader silent", 0.5)
+            case PreVote():
+                self.me.send(sender, PreVoteReply(self.term, is_current and is_leaderless))
+            case PreVoteReply(is_granted=True) if is_current and is_leaderless and self.supporters:
+                self.supporters.add(sender)
+                if self.is_majority(len(self.supporters)):
+                    self.supporters = set()
+                    self.start_election()

@@ -1,9 +1,13 @@
-"""Lab 13 catches a violation of each rule in figure 2 of the Raft paper, in a solution unlike its reference.
+"""Labs 12 and 13 catch a violation of each rule in figure 2 of the Raft paper, in a solution unlike their references.
 
-Two rules have no test, because breaking one alone violates no guarantee. A vote for a candidate of an older term is
-harmless, since the reply carries the newer term and deposes it. A leader that ignores the newer term in a reply is
-deposed by that node's next request. Three rules of the election are left to the checks of lab 12: a leader sends
-heartbeats, they reset the election timer, and a late vote does not count for a later term.
+The two rules on heartbeats only keep a working leader in office, which lab 12 requires and lab 13 does not.
+
+Four rules have no test, because breaking one alone violates no guarantee:
+
+* A vote for a candidate of an older term is harmless, since the reply carries the newer term and deposes it.
+* A leader that ignores the newer term in a reply is deposed by that node's next request.
+* A candidate that does not yield to the leader of its term cannot win that term, whose majority has already voted.
+* A voter that does not reset its election timer has it reset by the winner's first heartbeat.
 """
 
 from pathlib import Path
@@ -17,6 +21,8 @@ pytestmark = pytest.mark.slow
 
 SOURCE = Path(__file__).with_name("batched_raft.py").read_text(encoding="utf-8")
 LABS = Path(__file__).parents[2] / "labs"
+
+LATE_VOTE = ('self.role == "candidate" and message.term == self.term', 'self.role == "candidate"')
 
 BROKEN_RULES = {
     # State
@@ -64,6 +70,7 @@ BROKEN_RULES = {
     ),
     "a candidate tries again": ("self.reset_timer()  # for a further election", "pass"),
     "a leader needs a majority of votes": ("self.is_majority(len(self.votes))", "len(self.votes) >= 2"),
+    "a vote belongs to its term": LATE_VOTE,
     # Leaders
     "a client waits for the commit": ("if index <= self.commit_index:", "if True:"),
     "a refusal lowers nextIndex": ("self.next_index[follower] = message.index\n", "return\n"),
@@ -73,6 +80,21 @@ BROKEN_RULES = {
     ),
     "a commit needs a majority": ("self.is_majority(copies)", "copies >= 2"),
     "only the current term is counted": (" and self.log[index][0] == self.term", ""),
+}
+
+# Each of these also names the check of lab 12 that catches it.
+BROKEN_ELECTION_RULES = {
+    "a leader repeats its heartbeats": (
+        'name == "heartbeat" and self.role == "leader"',
+        "False",
+        "working_leader_is_not_replaced",
+    ),
+    "a heartbeat resets the election timer": (
+        "self.reset_timer()  # the leader is alive",
+        "pass",
+        "idle_messages_per_second",
+    ),
+    "a vote belongs to its term": (*LATE_VOTE, "one_vote_per_term"),
 }
 
 
@@ -87,3 +109,13 @@ def test_a_broken_rule_loses_points(rule):
     old, new = BROKEN_RULES[rule]
     assert SOURCE.count(old) == 1
     assert caught_by(lab, Mutant(rule, SOURCE.replace(old, new)), lab.checks) not in ("", NOT_RUN)
+
+
+@pytest.mark.parametrize("rule", BROKEN_ELECTION_RULES)
+def test_a_broken_election_rule_fails_a_check_of_lab_12_that_the_solution_passes(rule):
+    lab = load_lab(LABS, "12")
+    old, new, name = BROKEN_ELECTION_RULES[rule]
+    assert SOURCE.count(old) == 1
+    [check] = [check for check in lab.checks if check.is_named(name)]
+    assert caught_by(lab, Mutant("unchanged", SOURCE), [check]) == ""
+    assert caught_by(lab, Mutant(rule, SOURCE.replace(old, new)), [check]) == check.name
