@@ -10,6 +10,7 @@ import asyncio
 import random
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Sized
+from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from gostore.core.errors import NotSupported
@@ -109,8 +110,14 @@ class Wire(Protocol):
         ...
 
 
-def _new_row() -> list[float]:
-    return [0, 0, 0, 0.0]
+@dataclass(slots=True)
+class LabelCounters:
+    """Counters of a node's messages with one label. ``delay_s`` is the total delay of those that it has received."""
+
+    sent: int = 0
+    received: int = 0
+    sent_bytes: int = 0
+    delay_s: float = 0.0
 
 
 class NodeCounters:
@@ -124,8 +131,7 @@ class NodeCounters:
     )  # fmt: skip
 
     def __init__(self) -> None:
-        self.messages: defaultdict[str, list[float]] = defaultdict(_new_row)
-        """Maps a message label to [messages sent, messages received, bytes sent, total delay in seconds on receipt]."""
+        self.messages: defaultdict[str, LabelCounters] = defaultdict(LabelCounters)
         self.requests: dict[str, int] = {}
         self.callbacks = self.saves = self.saved_bytes = self.delivered = 0
         self.bytes_max = 0
@@ -136,8 +142,8 @@ class NodeCounters:
 
     def statistics(self) -> dict[str, Any]:
         messages = {
-            label: {"sent": int(sent), "received": int(received), "bytes": int(size), "delay_s": delay_s}
-            for label, (sent, received, size, delay_s) in sorted(self.messages.items())
+            label: {"sent": row.sent, "received": row.received, "bytes": row.sent_bytes, "delay_s": row.delay_s}
+            for label, row in sorted(self.messages.items())
         }
         return {
             "messages": messages,
@@ -269,8 +275,8 @@ class Driver:
         if core.failed:
             return
         row = self.figures.messages[label]
-        row[1] += 1
-        row[3] += delay_s
+        row.received += 1
+        row.delay_s += delay_s
         self._postmark.received(sender, number, label, len(data), stamp)
         self._do(core.message(sender, data))
 
@@ -414,8 +420,8 @@ class Driver:
         wire = self._wire
         self.sent = number = self.sent + 1
         row = self.figures.messages[label]
-        row[0] += 1
-        row[2] += len(data)
+        row.sent += 1
+        row.sent_bytes += len(data)
         self.figures.bytes_max = max(self.figures.bytes_max, len(data))
         if self._is_on_graph:
             self.figures.sent_to[to] = self.figures.sent_to.get(to, 0) + 1

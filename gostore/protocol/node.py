@@ -59,7 +59,7 @@ from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop
 from gostore.usercode.runtime.class_contract import instantiate
 from gostore.usercode.runtime.error_reports import raised_at
 from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS, OutputRouting, runs_callbacks
-from gostore.usercode.runtime.step_limit import StepBudget
+from gostore.usercode.runtime.step_limit import CALLBACKS, StepBudget
 
 if TYPE_CHECKING:
     from gostore.protocol.layers import LayerStack
@@ -74,7 +74,6 @@ ACTIONS_PER_PEER_MAX: Final = 10
 WAITING_MAX: Final = 100_000
 """The maximum number of actions that may be held back while a save is being written to disk."""
 
-_NUMBERS: Final = (float, int)
 _FOREVER: Final = math.inf
 _CALL_HEADERS: Final = PREFIXES[0][0] >> 1
 """The upper bits of the first byte of every call, reply and message of a layer, which are quick to test."""
@@ -368,7 +367,8 @@ class Me(Handle):
         if to not in core.known:
             to = core.look_up(to)
         # Fast paths: most messages are dataclasses, or dictionaries whose type is a short identifier.
-        kind, classes = type(message), core.classes
+        kind = type(message)
+        classes = core.classes
         if (label := classes.labels.get(kind)) is not None:
             data = pack(message, classes)
         elif kind is dict:
@@ -487,11 +487,18 @@ class Me(Handle):
                 await cluster.sleep(3.5)
                 assert len(cluster.delivered("n1")) == 3
         """
-        if not (0 <= seconds < _FOREVER if type(seconds) in _NUMBERS else is_duration(seconds)):
-            raise ValueError(f"timer({name!r}, {seconds!r}): {EXPECTED_SECONDS}")
+        if type(seconds) is not float or not 0.0 <= seconds < _FOREVER:
+            if not (0 <= seconds < _FOREVER if type(seconds) is int else is_duration(seconds)):
+                raise ValueError(f"timer({name!r}, {seconds!r}): {EXPECTED_SECONDS}")
+            seconds = float(seconds)
         if type(name) is not str:
             hash(name)
-        self._core.do(new_action(SetTimer, (name, seconds if type(seconds) is float else float(seconds))))
+        core = self._core
+        action = new_action(SetTimer, (name, seconds))
+        if core.flood or len(core.actions) >= ACTIONS_MAX:
+            core.do(action)
+        else:
+            core.actions.append(action)
 
     def cancel(self, name: Hashable) -> None:
         """Cancel the timer ``name``. Cancelling a timer that is not set has no effect.
@@ -681,9 +688,6 @@ class Core:
     is_byzantine: bool = False
     """Whether the node is Byzantine. No property covers its deliveries, so they are discarded."""
 
-    classes: ClassTable = NO_CLASSES
-    """The classes of the typed values that this node sends and receives."""
-
     modules: IsolatedModules | None = None
     """The node's private copies of the modules that its class imports."""
 
@@ -734,6 +738,8 @@ class Core:
         self.failed = False
         self.me = Me(self)
         self.cls = cls
+        self.classes: ClassTable = NO_CLASSES
+        """The classes of the typed values that this node sends and receives."""
         self.steps = steps
         self.tasks: Tasks | None = None
         """The suspended callbacks, or None until the protocol uses any; see :meth:`scheduler`."""
@@ -780,7 +786,7 @@ class Core:
             return self._run("on_message", _raise, _at(function, error))
         return self._run("on_message", function, sender, message)
 
-    def collect(self, messages: list[tuple[str, bytes]]) -> bool:
+    def collect(self, messages: Inbox) -> bool:
         """Add all messages of a round to the inbox and return True, if none of them runs a callback or is a call.
 
         Otherwise return False, and each must be passed to :meth:`message`.
@@ -790,7 +796,7 @@ class Core:
         for _, data in messages:
             if data[0] >> 1 == _CALL_HEADERS and data.startswith((LAYER_PREFIX, *PREFIXES)):
                 return False
-        self.inbox += tuple(messages)
+        self.inbox += messages
         return True
 
     def timer(self, name: Hashable) -> list[Action]:
@@ -1085,7 +1091,7 @@ class Core:
             self.do(self._unfinished_line)
 
     @runs_callbacks
-    def _run(self, name: str, call: Callable[..., object], first: Any = ABSENT, second: Any = ABSENT) -> list[Action]:
+    def _run(self, name: str, call: Callable[..., object], first: Any = ABSENT, second: Any = ABSENT) -> list[Action]:  # noqa: PLR0912
         """Run a callback and return its actions. Any exception but ``KeyboardInterrupt`` becomes a :class:`Failed`.
 
         The arguments are spelled out, because calls with ``*`` are slower.
@@ -1097,7 +1103,12 @@ class Core:
                 return Core._run(self, name, call, first, second)
         actions: list[Action] = []
         self.actions = actions
-        self.steps.allow()
+        left = self.steps.left
+        if left.__length_hint__():  # StepBudget.allow, inlined unless the previous callback has used up its steps
+            next(CALLBACKS)
+            left.__setstate__(0)
+        else:
+            self.steps.allow()
         try:
             if second is not ABSENT:
                 result = call(first, second)

@@ -117,7 +117,8 @@ class OtherNodes(Sequence[str]):
     @overload
     def __getitem__(self, index: slice) -> tuple[str, ...]: ...
     def __getitem__(self, index: Any) -> Any:
-        count, roster = self._count, self.roster
+        count = self._count
+        roster = self.roster
         if type(index) is slice:
             return tuple(map(self.__getitem__, range(count)[index]))
         if index < 0:

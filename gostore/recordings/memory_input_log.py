@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from itertools import groupby, islice
-from typing import Any, Final, get_args
+from itertools import islice
+from typing import Any, Final, cast
 
 import msgpack
 
@@ -24,7 +24,7 @@ from gostore.recordings.recorder import (
     timeouts_of,
 )
 
-_LENGTHS: Final[dict[Any, int]] = {
+_LENGTHS: Final[dict[int, int]] = {
     BEGUN: 7,
     MESSAGE: 5,
     TIMER: 3,
@@ -34,7 +34,6 @@ _LENGTHS: Final[dict[Any, int]] = {
     REFUSED: 3,
     DID: 4,
     ENDED: 3,
-    **{kind: 1 + len(kind._fields) for kind in get_args(Action)},
 }
 """Maps each kind of entry to its number of fields, including the kind itself."""
 
@@ -46,7 +45,7 @@ class MemoryInputLog:
     ``active`` enables recording. All entries share one flat list. One object per entry would be slow, because Python's
     garbage collector would scan them all, and a simulation adds one or two entries for each callback.
 
-    A ``DID`` entry may be logged as the class and the fields of each action. It is computed if the log is ever read.
+    A ``DID`` entry may be logged as the callback's actions. It is computed if the log is ever read.
     """
 
     def __init__(self, life: int, *, active: bool = True) -> None:
@@ -70,14 +69,22 @@ class MemoryInputLog:
     def entries(self) -> Iterator[tuple[Any, ...]]:
         """Return the entries that have been logged so far, in order."""
         values = iter(tuple(self.values))
-        logged = ((kind, *islice(values, _LENGTHS[kind] - 1)) for kind in values)
-        for are_actions, group in groupby(logged, lambda entry: isinstance(entry[0], type)):
-            if are_actions:
-                actions = [kind(*fields) for kind, *fields in group]
-                yield DID, checksum_actions(actions), (), timeouts_of(actions)
-            else:
-                yield from group
+        actions: list[Action] = []
+        for first in values:
+            if isinstance(first, tuple):  # an entry begins with its kind, which is a number
+                actions.append(cast(Action, first))
+                continue
+            yield from _entries_for(actions)
+            actions = []
+            yield first, *islice(values, _LENGTHS[first] - 1)
+        yield from _entries_for(actions)
 
     def file(self, node: str) -> InputLogFile:
         pack = msgpack.Packer(autoreset=True, use_bin_type=True).pack
         return InputLogFile(node, self.life, 1, b"".join(map(pack, self.entries())))
+
+
+def _entries_for(actions: list[Action]) -> Iterator[tuple[Any, ...]]:
+    """Yield the ``DID`` entry of a callback, if it had any actions."""
+    if actions:
+        yield DID, checksum_actions(actions), (), timeouts_of(actions)

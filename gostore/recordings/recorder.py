@@ -23,7 +23,7 @@ import functools
 import os
 import sys
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 from zlib import crc32
 
 from gostore.core.env_interfaces import Rng
@@ -178,14 +178,14 @@ class RecordingProtocol:
 
         # Actions are not kept if they may include a saved value or an exception, which can be large.
         is_eager = isinstance(self._notes, FileInputLog) or not isinstance(core, Core)
+        add_actions = cast(Callable[[list[Action]], None], add)  # only a log in memory gets any
 
         def did(actions: list[Action]) -> list[Action]:
             if reads:
                 add((DID, checksum_actions(actions, core), tuple(reads[: READS_MAX + 1]), timeouts_of(actions)))
                 reads.clear()
             elif not (is_eager or core.is_writing or core.failed):
-                for action in actions:
-                    add((type(action),) + action)  # noqa: RUF005  # twice as fast as unpacking
+                add_actions(actions)
             elif actions:
                 add((DID, checksum_actions(actions, core), (), timeouts_of(actions)))
             return actions

@@ -24,9 +24,10 @@ from gostore.sim.links import QUANTILE_SCALE, Link
 from gostore.sim.net import Host, Network
 from gostore.sim.protocol_packets import PORT, Parts, pack_parts, packet_of
 from gostore.sim.scheduler import Entry
-from gostore.sim.trace import message_mark
+from gostore.sim.trace import arrival_entries, mark
 
 if TYPE_CHECKING:
+    from gostore.sim.loop import SimLoop
     from gostore.sim.protocol_process import NodeWire, _Events
 
 _InFlight = tuple[Host, Host, Link, bytes, Parts]
@@ -36,59 +37,81 @@ _InFlight = tuple[Host, Host, Link, bytes, Parts]
 class DirectDriver(Driver):
     """A driver that sends and receives through the scheduler's heap whenever nothing but loss stands in the way."""
 
+    __slots__ = ("_context", "_host", "_hosts", "_journal", "_links", "_mail", "_scheduler", "_stamps", "_trace")
+
     _wire: NodeWire
     _postmark: _Events
     _program: RecordingProtocol
+    _loop: SimLoop
+
+    def connect(self) -> None:
+        """Let the node's host deliver to this driver, and look up once what each message needs."""
+        wire = self._wire
+        self._context = wire._context
+        self._host = wire._host
+        self._hosts = wire._net.hosts
+        self._links = wire._net.links
+        self._mail = wire._mail
+        self._scheduler = wire._scheduler
+        self._trace = wire._scheduler.trace
+        self._journal = self._postmark._journal
+        self._stamps = self._postmark._clock
+        self._host.direct = self
 
     def _do(self, actions: list[Action], is_stamped: bool = False) -> None:  # noqa: PLR0912, PLR0915  # inlined for speed
         """Perform the actions. ``is_stamped`` says that the logical clock already has the present time."""
-        figures, wire = self.figures, self._wire
-        scheduler = wire._scheduler
+        figures = self.figures
+        scheduler = self._scheduler
         figures.callbacks += 1
         for action in actions:
             if type(action) is Send:
                 to, label, data = action
-                net, source, size = wire._net, wire._host, len(data)
-                target, links = net.hosts.get(to, source), net.links
+                size = len(data)
+                source = self._host
+                target = self._hosts.get(to, source)
+                links = self._links
                 link = links.default if links.is_uniform else links.get(source.name, to)
-                if target is source or size > LARGE_BYTES or not link.only_loses or wire._mail.carrier is not None:
+                if target is source or size > LARGE_BYTES or not link.only_loses or self._mail.carrier is not None:
                     self._send(action)
                     continue
                 self.sent = number = self.sent + 1
                 row = figures.messages[label]
-                row[0] += 1
-                row[2] += size
+                row.sent += 1
+                row.sent_bytes += size
                 if size > figures.bytes_max:  # noqa: PLR1730  # max() is slower
                     figures.bytes_max = size
                 if self._is_on_graph:
                     figures.sent_to[to] = figures.sent_to.get(to, 0) + 1
-                bus, now = self._postmark, scheduler.now
+                stamps = self._stamps
                 if is_stamped:
-                    bus._clock.last = stamp = bus._clock.last + 1
+                    stamps.last = stamp = stamps.last + 1
                 else:
-                    stamp, is_stamped = bus._clock.sent(), True
-                record = bus._journal.append_message
+                    stamp = stamps.sent()
+                    is_stamped = True
+                now = scheduler.now
+                bus = self._postmark
                 bus._seq = event = bus._seq + 1
-                record((source.name, event, "send", stamp, now, fields_sent, to, number, label, size, data))
+                record = self._journal.append_message
+                record((bus.node, event, "send", stamp, now, fields_sent, to, number, label, size, data))
                 packet = pack_parts(parts := (number, stamp, now, label, data))
-                if link.loss and net.loses(link, source, target, packet):
-                    net.dropped("loss", source.index, target.index, packet_of(parts))
-                    continue
-                if link.bandwidth is None and not link.jitter_s:  # Network.transit and Link.draw_s, inlined
+                if link.is_plain:  # Network.transit and Link.draw_s, inlined
                     start = source.nic_free_at if source.nic_free_at > now else now
                     source.nic_free_at = departs = start + len(packet) / source.bandwidth
                     factor = link.quantiles[floor(source.rng.random() * QUANTILE_SCALE)]
                     latency_s = link.latency_s * factor + link.delay_s
+                elif source.net.loses(link, source, target, packet):
+                    source.net.dropped("loss", source.index, target.index, packet_of(parts))
+                    continue
                 else:
-                    departs, latency_s = net.transit(link, source, target, packet)
+                    departs, latency_s = source.net.transit(link, source, target, packet)
                 scheduler.seq = seq = scheduler.seq + 1
                 heappush(scheduler.heap, (departs + latency_s, seq, _arrive, (source, target, link, packet, parts)))
-            elif type(action) is SetTimer and not wire._node.is_clock_read:
+            elif type(action) is SetTimer and not self._wire._node.is_clock_read:
                 name, seconds = action
                 if name in self._timers:
                     self._cancel(name)
                 when = scheduler.now + seconds
-                self._timers[name] = timer = PlainTimer(when, (_expire, self, name), wire._context, scheduler)
+                self._timers[name] = timer = PlainTimer(when, (_expire_later, self, name), self._context, scheduler)
                 scheduler.seq = seq = scheduler.seq + 1
                 heappush(scheduler.heap, (when, seq, _fire, timer))
             else:
@@ -100,14 +123,21 @@ class DirectDriver(Driver):
             self.after_callback()
 
     def _receive(self, message: _InFlight) -> None:
-        number, stamp, sent_s, label, data = message[4]
-        bus, sender = self._postmark, message[0].name
-        now, record = bus._scheduler.now, bus._journal.append_message
+        source, target, _, packet, (number, stamp, sent_s, label, data) = message
+        sender = source.name
+        now = self._scheduler.now
+        trace = self._trace
+        trace.messages += 1
+        if (buffer := trace.buffer) is not None:
+            size = len(packet)
+            buffer += arrival_entries(size)(now, b"D", source.index, target.index, size, packet, now, self._loop.index)
         row = self.figures.messages[label]
-        row[1] += 1
-        row[3] += now - sent_s
-        stamp = bus._clock.received(stamp)
+        row.received += 1
+        row.delay_s += now - sent_s
+        stamp = self._stamps.received(stamp)
+        bus = self._postmark
         bus._seq = event = bus._seq + 1
+        record = self._journal.append_message
         record((bus.node, event, "recv", stamp, now, fields_received, sender, number, label, len(data), None))
         if (log := self._program.inline) is None:
             self._program.number = number
@@ -121,47 +151,45 @@ class DirectDriver(Driver):
         else:
             self.figures.callbacks += 1
 
+    def _expire_now(self, name: Hashable) -> None:
+        now = self._scheduler.now
+        if (buffer := self._trace.buffer) is not None:
+            buffer += mark(now, self._loop.index)
+        self._timers.pop(name, None)
+        if (log := self._program.inline) is None or type(name) is not str:
+            self._do(self.core.timer(name))
+        else:
+            add, _, handle, did = log
+            add((TIMER, now, name))
+            self._do(did(handle(name)))
+
 
 def _fire(timer: SimTimer) -> None:
-    scheduler, timer._scheduler = timer._scheduler, None
     if not timer._cancelled:
+        timer._scheduler = None
         _, driver, name = timer.call
-        loop = driver._wire._loop
-        if not loop.run_if_idle(timer._context, _expire, driver, name):
-            loop.post(timer)
-    elif scheduler is not None:
-        scheduler.cancelled -= 1
-
-
-def _expire(driver: DirectDriver, name: Hashable) -> None:
-    driver._timers.pop(name, None)
-    if (log := driver._program.inline) is None or type(name) is not str:
-        driver._do(driver.core.timer(name))
-    else:
-        add, _, handle, did = log
-        add((TIMER, driver._wire._scheduler.now, name))
-        driver._do(did(handle(name)))
+        if not driver._loop.run_if_idle(timer._context, _expire_now, driver, name):
+            driver._loop.post(timer)
+    elif timer._scheduler is not None:
+        timer._scheduler.cancelled -= 1
+        timer._scheduler = None
 
 
 def _arrive(message: _InFlight) -> None:
-    source, target, _, packet, _ = message
-    net, wire = target.net, target.direct
-    links = net.links
-    link = links.default if links.is_uniform else links.get(source.name, target.name)
-    if wire is None or link.cut or wire.queued_bytes or wire._mail.link_history is not None:
-        net._arrive(_datagram(message))
-        return
-    scheduler = net.scheduler
-    trace = scheduler.trace
-    trace.messages += 1
-    if (buffer := trace.buffer) is not None:
-        buffer += message_mark(scheduler.now, b"D", source.index, target.index, len(packet))
-        buffer += packet
-    if not wire._loop.run_if_idle(wire._context, _receive, wire._driver, message):
-        wire.receive(packet_of(message[-1]), (source.address, PORT))
+    source, target, _, _, _ = message
+    driver = target.direct
+    if driver is not None and driver._mail.link_history is None:
+        links = driver._links
+        link = links.default if links.is_uniform else links.get(source.name, target.name)
+        # The receive buffer of an idle node is empty, so the message can neither overflow it nor overtake another.
+        if not link.cut and driver._loop.run_if_idle(driver._context, _receive, driver, message):
+            return
+    target.net._arrive(_datagram(message))
 
 
 _receive = DirectDriver._receive
+_expire_now = DirectDriver._expire_now
+_expire_later = Driver._expire
 
 
 def _datagram(message: _InFlight) -> Any:
@@ -179,7 +207,7 @@ def owner_of_direct_timer(entry: Entry) -> str | None:
     if entry[2] is not _fire or entry[3].cancelled():
         return None
     driver: DirectDriver = entry[3].call[1]
-    return driver._wire._host.name
+    return driver._host.name
 
 
 def expose_datagrams(net: Network) -> None:

@@ -13,8 +13,8 @@ class SendPosition(NamedTuple):
     """A point in a node's sequence of messages. A link changes in no time, so the time alone cannot order the two."""
 
     time_s: float
-    number: int
-    """The number of messages that the node's process had sent."""
+    stamp: int
+    """The reading of the node's logical clock, which each message advances."""
 
 
 class LinkHistory:
@@ -40,18 +40,11 @@ class LinkHistory:
                 if receiver not in before.successors.get(sender, ()):
                     self._works_since.setdefault(sender, {})[receiver] = position_of(sender)
 
-    def note_start(self, sender: str, now_s: float) -> None:
-        """Record the start of a process, which counts its messages from 1 again."""
-        links = self._works_since.get(sender, {})
-        for receiver, since in links.items():
-            if since.time_s == now_s:
-                links[receiver] = SendPosition(now_s, 0)
-
-    def is_lost(self, sender: str, receiver: str, sent_s: float, number: int) -> bool:
-        """Return whether the message with this ``number`` and send time is lost."""
+    def is_lost(self, sender: str, receiver: str, sent_s: float, stamp: int) -> bool:
+        """Return whether the message with this send time and timestamp is lost."""
         if (sender, receiver) in self.severed:
             return True
         if self._topology is not None and receiver not in self._topology.successors.get(sender, ()):
             return sender != receiver
         since = self._works_since.get(sender, {}).get(receiver)
-        return since is not None and (sent_s, number) <= since
+        return since is not None and (sent_s, stamp) <= since

@@ -67,6 +67,8 @@ class Link:
     """The precomputed quantiles of the log-normal latency factor."""
     only_loses: bool = field(init=False, repr=False, compare=False)
     """Whether the link has a random latency, and does nothing else to a datagram than lose it by chance."""
+    is_plain: bool = field(init=False, repr=False, compare=False)
+    """Whether the link has a random latency, and also no loss, jitter or bandwidth."""
 
     def __post_init__(self) -> None:
         for name in ("latency_s", "sigma", "delay_s", "jitter_s"):
@@ -78,6 +80,7 @@ class Link:
         self.quantiles = _quantiles(self.sigma)
         interferes = self.duplicate or self.reorder or self.cut or self.latency or self.fault.alter
         self.only_loses = self.sigma > 0 and not interferes
+        self.is_plain = self.only_loses and not self.loss and not self.jitter_s and self.bandwidth is None
 
     def under(self, fault: LinkFault) -> Link:
         """Return a copy of this network link with ``fault`` applied. Only this method maps faults to its fields."""

@@ -243,23 +243,22 @@ class SimLoop(asyncio.AbstractEventLoop):
     def run_if_idle(self, context: Context, method: Callable[[Any, Any], None], owner: Any, argument: Any) -> bool:
         """Call ``method(owner, argument)`` and return True if the CPU is free. Only an entry of the heap may call this.
 
-        It has the effect of :meth:`post` with a :class:`PlainHandle`, in half the time, but writes to no trace sink.
+        It has the effect of :meth:`post` with a :class:`PlainHandle`, in half the time. It writes nothing to the trace,
+        so the method must add its own :data:`~gostore.sim.trace.mark`.
         """
         scheduler = self.scheduler
         now = scheduler.now
         if self._armed or self._free_at > now or self.turn_s is not None:
             return False
-        token, marks = self._token, self._marks
-        self._free_at = free_at = now + self._callback_s
+        token = self._token
+        self._free_at = now + self._callback_s
         self._armed = scheduler.busy = True
         scheduler.current = self
         scheduler.count += 1
-        if marks is not None:
-            marks += mark(now, self.index)
         try:
             context.run(method, owner, argument)
         except (SystemExit, KeyboardInterrupt):
-            self._rearm_after_interrupt(free_at)
+            self._rearm_after_interrupt(now + self._callback_s)
             raise
         except BaseException as error:
             self._callback_failed(PlainHandle((method,), context), error)

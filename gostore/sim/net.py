@@ -105,7 +105,7 @@ class Host:
         self.address = address
         self.down = False
         self.direct: Any = None
-        """The wire of the protocol node that runs here, if :mod:`gostore.sim.direct_driver` can deliver to it."""
+        """The driver of the protocol node that runs here, if :mod:`gostore.sim.direct_driver` can deliver to it."""
         self.bandwidth = net.placement.bandwidths.get(name, net.config.bandwidth_bytes_per_s)
         self.nic_free_at = 0.0
         self.rng = cast(Random, UnusedGenerator(self)) if net.defers_generators else self.new_rng()

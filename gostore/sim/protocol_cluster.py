@@ -61,7 +61,7 @@ from gostore.sim.intervention_log import InterventionLog
 from gostore.sim.invariant_watchers import InvariantWatchers
 from gostore.sim.link_history import LinkHistory, SendPosition
 from gostore.sim.net import NetConfig
-from gostore.sim.protocol_machine import ProtocolWorld
+from gostore.sim.protocol_machine import ProtocolMachine, ProtocolWorld
 from gostore.sim.protocol_packets import PORT, Parts, SimProtocolMessage
 from gostore.sim.protocol_process import (
     MessageRouting,
@@ -406,8 +406,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return was_shared
 
     def _send_position_of(self, name: str) -> SendPosition:
-        driver = self._places[name].driver if name in self._places else None
-        return SendPosition(self.sim.now, 0 if driver is None else driver.sent)
+        if name not in self.sim.nodes:  # it is about to join
+            return SendPosition(self.sim.now, 0)
+        return cast(ProtocolMachine, self.sim.nodes[name]).mark_send_position()
 
     def _new_names(self, nodes: Sequence[GraphNode], used: list[str]) -> dict[Hashable, str]:
         return super()._new_names(nodes, [*used, self.sim.net.client])
@@ -728,8 +729,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """
         return [
             (sender, to, label, data)
-            for sender, to, (number, _, sent_s, label, data) in dict.fromkeys(self._copies_under_way())
-            if not self.mail.is_lost(sender, to, sent_s, number) or self.is_within_round
+            for sender, to, (_, stamp, sent_s, label, data) in dict.fromkeys(self._copies_under_way())
+            if not self.mail.is_lost(sender, to, sent_s, stamp) or self.is_within_round
         ]
 
     def _copies_under_way(self) -> list[tuple[str, str, Parts]]:

@@ -47,6 +47,7 @@ class InFlight(NamedTuple):
     data: bytes
     sent_s: float
     arrives_s: float
+    stamp: int = 0
 
     @property
     def id(self) -> str:
@@ -121,7 +122,7 @@ class ProtocolControl:
                 found += [_message(a.name, b.name, data, rounds.ends_s) for a, b, data in rounds.waiting()]
             # A message on a link that has failed is lost, although it is discarded only when it arrives.
             is_lost = self.cluster.mail.is_lost
-            found = [one for one in found if not is_lost(one.sender, one.receiver, one.sent_s, one.number)]
+            found = [one for one in found if not is_lost(one.sender, one.receiver, one.sent_s, one.stamp)]
             for arrives_s, request in self.cluster._requests.in_flight():
                 sent_s = min(arrives_s - self._net.links.default.latency_s, self.now_s)
                 found.append(InFlight("", request.node, 0, request.kind, request.args, sent_s, arrives_s))
@@ -308,5 +309,5 @@ class ProtocolControl:
 
 
 def _message(sender: str, receiver: str, packet: bytes, arrives_s: float) -> InFlight:
-    number, _, sent_s, label, data = cast(SimProtocolMessage, packet).parts
-    return InFlight(sender, receiver, number, label, data, sent_s, arrives_s)
+    number, stamp, sent_s, label, data = cast(SimProtocolMessage, packet).parts
+    return InFlight(sender, receiver, number, label, data, sent_s, arrives_s, stamp)

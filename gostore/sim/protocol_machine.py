@@ -14,6 +14,7 @@ from gostore.core.events import Events
 from gostore.env import Env, Tasks
 from gostore.sim.clock import SimStamps
 from gostore.sim.deferred import deferred
+from gostore.sim.link_history import SendPosition
 from gostore.sim.loop import Processor
 from gostore.sim.net import Host
 from gostore.sim.scheduler import EPOCH_S
@@ -90,13 +91,17 @@ def _rng_after_seed(machine: ProtocolMachine) -> Random:
 class ProtocolMachine(SimNode):
     """A machine whose process is a protocol's driver, which runs in callbacks and has no main task."""
 
-    is_clock_read = False
-    """Whether the node has read a clock. Until then, it cannot tell whether a timer is early."""
     _elapsed_min_s = _steady_min_s = -math.inf
+    _restarted_at = SendPosition(-math.inf, 0)
+    """The time of the latest restart, and the highest timestamp of the processes that ran at that instant before it."""
+    _marked_s = -math.inf
+    """The time of the latest :meth:`mark_send_position`."""
 
     def __init__(self, world: ProtocolWorld, name: str, host: Host, processor: Processor, main: Main | None) -> None:
         super().__init__(world, name, host, processor, main)
         self._start_node = world.start_node
+        self.is_clock_read = False
+        """Whether the node has read a clock. Until then, it cannot tell whether a timer is early."""
         # A latency function gets a real generator.
         if host.index > COMPACT_FROM and host.net.latency is None and not host.net.defers_generators:
             host.rng = cast(Random, _FirstDraws(host))
@@ -108,7 +113,11 @@ class ProtocolMachine(SimNode):
         if self.name == self.host.net.client:
             super()._start_process()
             return
+        if self.incarnation > 1:
+            self._restarted_at = self._send_position()
         self.env = cast(Env, _DriverEnv(self))
+        if self._marked_s == self._scheduler.now:
+            self.mark_send_position()
         self._scheduler.next_order()  # the numbers of later tasks are part of the runs of released seeds
         self.loop.call_soon(self._start_driver, context=Context())
 
@@ -117,6 +126,20 @@ class ProtocolMachine(SimNode):
             self._start_node(self)
         except Exception as error:
             self._scheduler.abort(error, self.name)
+
+    def mark_send_position(self) -> SendPosition:
+        """Return the position that separates the messages that this machine has sent from those that it will send.
+
+        A new process begins with a new logical clock. If it starts at this same instant, before or after this call, its
+        clock is therefore advanced to that of its predecessor.
+        """
+        position = self._send_position()
+        self.env.hlc.last = position.stamp
+        self._marked_s = position.time_s
+        return position
+
+    def _send_position(self) -> SendPosition:
+        return max(SendPosition(self._scheduler.now, self.env.hlc.last), self._restarted_at)
 
     def draw_seed(self) -> tuple[int, Random]:
         """Return the seed of ``me.random`` in the present process, and the generator that has drawn it."""

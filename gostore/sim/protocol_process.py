@@ -92,9 +92,9 @@ class MessageRouting:
     link_history: LinkHistory | None = None
     """None as long as no link of a graph has failed or been removed."""
 
-    def is_lost(self, sender: str, receiver: str, sent_s: float, number: int) -> bool:
+    def is_lost(self, sender: str, receiver: str, sent_s: float, stamp: int) -> bool:
         """Return whether a message is lost because its link in the graph has not worked ever since it was sent."""
-        return self.link_history is not None and self.link_history.is_lost(sender, receiver, sent_s, number)
+        return self.link_history is not None and self.link_history.is_lost(sender, receiver, sent_s, stamp)
 
 
 class _Events(Events, MessageStamper):
@@ -202,14 +202,14 @@ class NodeWire:
 
     def start(self) -> None:
         self._name = self._host.bind(socket.SOCK_DGRAM, self._host.address, PORT, self)
-        self._host.direct = self if isinstance(self._driver, DirectDriver) else None
+        self._host.direct = None
+        if isinstance(self._driver, DirectDriver):
+            self._driver.connect()
         self._loop.set_exception_handler(self._on_error)
         self._node.env.tasks = deferred(NodeWire._new_tasks, self)
         self._place.driver, self._place.wire = self._driver, self
         self._place.failed_app = self._place.raised = None
         self._cluster._instances.note_start(self._place)
-        if self._mail.link_history is not None:
-            self._mail.link_history.note_start(self._place.name, self._scheduler.now)
         self._driver.start(self._node.draw_seed()[0], has_disk=self._node.has_disk)
         if self._place.driver is not None and self._cluster._peers_are_pulled and self._cluster.topology is None:
             self._driver.core.update_peers = self.update_peers
@@ -326,7 +326,7 @@ class NodeWire:
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
         self.queued_bytes -= size
         sender = self._net.by_address[source[0]]
-        if self._mail.link_history is not None and self._mail.is_lost(sender.name, self._host.name, parts[2], parts[0]):
+        if self._mail.link_history is not None and self._mail.is_lost(sender.name, self._host.name, parts[2], parts[1]):
             self._net.dropped("cut", sender.index, self._host.index, packet_of(parts))
         else:
             self.take_now(sender.name, parts)

@@ -10,17 +10,22 @@ turns it off, and ``tests/sim/test_round_driver.py`` compares the two.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, cast
+from collections.abc import Iterator
+from itertools import chain
+from operator import itemgetter
+from typing import TYPE_CHECKING, Final, cast
 
 from gostore.protocol.driver import Driver, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.node import Action, Core, Send, SetTimer
 from gostore.protocol.rounds import ROUND_TIMER
-from gostore.sim.rounds import RoundMessage
+from gostore.sim.rounds import RoundMessage, SynchronousChannels
 
 if TYPE_CHECKING:
     from gostore.sim.clock import SimStamps
     from gostore.sim.protocol_process import NodeWire, _Events
+
+_sender_and_data: Final = itemgetter(0, 6)
 
 
 class RoundDriver(Driver):
@@ -30,45 +35,37 @@ class RoundDriver(Driver):
     _postmark: _Events
 
     def _do(self, actions: list[Action]) -> None:
-        figures = self.figures
-        rounds = self._wire._mail.rounds
-        source = self._wire._host
+        wire = self._wire
+        rounds = wire._mail.rounds
         assert rounds is not None
-        if not actions or self._wire._mail.carrier is not rounds or not rounds.arrives_in_time(source, len(actions)):
+        if wire._mail.carrier is not rounds:
             super()._do(actions)
             return
-        figures.callbacks += 1
-        hosts = source.net.hosts
-        start = 0
-        for end, action in enumerate(actions):
-            # A sandbox may name any receiver, and the general path ignores one that does not exist.
-            if type(action) is Send and len(action[2]) <= LARGE_BYTES and hosts.get(action[0], source) is not source:
-                continue
-            if start < end:
-                self._send_all(actions[start:end])  # type: ignore[arg-type]
-            start = end + 1
-            if type(action) is SetTimer and action[0] == ROUND_TIMER:
+        self.figures.callbacks += 1
+        remaining = iter(actions)
+        for action in remaining:
+            unbatched: Action | None = action
+            if type(action) is Send and rounds.arrives_in_time(wire._host, len(actions)):
+                unbatched = self._send_batch(chain((action,), remaining), rounds)
+            if type(unbatched) is SetTimer and unbatched.name == ROUND_TIMER:
                 self._timers.pop(ROUND_TIMER, None)  # the timers are listed in the order in which they were set
-                self._timers[ROUND_TIMER] = rounds.set_timer(source, action[1])
-            elif type(action) is SetTimer:
-                self._set_timer(action)
-            elif type(action) is Send:
-                self._send(action)
-            else:
-                self._do_other(action)
-        if start < len(actions):
-            self._send_all(actions[start:])  # type: ignore[arg-type]
+                self._timers[ROUND_TIMER] = rounds.set_timer(wire._host, unbatched.seconds)
+            elif type(unbatched) is Send:
+                self._send(unbatched)
+            elif unbatched is not None:
+                self._do_other(unbatched)
         self._actions_left = left = self._actions_left - len(actions)
         if left < 0:
             self._check_flood()
         if self.after_callback is not None:
             self.after_callback()
 
-    def _send_all(self, sends: list[Send]) -> None:
+    def _send_batch(self, actions: Iterator[Action], rounds: SynchronousChannels) -> Action | None:
+        """Send the first actions for as long as they are small messages to other nodes. Return the next one, if any."""
         figures = self.figures
         bus = self._postmark
-        wire = self._wire
-        rows = figures.messages
+        source = self._wire._host
+        hosts = source.net.hosts
         sent_to = figures.sent_to
         is_on_graph = self._is_on_graph
         sender = bus.node
@@ -78,14 +75,23 @@ class RoundDriver(Driver):
         event = bus._seq
         stamp = bus._clock.sent() - 1  # at one instant, the clock only counts
         letters: list[RoundMessage] = []
-        for to, label, data in sends:
+        following = None
+        for action in actions:
+            if type(action) is not Send:
+                following = action
+                break
+            to, label, data = action
+            size = len(data)
+            # A sandbox may name any receiver, and the general path ignores one that does not exist.
+            if size > LARGE_BYTES or to == sender or to not in hosts:
+                following = action
+                break
             number += 1
             stamp += 1
             event += 1
-            size = len(data)
-            row = rows[label]
-            row[0] += 1
-            row[2] += size
+            row = figures.messages[label]
+            row.sent += 1
+            row.sent_bytes += size
             if size > figures.bytes_max:  # noqa: PLR1730  # max() is slower
                 figures.bytes_max = size
             if is_on_graph:
@@ -95,15 +101,16 @@ class RoundDriver(Driver):
         self.sent = number
         bus._seq = event
         bus._clock.last = stamp
-        assert wire._mail.rounds is not None
-        wire._mail.rounds.send_in_time(wire._host, letters)
+        if letters:
+            rounds.send_in_time(source, letters)
+        return following
 
     def take_all(self, letters: list[RoundMessage]) -> bool:
         """Receive a round's messages together and return True, unless the protocol has a callback for each."""
         # A recorder, a grader's sandbox or a subclass has its own ``message``, which must see each.
         if getattr(self.core.message, "__func__", None) is not Core.message:
             return False
-        if not self.core.collect([(letter[0], letter[6]) for letter in letters]):
+        if not self.core.collect(tuple(map(_sender_and_data, letters))):
             return False
         bus = self._postmark
         rows = self.figures.messages
@@ -116,8 +123,8 @@ class RoundDriver(Driver):
         too_late = clock.first_ignored()
         for sender, _, number, stamp, sent_s, label, data in letters:
             row = rows[label]
-            row[1] += 1
-            row[3] += now - sent_s
+            row.received += 1
+            row.delay_s += now - sent_s
             last = (stamp if last < stamp < too_late else last) + 1
             event += 1
             record((receiver, event, "recv", last, now, fields_received, sender, number, label, len(data), None))

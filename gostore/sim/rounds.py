@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, cast
 
 from gostore.protocol.rounds import NEEDED_S, ROUND_S, ROUND_TIMER, HeldTimer
 from gostore.sim.handles import PlainHandle, SimHandle
-from gostore.sim.net import Host
+from gostore.sim.net import DEFAULT_BANDWIDTH, Host
 from gostore.sim.protocol_packets import SimProtocolMessage, pack_parts, packet_of
 from gostore.sim.unused_generator import skip_draws
 
@@ -29,7 +29,7 @@ RoundMessage = tuple[str, str, int, int, float, str, bytes]
 
 BATCH_MAX: Final = 1_000
 BATCH_S_MAX: Final = 0.001
-"""The most small messages in a batch, and the time in which so many leave a node at the default bandwidth."""
+"""The most messages that a node sends in a round's batches, and the time in which so many small ones leave it."""
 
 _index_of: Final = attrgetter("index")
 
@@ -49,6 +49,8 @@ class SynchronousChannels:
         # A latency function gets a real generator.
         self._net.defers_generators = self._net.latency is None
         self._outboxes: dict[Host, list[RoundMessage]] = defaultdict(list)
+        self._charged: dict[Host, int] = {}
+        """The number of messages at the start of each outbox for which the sender's interface has been charged."""
         self._timers: dict[Host, float] = {}
         """The duration of the round timer of each node that has set it."""
         self._turns: dict[Host, list[RoundMessage]] = {}
@@ -74,10 +76,12 @@ class SynchronousChannels:
     def send(self, source: Host, target: Host, data: bytes) -> None:
         net = self._net
         link = net.links.get(source.name, target.name)
+        self._charge_batches(source)
         if link.cut or net.loses(link, source, target, data):
             net.dropped("cut" if link.cut else "loss", source.index, target.index, data)
         else:
             self._outboxes[source].append((source.name, target.name, *cast(SimProtocolMessage, data).parts))
+            self._charged[source] = len(self._outboxes[source])
             if target is not source:
                 departs, latency_s = net.transit(link, source, target, data)
                 self._last_arrival_s = max(self._last_arrival_s, departs + latency_s)
@@ -85,11 +89,14 @@ class SynchronousChannels:
 
     def arrives_in_time(self, source: Host, count: int) -> bool:
         """Return whether ``count`` small messages that leave ``source`` now all arrive before the round can end."""
-        net, now = self._net, self._net.scheduler.now
+        net = self._net
+        now = net.scheduler.now
         link = net.links.default
         if not net.links.is_uniform or net.latency is not None or link.loss or link.jitter_s or link.cut:
             return False
-        if count > BATCH_MAX or net.is_limited(link, source) or link.latency is not None or source.nic_free_at > now:
+        if link.bandwidth is not None or link.latency is not None or source.bandwidth != DEFAULT_BANDWIDTH:
+            return False
+        if source.nic_free_at > now or len(self._outboxes.get(source, ())) + count > BATCH_MAX:
             return False
         end_s = self._earliest_end_s if self._is_scheduled else now + ROUND_S
         return now + BATCH_S_MAX + link.latency_s * link.quantiles[-1] + link.delay_s <= end_s
@@ -99,6 +106,18 @@ class SynchronousChannels:
         self._outboxes[source] += letters
         skip_draws(source.rng, len(letters))  # later losses and crashes must be those of the general path
         self._schedule()
+
+    def _charge_batches(self, source: Host) -> None:
+        """Occupy a node's interface with this round's batches, because a message that follows waits for them.
+
+        Computing their sizes is slow, and needless if no message follows: they have all left when the round ends.
+        """
+        outbox = self._outboxes.get(source, [])
+        for letter in outbox[self._charged.get(source, 0) :]:
+            _, _, _, _, sent_s, _, _ = letter
+            start_s = max(source.nic_free_at, sent_s)
+            source.nic_free_at = start_s + len(_packet_of(letter)) / DEFAULT_BANDWIDTH
+        self._charged[source] = len(outbox)
 
     def set_timer(self, host: Host, seconds: float) -> HeldTimer:
         """Let the node on ``host`` take part in the next round, and return the handle of its round timer."""
@@ -116,6 +135,7 @@ class SynchronousChannels:
     def sender_died(self, source: Host) -> None:
         """Lose a random suffix of the messages that the node on ``source`` has sent to each receiver in this round."""
         self._timers.pop(source, None)
+        self._charge_batches(source)
         missed: set[Host] = set()
         chosen = self.last_receivers.get(source.name)
         for letter in self._outboxes.pop(source, ()):
@@ -127,6 +147,7 @@ class SynchronousChannels:
                 self._drop("sender crashed", letter)
             else:
                 self._outboxes[source].append(letter)
+        self._charged[source] = len(self._outboxes.get(source, ()))
         if source in self._turns:  # the cluster has yet to record the node's end, which invariants must see
             self._net.discarded["down"] += len(self._turns[source])
             self._turns[source] = []
@@ -174,6 +195,7 @@ class SynchronousChannels:
         """Empty the outboxes, and return the inbox of each node that takes a turn."""
         hosts, history = self._net.hosts, self._cluster.mail.link_history
         inboxes: dict[str, list[RoundMessage]] = {host.name: [] for host in self._timers}
+        self._charged.clear()
         for source in sorted(self._outboxes, key=_index_of):
             outbox = self._outboxes.pop(source)
             self._trace(source, outbox)
@@ -184,7 +206,7 @@ class SynchronousChannels:
                         self._drop("down", letter)
                         continue
                     inbox = inboxes[letter[1]] = []
-                if history is not None and history.is_lost(letter[0], letter[1], letter[4], letter[2]):
+                if history is not None and history.is_lost(letter[0], letter[1], letter[4], letter[3]):
                     self._drop("cut", letter)
                 else:
                     inbox.append(letter)

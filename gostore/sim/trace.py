@@ -10,6 +10,7 @@ Hashing can be turned off if the run is not compared with another. The run stays
 from __future__ import annotations
 
 import asyncio
+import functools
 import hashlib
 import struct
 from collections.abc import Callable
@@ -23,6 +24,12 @@ mark: Final = struct.Struct("<di").pack
 """Packs a callback's trace entry for :attr:`Trace.buffer`: the virtual time and the index of the node."""
 message_mark: Final = struct.Struct("<dciiI").pack
 """Packs what precedes the bytes of a message there: the time, a code, the source, the target and the size."""
+
+
+@functools.cache
+def arrival_entries(size: int) -> Callable[..., bytes]:
+    """Return the function that packs a :data:`message_mark`, a message of ``size`` bytes and a :data:`mark` at once."""
+    return struct.Struct(f"<dciiI{size}sdi").pack
 
 
 class Trace:

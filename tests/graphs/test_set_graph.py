@@ -101,9 +101,49 @@ def test_only_messages_sent_after_a_link_has_returned_arrive(channels):
         assert [node.heard for node in cluster.instances().values()] == [["up"], ["up"]]
         cluster.fail_link_sync(0, 1)
         cluster.restore_link_sync(0, 1)
-        cluster.faults.restart_sync(0)  # its messages are numbered from 1 again
+        cluster.faults.restart_sync(0)  # its logical clock begins again
         cluster.wait_settled_sync()
         assert "start 2" in cluster.instances()[1].heard
+
+
+class Counter:
+    """Sends fewer messages in each life, so that a new process repeats the numbers and timestamps of an earlier one."""
+
+    def on_start(self):
+        self.heard = []
+        for _ in range(max(1, 6 - 2 * self.me.life)):
+            self.send()
+
+    def on_link(self, peer, is_up):
+        self.send()
+
+    def send(self):
+        if self.me.label == 0 and self.me.peers:
+            self.me.deliver(token := self.me.random.random())
+            self.me.send(1, token)
+
+    def on_message(self, sender, message):
+        self.heard.append(message)
+
+
+@pytest.mark.parametrize("channels", ["lossy", "fifo", "synchronous"])
+@pytest.mark.parametrize("steps", ["cr", "rc", "rcr", "kcr", "l", "rl", "lr"])
+def test_a_restart_at_the_same_instant_saves_no_message_of_a_removed_link(channels, steps):
+    """The steps are: cut and restore the link, restart, kill, and leave and return."""
+    with gs.simulate(Counter, nx.path_graph(2), channels=channels) as cluster:
+        for step in steps:
+            if step in "cl":
+                cluster.set_graph_sync(nx.empty_graph([0, 1] if step == "c" else [1]))
+                lost = list(cluster.delivered(0))
+                cluster.set_graph_sync(nx.path_graph(2))
+            else:
+                (cluster.faults.kill_sync if step == "k" else cluster.faults.restart_sync)(0)
+        assert cluster.sim.now == 0
+        cluster.wait_settled_sync()
+        heard = cluster.instances()[1].heard
+        assert lost
+        assert not set(heard) & set(lost)
+        assert cluster.delivered(0)[-1] in heard
 
 
 def test_new_attributes_reach_the_network_and_invalid_ones_change_nothing():
@@ -160,7 +200,7 @@ class Listener:
 
 def assert_each_hears_its_neighbours(cluster, graphs):
     for label in {label for graph in graphs for label in graph}:
-        expected = [sorted(nx.reverse_view(one.to_directed())[label]) for one in graphs if label in one]
+        expected = [sorted((one.pred if one.is_directed() else one.adj)[label]) for one in graphs if label in one]
         assert cluster.delivered(label)[: len(expected)] == expected
 
 

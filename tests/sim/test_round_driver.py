@@ -4,6 +4,8 @@ import networkx as nx
 import pytest
 
 import gostore as gs
+from gostore.sim.links import Link
+from gostore.sim.net import NetConfig
 from gostore.sim.round_driver import RoundDriver
 
 
@@ -51,6 +53,29 @@ def run(cls, seed, *, is_recorded, **options):
         cluster.wait_rounds_sync(2)
         states = {name: node.seen for name, node in cluster.instances().items()}
         return is_fast, (cluster.sim.now, states, list(cluster.events), cluster.totals_sync(), cluster.sim.trace.sha256)
+
+
+class Bulky:
+    """Sends small messages before and after large ones, which take so long to leave that they prolong the round."""
+
+    def on_start(self):
+        self.on_round([])
+
+    def on_round(self, inbox):
+        for size in (1, 100, 1_000_000, 1, 1_000_000, 100, 100):
+            self.me.send(self.me.peers[0], bytes(size))
+
+
+def test_batches_occupy_the_senders_interface():
+    def ends_of_rounds(**options):
+        net = NetConfig(link=Link(latency_s=0.0089, sigma=0))
+        with gs.simulate(Bulky, 2, channels="synchronous", net=net, **options) as cluster:
+            cluster.wait_rounds_sync(2)
+            return [event.time_s for event in cluster.events if event.kind == "recv"], cluster.sim.trace.sha256
+
+    times, sha256 = ends_of_rounds()
+    assert times[0] > 0.0105
+    assert (times, sha256) == ends_of_rounds(trace_sink=len)
 
 
 @pytest.mark.parametrize(("cls", "is_recorded"), [(Mixed, False), (Mixed, True), (Eager, False)])

@@ -70,8 +70,8 @@ class ProtocolEnvironment:
 
     def builtins(self) -> dict[str, Any]:
         """Return the builtins for a protocol node's code, with ``print``, imports and forbidden functions replaced."""
-        own = {**self.steps.names, **self._hooks, **_REFUSING, "print": self._print, "__import__": self._import}
-        return vars(builtins) | own | self._virtual()
+        own = {"print": self._print, "__import__": self._import}
+        return {**vars(builtins), **self.steps.names, **self._hooks, **_REFUSING, **own, **self._virtual()}
 
     def _virtual(self) -> dict[str, bool]:
         return {VIRTUAL: True} if self.clock.steady_s is not None else {}

@@ -13,7 +13,7 @@ import ast
 import contextlib
 import itertools
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any, Final
 
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop, bounded_iter, bounded_range
@@ -39,16 +39,13 @@ class StepBudget:
     Counting a step costs one C call, with no clock read and no arithmetic.
     """
 
-    _count: Callable[[], int]
-    """Returns the number of steps that the running callback has left."""
-    _begin_again: Callable[[int], None]
-
     def __init__(self) -> None:
         self.is_halted = False
         self._again = False
         # Use only C iterators. At the recursion limit Python rejects calls, which would end a generator permanently.
         self._parts: list[Iterator[Any]] = []
-        self._left = self._more()
+        self.left = self._more()
+        """Has one item for each step that the running callback has left, and is rewound for the next one."""
         self.names: Final[dict[str, Any]] = {
             "__step__": itertools.chain.from_iterable(self._parts).__next__, "__caught__": self._caught,
             "__range__": bounded_range, "iter": bounded_iter, NEW_SET: NEW_SETS.created, THEN: Then,
@@ -61,7 +58,6 @@ class StepBudget:
         """
         left: Any = iter(_STEPS)
         self._parts += left, iter(self._end, None)
-        self._count, self._begin_again = left.__length_hint__, left.__setstate__
         return left
 
     def _end(self) -> None:
@@ -71,17 +67,17 @@ class StepBudget:
     def allow(self) -> None:
         """Allow the callback that is about to start :data:`STEPS_MAX` loop iterations and function calls."""
         next(CALLBACKS)
-        if not self._count():
-            self._left = self._more()
+        if not self.left.__length_hint__():
+            self.left = self._more()
             self._again = True
             self.names["__step__"]()  # advance to the new iterator
             self._again = False
-        self._begin_again(0)
+        self.left.__setstate__(0)
 
     @property
     def exhausted(self) -> bool:
         """Whether the running callback has used up its budget of loop iterations and function calls."""
-        return self._count() == 0
+        return not self.left.__length_hint__()
 
     def halt(self) -> None:
         """Skip the ``except`` and ``finally`` blocks of coroutines that are discarded from now on, as in a crash."""
@@ -108,7 +104,7 @@ class StepBudget:
         count = CAUGHT_STEPS if error is not None else 0  # `finally` also runs without an exception
         while error is not None:
             count, error = count + 1, error.__context__
-        next(itertools.islice(self._left, count, count), None)
+        next(itertools.islice(self.left, count, count), None)
 
 
 UNCOUNTED: Final[dict[str, Any]] = {
