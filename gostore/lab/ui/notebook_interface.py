@@ -14,7 +14,7 @@ from gostore.core.errors import BadRequest, ErrorWithGlossary
 from gostore.core.notebook_markup import without_formulas
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Wrong
-from gostore.lab.class_under_test import subject_of
+from gostore.lab.class_under_test import Subject, subject_of
 from gostore.lab.grading.attribution import reference_subject
 from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range, submitted_code
 from gostore.lab.labs import Lab
@@ -53,6 +53,16 @@ def _keep_states(journal: Journal, *, is_minimized: bool) -> None:
         history.advance(STATES_MAX if is_minimized else len(history.inputs))
         history.end(f"the states of an attack are computed for its first {STATES_MAX:,} steps")
         journal.states = lambda: history
+
+
+def shown_cluster(subject: Subject, wrong: Wrong | None) -> Any:
+    """Return the cluster of a check that is worth a diagram, with its states: one whose node failed, or the last."""
+    cluster = next((cluster for cluster in subject.clusters if cluster.failures), subject.clusters[-1])
+    is_minimized = cluster is subject.minimized
+    _keep_states(cluster.events, is_minimized=is_minimized)
+    if wrong is not None:
+        wrong.is_minimized = is_minimized
+    return cluster
 
 
 def _as_written(solution: Solution, source: PolicySource) -> str:
@@ -240,11 +250,7 @@ class OpenLab:
                 wrong, _ = run_check(self.lab.check(check), subject, seed)
             if not subject.clusters:
                 raise BadRequest(f"{check} runs no simulated cluster, so there is no diagram")
-            run = next((cluster for cluster in subject.clusters if cluster.failures), subject.clusters[-1])
-            _keep_states(run.events, is_minimized=run is subject.minimized)
-            if wrong is not None:
-                wrong.is_minimized = run is subject.minimized
-            return wrong, run, getattr(subject, "searched", None)
+            return wrong, shown_cluster(subject, wrong), getattr(subject, "searched", None)
         finally:
             subject.close()
 
