@@ -71,6 +71,11 @@ class Wrong(AssertionError):
         self.exception = ""
         """The callback, the error and the line, if the failure is an exception of the student's class."""
 
+    @property
+    def is_after_facts(self) -> bool:
+        """Whether the violation is later than all of ``about``, as it is when a deadline passes."""
+        return self.time_s is not None and all(_time_s(fact) < self.time_s for fact in self.about)
+
 
 class Inconclusive(Wrong):
     """Raised by a lab's check that could not decide whether the student's class is correct.

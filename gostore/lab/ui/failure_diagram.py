@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import math
 from bisect import bisect
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import pairwise
 from typing import Any, Final
 
+from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.lab.checks import Wrong
 from gostore.lab.restart_losses import restart_losses
@@ -65,9 +67,7 @@ def _draw_run(cluster: Any, wrong: Wrong, options: dict[str, Any]) -> SpaceTime 
     facts = events_of(cluster, wrong.about) if wrong.is_minimized else facts_of(cluster, wrong.about, wrong.time_s)
     run = space_time(cluster.events, violation=facts).whole_run()
     run.history.advance(len(run.history.inputs))
-    end_s = max((fact.time_s for fact in facts), default=math.inf)
-    if not wrong.is_minimized and not wrong.about:
-        end_s = math.inf if wrong.time_s is None else wrong.time_s
+    end_s = _end_s(wrong, facts)
     selection = select_events(run, end_s, 0 if wrong.is_minimized else SHORT_RUN_EVENTS_MAX, WHOLE_ROWS_MAX)
     if not selection.events:
         return None
@@ -75,16 +75,17 @@ def _draw_run(cluster: Any, wrong: Wrong, options: dict[str, Any]) -> SpaceTime 
     # Without categories to choose from, it adds no causes of its own to the selection.
     diagram = space_time(cluster.events, selection.events, categories=["fault"], by_steps=True, **options)
     run = diagram.whole_run()
-    timers = _silent_timers(diagram)
+    timers = _silent_timers(diagram, end_s)
     if not wrong.is_minimized:
-        timers = _inactive_steps(diagram) | timers
+        timers = _inactive_steps(diagram, end_s) | timers
     run.silent_rows = list(timers)
     steps = sorted({*filter(None, diagram.steps()), *(run.rows[index].step for index in timers)})
     has_all_nodes = {event.node for event in selection.events} <= set(diagram.nodes)
     is_complete = selection.has_all_new_steps and has_all_nodes
     noun = "idle or repeated step" if is_complete else "step"
     omitted = max(steps, default=0) - len(steps)
-    note = f"the {'minimized ' if wrong.is_minimized else ''}run, 0 to {diagram.rows[-1].event.time_s:.3f} s"
+    last_s = max([diagram.rows[-1].event.time_s, *(run.rows[index].time_s for index in timers)])
+    note = f"the {'minimized ' if wrong.is_minimized else ''}run, 0 to {last_s:.3f} s"
     if not is_complete:
         note = f"a part of {note}; the cause may be among the other {omitted:,} steps, which the debugger has"
     elif omitted:
@@ -98,7 +99,19 @@ def _draw_run(cluster: Any, wrong: Wrong, options: dict[str, Any]) -> SpaceTime 
     return replace(diagram, note=note, landmarks=_landmarks(diagram, labels))
 
 
-def _silent_timers(diagram: SpaceTime) -> dict[int, str]:
+def _end_s(wrong: Wrong, facts: Sequence[Event]) -> float:
+    """Return the time up to which a failed run is drawn."""
+    if wrong.time_s is None or (wrong.is_minimized and not wrong.about):
+        return math.inf
+    # If something fails to happen, such as a reply, the faulty step comes after the fact that has called for it.
+    if wrong.is_after_facts:
+        return max([wrong.time_s, *(fact.time_s for fact in facts)])
+    if not facts or facts[-1].kind == "request":
+        return math.inf
+    return facts[-1].time_s
+
+
+def _silent_timers(diagram: SpaceTime, end_s: float) -> dict[int, str]:
     """Describe the timers that only change their node's state, and so have no event. Keys index the run's rows.
 
     Between two drawn steps, a timer that changes the same attributes again is left out.
@@ -113,21 +126,26 @@ def _silent_timers(diagram: SpaceTime) -> dict[int, str]:
             continue
         change, gap = changes[row.input], bisect(drawn, row.step)
         names = [f"`{name}`" for name, *_ in change.splices if name != TIMERS]
-        if names and gap < len(drawn):
+        if names and row.time_s <= end_s:
             first.setdefault((gap, f"{row.node} {_timer_words(change.timer)} changes {', '.join(names)}"), index)
     return {index: f"step {run.rows[index].step}: {text}" for (_, text), index in first.items()}
 
 
-def _inactive_steps(diagram: SpaceTime) -> dict[int, str]:
+def _inactive_steps(diagram: SpaceTime, end_s: float) -> dict[int, str]:
     """Describe the steps without any event, if they are few, because a bug may be that a node does not act."""
     run = diagram.whole_run()
-    last = max(filter(None, diagram.steps()), default=0)
     inactive = {
-        index: f"step {row.step}: {run.history.inputs[row.input]}, and sends nothing"
+        index: row
         for index, row in enumerate(run.rows)
-        if not row.events and row.input >= 0 and row.step < last and row.node in diagram.nodes
+        if not row.events and row.input >= 0 and row.time_s <= end_s and row.node in diagram.nodes
     }
-    return inactive if len(inactive) <= INACTIVE_STEPS_MAX else {}
+    if len(inactive) > INACTIVE_STEPS_MAX:
+        last = max(filter(None, diagram.steps()), default=0)
+        inactive = {index: row for index, row in inactive.items() if row.step < last}
+    if len(inactive) > INACTIVE_STEPS_MAX:
+        return {}
+    inputs = run.history.inputs
+    return {index: f"step {row.step}: {inputs[row.input]}, and sends nothing" for index, row in inactive.items()}
 
 
 def _timer_words(timer: str) -> str:

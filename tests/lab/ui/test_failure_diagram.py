@@ -1,8 +1,10 @@
 """The diagram of a failed run has every new step, draws repeated ones once, and says what it leaves out."""
 
 import networkx as nx
+import pytest
 
 import gostore as gs
+from gostore.core.errors import Timeout
 from gostore.lab import Wrong
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.submissions import extract_class_source
@@ -147,3 +149,30 @@ def test_a_synchronous_run_is_a_table_of_nodes_by_rounds():
     assert 'n0: input 5; sends "5" to all' in panel.text
     assert "round 1\n    n0: hears from n1 n2; delivers 6" in panel.text
     assert "on timer" not in diagram.text()
+
+
+class Forgetful:
+    """Asks its peer, ignores the answer, and lets its timer pass."""
+
+    def on_request(self, request):
+        self.me.send("n2", "question")
+        self.me.timer("retry", 0.5)
+
+    def on_message(self, sender, message):
+        if message == "question":
+            self.me.send(sender, "answer")
+
+    def on_timer(self, name):
+        pass
+
+
+def test_the_steps_after_an_unanswered_request_are_drawn():
+    with gs.simulate(Forgetful, 2, latency=0.01) as cluster:
+        with pytest.raises(Timeout):
+            cluster.ask_sync("n1", "ask", timeout_s=1)
+        diagram = draw_failure(cluster, Wrong("no reply", about=list(cluster.history)))
+    assert receivers(diagram) == ["n2", "n1"]
+    [(row, label)] = diagram.landmarks
+    assert row == len(diagram.rows) - 1
+    assert "retry" in label
+    assert label in diagram.text()
