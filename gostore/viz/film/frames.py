@@ -3,7 +3,7 @@
 Theory of operation. A :class:`Film` is a list of frames in order of time. Each frame is complete, so any of them can be
 drawn or left out on its own. Successive frames share the objects of all parts that have not changed, which keeps a film
 small in memory. A film that is full drops every other frame, except those in which the cluster's condition changes.
-It therefore always covers the whole run.
+It therefore always covers the whole run, and remembers up to which time it is incomplete.
 
 The live view records a film, and sends it to a page that is opened late. A simulated protocol, a counterexample and a
 journal are filmed afterwards. :mod:`gostore.viz.film.playback` times the frames for the player.
@@ -11,6 +11,7 @@ journal are filmed afterwards. :mod:`gostore.viz.film.playback` times the frames
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeVar
@@ -53,6 +54,8 @@ class Film:
         self.frames: list[Frame] = []
         self.captions = Captions()
         self.is_stepwise = is_stepwise
+        self.thinned_until_s = -math.inf
+        """The time up to which frames have been left out."""
 
     def add_picture(self, position: Position, picture: Picture, ring: dict[str, Any]) -> None:
         """Append a picture. Unless the film is stepwise, one that shows nothing new is left out."""
@@ -86,11 +89,13 @@ class Film:
         frames_max = frames_max_for(len(frame.picture["nodes"]))
         if len(self.frames) > frames_max:
             self.frames = thin_out(self.frames, frames_max // 2, [frame.is_key for frame in self.frames])
+            self.thinned_until_s = time_s
 
     def until(self, position: Position) -> Film:
         """Return a copy without the frames and captions after a position."""
         earlier = Film(is_stepwise=self.is_stepwise)
         earlier.frames = [frame for frame in self.frames if frame.position <= position]
+        earlier.thinned_until_s = min(self.thinned_until_s, position.time_s)
         earlier.captions = self.captions.until(position)
         return earlier
 

@@ -169,6 +169,7 @@ def _novelty(frames: Sequence[Frame]) -> list[int]:
 def excerpt(film: Film, since_s: float = 0.0, until_s: float = math.inf) -> Film:
     """Return the part of a film between two times. It begins with the frame and caption that hold at ``since_s``."""
     part = Film(is_stepwise=film.is_stepwise)
+    part.thinned_until_s = film.thinned_until_s
     earlier = [frame for frame in film.frames if frame.position.time_s < since_s]
     part.frames = [*earlier[-1:], *(frame for frame in film.frames if since_s <= frame.position.time_s <= until_s)]
     part.frames = part.frames or film.frames[:1]

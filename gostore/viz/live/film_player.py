@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import warnings
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
@@ -92,10 +93,21 @@ class FilmPlayer(PictureView):
 
 
 class Recording(FilmPlayer):
-    """A widget that plays back a run's event journal. Raises :class:`BadRequest` for an empty journal."""
+    """A widget that plays back a run's event journal. Raises :class:`BadRequest` for an empty journal.
+
+    A journal that is too long is cut, with a ``RuntimeWarning``.
+    """
 
     def __init__(self, events: Iterable[Event], *, title: str = "") -> None:
-        super().__init__(film_of_journal(events, title=title))
+        film = film_of_journal(events, title=title)
+        if film.thinned_until_s >= 0:
+            warnings.warn(
+                "this journal is too long for a film, so the film leaves out some of its later messages or changes of "
+                f"state. To see them, pass journal.select(since_s=..., until_s=...) to {__name__}.Recording",
+                RuntimeWarning,
+                stacklevel=3,
+            )
+        super().__init__(film)
 
 
 def play_counterexample(replay: Any, hide: Hide = None, **encodings: Any) -> FilmPlayer:

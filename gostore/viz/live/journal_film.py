@@ -71,14 +71,19 @@ def film_of_journal(events: Iterable[Event], *, title: str = "", started_ms: int
             if sent and pulses < PULSES_MAX:
                 pulses += len(sent)
                 film.add_pulses(Position(round(next_s, 3)), sent)
+            elif sent:
+                film.thinned_until_s = at_s
             next_s = at_s - at_s % TICK_S + TICK_S
         sampler.add(event)
         if event.kind in KINDS:
             relevant.append(event)
         before, snapshot = snapshot, _apply_event(snapshot, event)
-        if pictures < PICTURES_MAX and any(snapshot[part] != before[part] for part in ("nodes", "links", "master")):
+        has_changed = any(snapshot[part] != before[part] for part in ("nodes", "links", "master"))
+        if has_changed and pictures < PICTURES_MAX:
             pictures += 1
             add_picture(round(at_s, 3))
+        elif has_changed:
+            film.thinned_until_s = at_s
     if sent := sampler.take()[0]:
         film.add_pulses(Position(round(at_s, 3)), sent)
     add_picture(round(at_s, 3))

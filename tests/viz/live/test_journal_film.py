@@ -9,6 +9,8 @@ import pytest
 
 from gostore.core.errors import BadRequest
 from gostore.trace import Journal
+from gostore.viz.live import journal_film
+from gostore.viz.live.film_player import Recording
 from gostore.viz.live.journal_film import film_of_journal
 
 
@@ -67,3 +69,11 @@ def test_a_node_that_gave_up_has_crashed(feed: ModuleType) -> None:
     source = feed.Feed()
     events = [source.event("n1", "node_ready", epoch=1), source.event("n1", "node_stopping", reason="disk")]
     assert looks(film_of_journal(events), "n1") == ["online", "down"]
+
+
+def test_a_journal_that_is_too_long_is_played_with_a_warning(feed: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(journal_film, "PICTURES_MAX", 1)
+    source = feed.Feed()
+    events = [source.event("n1", "node_ready", epoch=1), source.event("n1", "node_stopping", reason="disk")]
+    with pytest.warns(RuntimeWarning, match="too long for a film"):
+        Recording(events).close()
