@@ -7,6 +7,7 @@ import math
 from collections.abc import Callable, Hashable
 from typing import Any, Final
 
+from gostore.core.duration_log import DurationLog
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
@@ -23,12 +24,19 @@ LabelOf = Callable[[str], Hashable]
 _NODE_ARGUMENTS: Final = ("sender", "receiver", "node")
 
 
-def sampler_of(given: Any, where: str, arguments: tuple[str, ...], expected: str, label_of: LabelOf = str) -> Draw:
+def sampler_of(
+    given: Any,
+    where: str,
+    arguments: tuple[str, ...],
+    expected: str,
+    label_of: LabelOf = str,
+    log: DurationLog | None = None,
+) -> Draw:
     """Convert a number, a list of measurements, a distribution or a function to a function that samples seconds.
 
     ``arguments`` has the names by which the user's function can ask for the four arguments of a :data:`Draw`. For
     a node such as ``sender``, it can also ask for ``sender_label``. ``where`` and ``expected`` name the user's argument
-    and its forms in a :class:`ConfigError`.
+    and its forms in a :class:`ConfigError`. The results of a function are written to ``log``.
     """
     given = from_numpy_scalar(given)
     if isinstance(given, int | float) and not isinstance(given, bool):
@@ -63,7 +71,13 @@ def sampler_of(given: Any, where: str, arguments: tuple[str, ...], expected: str
         place = f"{where} from {sender} to {receiver}" if "receiver" in arguments else f"{where} of {sender}"
         return _checked(function(**{name: offered[name] for name in names}), place, expected)
 
-    return draw
+    if log is None:
+        return draw
+
+    def draw_logged(rng: Rng, sender: str, receiver: str, message: Callable[[], Any]) -> float:
+        return log.sample(lambda counting: draw(counting, sender, receiver, message), rng)
+
+    return draw_logged
 
 
 def _checked(value: Any, where: str, expected: str) -> float:

@@ -68,7 +68,7 @@ class SimOptions:
         placement = NodePlacement(list(table or ()), nodes, roles, regions=self.regions, bandwidth=self.bandwidth)
         world.net.placement = placement
         if self.latency is not None:
-            world.net.latency = latency_of(table or self.latency, placement)
+            world.net.latency = latency_of(table or self.latency, placement, world.net.durations)
         return world
 
 

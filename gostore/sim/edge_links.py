@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from gostore.core.durations import LabelOf, sampler_of
+from gostore.core.durations import sampler_of
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.link_fault import check_probability
 from gostore.protocol.graph_attributes import Attributes
@@ -27,7 +27,7 @@ def links_of_edges(net: Network, edges: Iterable[Edge]) -> dict[Ends, Link]:
     """
     links: dict[Ends, Link] = {}
     for source, target, attributes in edges:
-        if attributes and (changes := _changes(attributes, source, target, net.placement.label_of)):
+        if attributes and (changes := _changes(attributes, source, target, net)):
             links[source, target] = dataclasses.replace(net.links.default, **changes)
     return links
 
@@ -53,12 +53,13 @@ def move_nodes(net: Network, nodes: Mapping[str, GraphNode]) -> None:
             net.hosts[name].bandwidth = site.bandwidth or net.config.bandwidth_bytes_per_s
 
 
-def _changes(attributes: Attributes, source: str, target: str, label_of: LabelOf) -> dict[str, Any]:
+def _changes(attributes: Attributes, source: str, target: str, net: Network) -> dict[str, Any]:
     edge = f"of the edge from {source} to {target}"
     changes: dict[str, Any] = {}
     try:
         if (latency := attributes.get("latency_s")) is not None:
-            changes["latency"] = sampler_of(latency, f"latency_s {edge}", ARGUMENTS, _EXPECTED, label_of)
+            where = f"latency_s {edge}"
+            changes["latency"] = sampler_of(latency, where, ARGUMENTS, _EXPECTED, net.placement.label_of, net.durations)
         if (loss := attributes.get("loss")) is not None:
             changes["loss"] = check_probability(f"loss {edge}", loss)
         if (bandwidth := attributes.get("bandwidth")) is not None:

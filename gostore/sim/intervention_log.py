@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
+from gostore.core.duration_log import DurationLog
 from gostore.protocol.driver import NodeCounters
 from gostore.sim.scheduler import Scheduler
 
+STEPS_MAX: Final = 100_000
+"""Going back repeats the run, which takes some seconds for this many steps."""
 INTERVENTIONS_MAX: Final = 10_000
 NODES_MAX: Final = 2_000
 """A larger cluster keeps no log, because counting its steps takes time for each node."""
@@ -30,8 +33,10 @@ class Intervention(NamedTuple):
 class InterventionLog:
     """The interventions in one run, from which :mod:`gostore.sim.rerun` repeats it."""
 
-    def __init__(self, scheduler: Scheduler) -> None:
+    def __init__(self, scheduler: Scheduler, durations: DurationLog) -> None:
         self.entries: list[Intervention] = []
+        self.durations = durations
+        """The results of the user's latency and service time functions, which are inputs of the run too."""
         self.counters: dict[str, NodeCounters] = {}
         """The counters of all nodes, including removed ones."""
         self.graph_size = 0
@@ -41,7 +46,7 @@ class InterventionLog:
     @property
     def is_complete(self) -> bool:
         is_short = len(self.entries) < INTERVENTIONS_MAX and self.graph_size <= GRAPH_SIZE_MAX
-        return is_short and len(self.counters) <= NODES_MAX
+        return is_short and len(self.counters) <= NODES_MAX and self.durations.is_complete
 
     def count_steps(self) -> int:
         """Return the number of callbacks that the nodes have run."""
@@ -49,5 +54,4 @@ class InterventionLog:
 
     def add(self, kind: str, arguments: Mapping[str, Any]) -> None:
         if self.is_complete:
-            step = 0 if kind == "ask" else self.count_steps()  # a request takes effect only after its latency
-            self.entries.append(Intervention(self._scheduler.now, step, kind, arguments))
+            self.entries.append(Intervention(self._scheduler.now, self.count_steps(), kind, arguments))

@@ -10,6 +10,7 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
+from gostore.core.duration_log import DurationLog
 from gostore.core.durations import Draw, LabelOf, sampler_of
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import ConfigError
@@ -70,21 +71,23 @@ def _distinct_names(regions: Iterable[Any]) -> list[str]:
     return names
 
 
-def latency_of(given: Any, placement: NodePlacement) -> Draw:
+def latency_of(given: Any, placement: NodePlacement, log: DurationLog | None = None) -> Draw:
     """Convert a latency, or the result of :func:`table_in`, to a function that samples the delay of a message.
 
     Raises :class:`ConfigError` if ``given`` has none of the forms that :data:`EXPECTED` lists.
     """
     if isinstance(given, Mapping):
-        return RegionLatencies(given, placement)
-    return sampler_of(given, "latency", ARGUMENTS, EXPECTED, placement.label_of)
+        return RegionLatencies(given, placement, log)
+    return sampler_of(given, "latency", ARGUMENTS, EXPECTED, placement.label_of, log)
 
 
 class RegionLatencies:
     """The :data:`Draw` for a table of latencies between the regions in which ``placement`` puts the nodes."""
 
-    def __init__(self, table: Mapping[str, Mapping[str, Any]], placement: NodePlacement) -> None:
-        self._between = _samplers_of_table(table, placement.label_of, placement.own_regions)
+    def __init__(
+        self, table: Mapping[str, Mapping[str, Any]], placement: NodePlacement, log: DurationLog | None = None
+    ) -> None:
+        self._between = _samplers_of_table(table, placement.label_of, placement.own_regions, log)
         self._regions = placement.regions
 
     def between(self, source: str, target: str) -> Draw:
@@ -98,7 +101,7 @@ class RegionLatencies:
 
 
 def _samplers_of_table(
-    table: Mapping[str, Mapping[str, Any]], label_of: LabelOf, own_regions: set[str]
+    table: Mapping[str, Mapping[str, Any]], label_of: LabelOf, own_regions: set[str], log: DurationLog | None
 ) -> dict[tuple[str, str], Draw]:
     """Return a sampling function for each ordered pair of regions that has a latency.
 
@@ -116,7 +119,7 @@ def _samplers_of_table(
             value = table[source].get(target, table[target].get(source))
             if value is not None:
                 where = f"latency[{source!r}][{target!r}]"
-                draws[source, target] = sampler_of(value, where, ARGUMENTS, EXPECTED, label_of)
+                draws[source, target] = sampler_of(value, where, ARGUMENTS, EXPECTED, label_of, log)
             elif source not in own_regions or target not in own_regions:
                 raise _missing_entry(source, target)
     return draws

@@ -24,6 +24,7 @@ from heapq import heappush
 from random import Random
 from typing import TYPE_CHECKING, Any, cast
 
+from gostore.core.duration_log import DurationLog
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.sim.handles import SimHandle
 from gostore.sim.links import Link, Links
@@ -171,6 +172,7 @@ class Network:
         self.config = config if config is not None else NetConfig()
         self.links = Links(self.config.link)
         self.placement = NodePlacement()
+        self.durations = DurationLog()
         self._link_free_at: dict[tuple[Host, Host], float] = {}
         """The time at which each link that has a bandwidth of its own has transmitted its queue."""
         self.hosts: dict[str, Host] = {}

@@ -58,6 +58,7 @@ from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.handles import SimHandle
 from gostore.sim.idle_attributes import warn_of_idle_attributes
 from gostore.sim.intervention_log import InterventionLog
+from gostore.sim.invariant_log import InvariantLog
 from gostore.sim.invariant_watchers import InvariantWatchers
 from gostore.sim.link_history import LinkHistory, SendPosition
 from gostore.sim.net import NetConfig
@@ -123,6 +124,7 @@ class _Runner(SimRunner):
     "duplicate",
     "has_invariants",
     "interventions",
+    "invariant_log",
     "invariants",
     "mail",
     "misses_notes",
@@ -184,7 +186,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             roles=roles,
         )
         """Creates a cluster with the same code and seed, which :attr:`interventions` can lead through the same run."""
-        self.interventions = InterventionLog(world.scheduler)
+        self.interventions = InterventionLog(world.scheduler, world.net.durations)
+        self.invariant_log = InvariantLog(self.interventions)
         self.protocol, self.channels = program.name, channels
         self.classes, self._roles = classes, roles
         self._seed = self.history.seed = world.seed
@@ -198,8 +201,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """The serialized labels of all nodes, once the nodes share the membership."""
         self._requests = ClientRequests(world, self._places)
         given = options.service_time
-        label_of = world.net.placement.label_of
-        self._service_times = None if given is None else ServiceTimes(given, topology or names, role_names, label_of)
+        self._service_times = None if given is None else ServiceTimes(given, topology or names, role_names, world.net)
         self._begin_recording(nodes)
         self.unsaved = 0
         """The number of times that a node was killed while it was still saving a value."""
@@ -803,7 +805,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
         functions = functions_in(normalize_functions("always", function))
         self.invariants += functions
-        self.watch_invariants(Invariants(functions, self.nodes, warn))
+        self.watch_invariants(self.invariant_log.watch(functions, self.nodes, warn))
 
     def watch_invariants(self, invariants: Invariants, stride: int = 1) -> None:
         """Evaluate ``invariants`` after every ``stride`` callbacks of the nodes, as :meth:`always` does."""

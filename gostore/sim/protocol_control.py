@@ -19,6 +19,7 @@ from gostore.protocol.state_outline import Field, Outline, compact_text, outline
 from gostore.protocol.values import short, unpack
 from gostore.sim.direct_driver import expose_datagrams
 from gostore.sim.fifo_channels import ReliableChannels
+from gostore.sim.invariant_log import InvariantOutcome
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_packets import SimProtocolMessage
 from gostore.sim.scheduler import Entry
@@ -64,6 +65,8 @@ class ProtocolControl:
         self.cluster = cluster
         self._scheduler = cluster.sim.scheduler
         self._net = cluster.sim.net
+        self._outcomes: list[InvariantOutcome] = []
+        self._evaluated_at: object = None
 
     @property
     def now_s(self) -> float:
@@ -128,25 +131,27 @@ class ProtocolControl:
                 found.append(InFlight("", request.node, 0, request.kind, request.args, sent_s, arrives_s))
             return sorted(found, key=lambda message: message.arrives_s)
 
-    def invariants(self) -> list[tuple[str, str, bool]]:
-        """Return (name, violation or reason, whether it was evaluated) for each invariant of ``cluster.always``."""
+    def invariants(self) -> list[InvariantOutcome]:
+        """Return the outcome of each invariant of ``cluster.always``. They are called once for each moment."""
         with self.lock:
-            return [self._evaluate(invariant) for invariant in self.cluster.invariants]
+            moment = self.progress, len(self.cluster.interventions.entries)
+            if moment != self._evaluated_at:
+                self._outcomes = [self._evaluate(invariant) for invariant in self.cluster.invariants]
+                self._evaluated_at = moment
+            return self._outcomes
 
-    def _evaluate(self, invariant: Invariant) -> tuple[str, str, bool]:
-        cluster, name = self.cluster, name_of(invariant).replace("<lambda>", "invariant")
+    def _evaluate(self, invariant: Invariant) -> InvariantOutcome:
+        cluster = self.cluster
         skipped: list[SkippedState] = []
         single = Invariants([invariant], cluster.nodes, skipped.append)
         try:
             messages = cluster.messages_in_flight() if single.reads_messages else None
             violation = single.violation(cluster.running_instances(), messages)
         except Exception as error:  # the simulation raises it at its next callback
-            return name, f"{type(error).__name__}: {error}", False
-        return (
-            (name, f"the invariant reads the state of {skipped[0].node}, which is down", False)
-            if skipped
-            else (name, str(violation), True)
-        )
+            return InvariantOutcome.of_error(name_of(invariant), error)
+        if skipped:
+            return InvariantOutcome.of_skip(skipped[0])
+        return InvariantOutcome.of(name_of(invariant), str(violation))
 
     def content_of(self, message: InFlight) -> str:
         """Return the text of a message, or of a request's arguments."""

@@ -2,7 +2,8 @@
 
 Theory of operation. A run is determined by its seed and its interventions (:mod:`gostore.sim.intervention_log`). A
 :class:`Rerun` is a second cluster with the same arguments, to which the interventions are applied at their times. At
-any step it is a complete simulation, so without the remaining interventions it continues as a new run.
+any step it is a complete simulation, so without the remaining interventions it continues as a new run. A rerun
+calls none of the user's timing functions and invariants, but reads their results from the first run's logs.
 
 Something that is not logged, such as a change to a node's object, would make the two runs differ. A :class:`StepIndex`
 therefore first repeats the whole run, and refuses it unless it ends in the same state.
@@ -18,30 +19,40 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
+from gostore.core.duration_log import ENTRIES_MAX, DurationLog
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.protocol.state_outline import fields_in
 from gostore.protocol.values import unpack
-from gostore.sim.intervention_log import INTERVENTIONS_MAX, NODES_MAX, Intervention
+from gostore.sim.intervention_log import INTERVENTIONS_MAX, NODES_MAX, STEPS_MAX, Intervention
+from gostore.sim.invariant_log import InvariantOutcome
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import ProtocolControl
 from gostore.testbed.protocol_cluster import PRINTED_MAX
 
-STEPS_MAX: Final = 100_000
-"""Going back repeats the run, which takes some seconds for this many steps."""
 CALLBACKS_MAX: Final = 20 * STEPS_MAX
 _CLUSTER_METHODS: Final = ("add_node", "remove_node")
 _LINK_METHODS: Final = ("fail_link", "restore_link", "add_link")
 
 
 class Rerun(ProtocolControl):
-    """Starts ``cluster``, and applies the interventions while it advances, at most until ``end_s``."""
+    """Starts ``cluster``, and applies the interventions while it advances, at most until ``end_s``.
 
-    def __init__(self, cluster: SimProtocolCluster, interventions: Iterable[Intervention], end_s: float) -> None:
+    ``first_run`` is the cluster whose run is repeated, or None if ``cluster`` has other code.
+    """
+
+    def __init__(
+        self,
+        cluster: SimProtocolCluster,
+        interventions: Iterable[Intervention],
+        end_s: float,
+        first_run: SimProtocolCluster | None = None,
+    ) -> None:
         super().__init__(cluster)
+        self._first_run = first_run
         self.end_s = end_s
         self._pending = deque(interventions)
         cluster.printed = PRINTED_MAX
-        with _unlogged_failures():
+        with self._repeating():
             cluster.start_sync()
         self._counted = {name: counters.callbacks for name, counters in cluster.interventions.counters.items()}
         self.steps = sum(self._counted.values())
@@ -57,6 +68,23 @@ class Rerun(ProtocolControl):
         """Whether a request or a fault of the first run is still to come."""
         return bool(self._pending)
 
+    def invariants(self) -> list[InvariantOutcome]:
+        """Return what the first run's invariants have found at this step."""
+        logged = [] if self._first_run is None else self._first_run.invariant_log.outcomes_at(self.steps)
+        return logged + super().invariants()
+
+    def begin_branch(self) -> None:
+        """Give the cluster the first run's invariants, so that it can continue as a new run."""
+        if self._first_run is not None and self._first_run.invariants:
+            self.cluster.invariant_log.adopt_past(self._first_run.invariant_log, self.steps)
+            self.cluster.always(self._first_run.invariants)
+
+    @contextlib.contextmanager
+    def _repeating(self) -> Iterator[None]:
+        logged = None if self._first_run is None else self._first_run.interventions.durations
+        with _unlogged_failures(), self.cluster.interventions.durations.repeating(logged):
+            yield
+
     def advance(self, seconds: float, until: Callable[[], bool] | None = None) -> None:
         self.run_to(min(self.now_s + seconds, self.end_s), until or (lambda: False))
 
@@ -71,7 +99,7 @@ class Rerun(ProtocolControl):
         def is_done() -> bool:
             return self.steps >= max(step, before + 1)
 
-        with self.lock, _unlogged_failures():
+        with self.lock, self._repeating():
             while self._pending and self._approach(self._pending[0], is_done):
                 intervention = self._pending.popleft()
                 self._apply(intervention, is_done)
@@ -82,7 +110,7 @@ class Rerun(ProtocolControl):
 
     def run_to(self, time_s: float, is_done: Callable[[], bool]) -> None:
         """Advance to ``time_s``, or until ``is_done()``, which is called after every callback."""
-        with self.lock, _unlogged_failures():
+        with self.lock, self._repeating():
             while self._pending and self._pending[0].time_s <= time_s:
                 if not self._approach(self._pending[0], is_done):
                     return
@@ -159,10 +187,12 @@ class StepIndex:
         self.last = cluster.interventions.count_steps()
         if not can_rerun(cluster):
             raise NotSupported(
-                f"going back is limited to {STEPS_MAX:,} steps, {NODES_MAX:,} nodes and {INTERVENTIONS_MAX:,} requests "
-                "and faults; simulate a shorter run with the same seed"
+                f"going back is limited to {STEPS_MAX:,} steps, {NODES_MAX:,} nodes, {INTERVENTIONS_MAX:,} requests "
+                f"and faults, and {ENTRIES_MAX:,} calls of timing functions; simulate a shorter run with the same seed"
             )
-        self._duplicate, self._end_s = duplicate, cluster.sim.now
+        self._cluster = cluster
+        self._duplicate = duplicate
+        self._end_s = cluster.sim.now
         self._interventions = list(cluster.interventions.entries)
         self._times: dict[int, float] = {}
         repeated = self.repeat()
@@ -179,7 +209,7 @@ class StepIndex:
 
     def rerun(self) -> Rerun:
         """Return the run at its first step."""
-        return Rerun(self._duplicate(), self._interventions, self._end_s)
+        return Rerun(self._duplicate(), self._interventions, self._end_s, self._cluster)
 
     def repeat(self) -> SimProtocolCluster:
         """Return a second cluster that has made the whole run."""
@@ -232,7 +262,12 @@ def can_rerun(cluster: SimProtocolCluster) -> bool:
 def discard(cluster: Any) -> None:
     """Stop a cluster that the user has not created, without reporting its nodes' exceptions again."""
     _ = cluster.failures
-    cluster.stop_sync()
+    if not isinstance(cluster, SimProtocolCluster):
+        cluster.stop_sync()
+        return
+    # Stopping runs the callbacks that are due, which must not reach the user's timing functions either.
+    with cluster.interventions.durations.repeating(DurationLog()):
+        cluster.stop_sync()
 
 
 def _outcome(cluster: SimProtocolCluster, has_objects: bool) -> list[Any]:

@@ -10,12 +10,13 @@ from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.durations import Draw, LabelOf, sampler_of
+from gostore.core.durations import Draw, sampler_of
 from gostore.protocol.call_messages import CALL, is_call_message
 from gostore.protocol.driver import Timer
 from gostore.protocol.layer_messages import payload_of
 from gostore.protocol.values import unpack
 from gostore.sim.handles import PlainHandle
+from gostore.sim.net import Network
 from gostore.sim.placement import NodeSetting
 from gostore.sim.protocol_packets import Parts
 from gostore.sim.protocol_process import NodeWire, ProtocolNodeRecord
@@ -36,10 +37,12 @@ EXPECTED: Final = (
 class ServiceTimes(NodeSetting):
     """The argument ``service_time``, whose values are sampling functions. Raises :class:`ConfigError`."""
 
-    def __init__(self, given: Any, nodes: Sequence[str], roles: Sequence[str], label_of: LabelOf = str) -> None:
+    def __init__(self, given: Any, nodes: Sequence[str], roles: Sequence[str], net: Network) -> None:
         super().__init__("service_time", given, nodes, roles)
         for name, one in self.values.items():
-            self.values[name] = sampler_of(one, "service_time", ARGUMENTS, EXPECTED, label_of)
+            self.values[name] = sampler_of(
+                one, "service_time", ARGUMENTS, EXPECTED, net.placement.label_of, net.durations
+            )
 
 
 class ServingWire(NodeWire):

@@ -17,7 +17,7 @@ from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
 from gostore.viz.film.playback import excerpt, rewind_data
 from gostore.viz.live.journal_film import film_before_view
 from gostore.viz.live.steering import Steering
-from gostore.viz.live.step_films import film_steps, has_timing_functions, position_of, steps_to_film
+from gostore.viz.live.step_films import film_steps, position_of, steps_to_film
 
 REWIND_S: Final = 300.0
 REWIND_FRAMES_MAX: Final = 600
@@ -107,9 +107,7 @@ class Filming(Steering):
         is_cheap = nodes < simulation.interventions.count_steps() <= PAST_STEPS_MAX and all(
             isinstance(program, Program) for program in simulation.programs().values()
         )
-        # Opening a view must not change the run. The user's functions may have a state, such as a random generator or
-        # the highest term so far, so the repetition calls neither a timing function nor an invariant.
-        if not is_cheap or has_timing_functions(simulation):
+        if not is_cheap:
             return
         frames_max = max(FRAMES_MIN, min(PAST_FRAMES_MAX, PAST_DRAWN_NODES_MAX // nodes))
         # A run that does not repeat has no past here. The user is told on going back, or on saving its film.
@@ -153,7 +151,7 @@ class Filming(Steering):
     # the finished film
 
     def _final_film(self, since_s: float | None, until_s: float | None) -> Film:
-        """Return the film between two times. Warn if it shows less than the steps of a simulated protocol."""
+        """Return the film between two times. Warn if it leaves out steps or frames."""
         if not self._is_closed:
             self._show_now()
         if since_s is not None:
@@ -172,6 +170,12 @@ class Filming(Steering):
                 _warn(f"this film has only the moments that the view has drawn, and not every step: {error.message}")
         with self._drawing:
             film = excerpt(film, since_s, until_s)
+        if since_s < (thinned_until_s := film.thinned_until_s):
+            _warn(
+                f"this run is too long for a film of {frames_max_for(len(self.picture['nodes'])):,} frames, so the "
+                f"film leaves out some of those up to {thinned_until_s:.1f} s. The part from "
+                f"since_s={math.ceil(thinned_until_s)} on is complete; in a long run, save each part soon after it ends"
+            )
         if len(film.frames) == 1:
             _warn("this film has one frame, because nothing has happened yet; let time pass, as with view.step(1)")
         return film
@@ -182,8 +186,7 @@ class Filming(Steering):
         with self._exclusive():
             index = self._runs().index()
             steps = steps_to_film(index, frames_max_for(len(self.picture["nodes"])), since_s, until_s)
-            watch = self._watch()
-            film, _ = film_steps(index, steps, watch, getattr(watch.cluster, "invariants", ()))
+            film, _ = film_steps(index, steps, self._watch())
         film.captions = self._film.captions
         if steps.stride > 1:
             _warn(

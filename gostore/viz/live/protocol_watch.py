@@ -30,6 +30,7 @@ from gostore.protocol.request_discovery import find_request_kinds
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_outline import Field, Outline, compact_text, without_layers
 from gostore.protocol.topology import Topology
+from gostore.sim.invariant_log import InvariantOutcome
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import InFlight, ProtocolControl
 from gostore.sim.quiescence import is_quiet
@@ -98,7 +99,7 @@ class ProtocolWatch:
         self._shown_flights: dict[tuple[str, int], None] = {}
         self._flights: list[InFlight] = []
         self._contents: dict[InFlight, str] = {}
-        self._invariants: list[tuple[str, str, bool]] = []
+        self._invariants: list[InvariantOutcome] = []
         self._running: list[str] = []
         self._progress: object = None
         self._time_s = 0.0
@@ -424,10 +425,7 @@ class ProtocolWatch:
             self._state.decorate(picture, snapshot["nodes"], self._topology)
             picture["menu"] = self._menu()
             picture["types"] = [[label, sent.get(label, 0)] for label in list(self._types)]
-            picture["invariants"] = [
-                [name, "inconclusive" if not is_evaluated else "violated" if violation else "holds", violation]
-                for name, violation, is_evaluated in self._invariants
-            ]
+            picture["invariants"] = [[one.name, _verdict_of(one), one.text] for one in self._invariants]
         self._describe_cluster(picture)
         if snapshot["running"]:
             self._tell_step(picture)
@@ -457,6 +455,12 @@ class ProtocolWatch:
         picture["request_kinds"] = self._kinds
         if self.cluster.channels == "synchronous":
             picture["facts"].append(f"round {self.cluster.rounds}")
+
+
+def _verdict_of(outcome: InvariantOutcome) -> str:
+    if not outcome.is_evaluated:
+        return "inconclusive"
+    return "violated" if outcome.text else "holds"
 
 
 def _request_kinds(source: str) -> list[str]:

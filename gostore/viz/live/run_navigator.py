@@ -76,7 +76,6 @@ class RunNavigator:
         rerun = self.rerun
         if rerun is None or rerun.steps > step:
             rerun = self.index().rerun()
-            rerun.cluster.invariants += getattr(self.present, "invariants", ())  # shown, but they stop nothing
             rerun.run_to_step(step - LISTED_STEPS)
             self._show(self.present, rerun, is_same_run=True)
         rerun.run_to_step(step)
@@ -87,9 +86,7 @@ class RunNavigator:
         """If an earlier step is shown, make it the present of a new run."""
         if (rerun := self.rerun) is None:
             return
-        invariants, rerun.cluster.invariants = rerun.cluster.invariants, []
-        if invariants:
-            rerun.cluster.always(invariants)
+        rerun.begin_branch()
         self._description = f"A new run from step {rerun.steps}"
         self._show(rerun.cluster, None, is_same_run=True)
 

@@ -8,16 +8,14 @@ from __future__ import annotations
 
 import contextlib
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from gostore.check.predicates import Invariant
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_outline import compact_text
 from gostore.recordings.recorder import timer_of
-from gostore.sim.latency import table_in
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.rerun import Rerun, StepIndex, discard
 from gostore.viz.cluster.networkx_graph import ClusterGraph
@@ -102,30 +100,11 @@ def steps_to_film(index: StepIndex, frames_max: int, since_s: float = 0.0, until
     return StepRange(first, last, 1 if count <= room else math.ceil((last - first) / room))
 
 
-def has_timing_functions(cluster: SimProtocolCluster) -> bool:
-    """Return whether a function of the user's gives a latency or a service time. A rerun would call it again."""
-    options = cluster.duplicate.keywords["options"]
-    durations = [table_in(options.latency) or options.latency, options.service_time]
-    if (topology := cluster.topology) is not None:
-        durations += [attributes.get("latency_s") for _, _, attributes in topology.edges()]
-        durations += [attributes.get("latency_s") for attributes in topology.failed.values()]
-    return any(map(_has_function, durations))
-
-
-def _has_function(duration: object) -> bool:
-    if isinstance(duration, Mapping):
-        return any(map(_has_function, duration.values()))
-    return callable(duration)
-
-
-def film_steps(
-    index: StepIndex, steps: StepRange, style: ProtocolWatch, invariants: Sequence[Invariant] = ()
-) -> tuple[Film, ProtocolWatch]:
+def film_steps(index: StepIndex, steps: StepRange, style: ProtocolWatch) -> tuple[Film, ProtocolWatch]:
     """Return the film of a run that is drawn like ``style``, and the watch that has followed the run."""
     film = Film(is_stepwise=True)
     with _rerun(index) as rerun:
         cluster = rerun.cluster
-        cluster.invariants += invariants  # shown, but they stop nothing
         rerun.run_to_step(steps.first)
         watch, camera = ProtocolWatch(cluster, style.encodings, rerun), Camera()
         watch.adopt_choices(style)

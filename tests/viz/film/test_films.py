@@ -5,6 +5,7 @@ import json
 import re
 import zlib
 from contextlib import closing
+from itertools import groupby
 
 import networkx as nx
 import pytest
@@ -14,6 +15,7 @@ from PIL import Image
 
 import gostore as gs
 from gostore.core.errors import BadRequest
+from gostore.sim.errors import BrokenInvariant
 from gostore.viz.film import frames, gif
 from gostore.viz.film.deltas import deltas_of, share_parts
 from tests.support.film_gallery import Relay, Wave, lost_update
@@ -167,12 +169,12 @@ def test_a_view_that_is_opened_late_has_the_past():
 
 
 @pytest.mark.parametrize("place", ["latency", "region", "service_time", "edge"])
-def test_a_view_that_is_opened_late_calls_no_timing_function(place):
+def test_films_and_going_back_call_no_timing_function(place):
     calls = []
 
-    def seconds():
+    def seconds(rng):
         calls.append(place)
-        return 0.1
+        return 0.1 + len(calls) / 1_000 + rng.random() / 100
 
     graph = nx.complete_graph(3)
     options = {
@@ -184,13 +186,24 @@ def test_a_view_that_is_opened_late_calls_no_timing_function(place):
     if place == "edge":
         nx.set_edge_attributes(graph, dict.fromkeys(graph.edges, seconds), "latency_s")
     with gs.simulate(Relay, graph, **options[place]) as cluster:
+        cluster.faults.delay_sync(0.01, jitter_s=0.05)  # the simulator draws from the same generators
         cluster.sleep_sync(3)
         before = len(calls)
-        cluster.view().close()
-        assert len(calls) == before > 0
+        with closing(cluster.view()) as view:
+            view.pause()
+            assert len(view._film.frames) > 10
+            assert len(view.film().headlines) > 10
+            view.back(5)
+            assert len(calls) == before > 0
+            view.receive({"type": "branch"})
+            view.step(2)
+            assert len(calls) > before
+            before = len(calls)
+            assert len(view.film().headlines) > 20
+        assert len(calls) == before
 
 
-def test_a_view_that_is_opened_late_shows_an_invariant_no_earlier_states():
+def test_films_and_going_back_show_an_invariant_no_earlier_states():
     totals = []
 
     def note_total(nodes):
@@ -200,8 +213,45 @@ def test_a_view_that_is_opened_late_shows_an_invariant_no_earlier_states():
         cluster.always(note_total)
         cluster.sleep_sync(3)
         with closing(cluster.view()) as view:
-            assert totals == sorted(totals)
-            assert "note_total" in str(frames_in(view.film().playback)[0]["picture"]["invariants"])
+            view.pause()
+            before = len(totals)
+            outcomes = [frame["picture"]["invariants"] for frame in frames_in(view.film().playback)]
+            view.back(5)
+            assert view.picture["invariants"] == [["note_total", "holds", ""]]
+            assert len(totals) == before
+    assert totals == sorted(totals)
+    assert [name_and_verdict[1] for (name_and_verdict,) in outcomes[:2]] == ["inconclusive", "holds"]
+
+
+def test_a_film_shows_where_an_invariant_was_skipped_and_violated():
+    def stays_small(nodes):
+        return nodes["n3"].passes < 2
+
+    with gs.simulate(Relay, 3, latency=0.1) as cluster, closing(cluster.view()) as view:
+        cluster.always(stays_small)
+        cluster.faults.kill_sync("n3")
+        with pytest.warns(RuntimeWarning, match="not evaluated"):
+            view.next_event()
+        cluster.faults.restart_sync("n3")
+        with pytest.raises(BrokenInvariant):
+            view.step(10)
+        verdicts = [frame["picture"]["invariants"][0][1] for frame in frames_in(view.film().playback)]
+    assert [verdict for verdict, _ in groupby(verdicts)] == ["inconclusive", "holds", "violated"]
+
+
+def test_a_film_of_the_store_that_has_lost_frames_is_saved_with_a_warning(monkeypatch):
+    monkeypatch.setattr(frames, "FRAMES_MAX", 8)
+    with gs.simulate(3, seed=1, db={"shards": 1}) as cluster, closing(cluster.view()) as view:
+        view.pause()
+        for number in range(10):
+            view.show_key(f"key {number}")
+        with pytest.warns(RuntimeWarning, match="leaves out") as caught:
+            view.film()
+        complete_s = int(re.search(r"since_s=(\d+)", str(caught[0].message))[1])
+        monkeypatch.undo()
+        view.step(complete_s + 0.5 - cluster.sim.now)
+        view.show_key("a later key")
+        assert len(view.film(since_s=complete_s).headlines) > 1
 
 
 def test_a_gif_has_a_frame_for_each_step_and_keeps_captions_when_thinned(view, tmp_path, monkeypatch):
