@@ -1,22 +1,24 @@
 # How type checkers see ``gs.check`` and ``gs.lab``. Each is a package that can also be called, which no annotation can
 # express. A class comes closest: a call gives an instance of its base, and its attributes may be types.
-from collections.abc import Mapping
-from typing import Any, TypeAlias
+from collections.abc import Iterable, Mapping
+from typing import TypeAlias
 
 import gostore.check as _check
 import gostore.lab as _lab
+from gostore.check.specification import Specification
+from gostore.public_types import Cluster, Property
 
 class check(_check.CheckResult):  # noqa: N801
     def __init__(
         self,
-        what: Any,
-        model: Any = ...,
+        what: _check.History | Cluster | Iterable[object],
+        check: Property | Specification | None = ...,
         *,
         consistency: str | None = ...,
         strict: bool = ...,
         kinds: Mapping[str, str | None] | None = ...,
         steps_max: int = ...,
-        initial: Any = ...,
+        initial: object = ...,
     ) -> None: ...
     FORMATS = _check.FORMATS
     REFUSED = _check.REFUSED

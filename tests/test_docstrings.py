@@ -14,6 +14,8 @@ import gostore as gs
 from docs.shared_parameters import outdated_sources, with_descriptions
 from gostore.protocol.callback_names import NETWORK_CALLBACKS
 from gostore.usercode.protocol_code import CALLBACKS
+from gostore.viz.figures import plot_cluster
+from gostore.viz.spacetime.model import space_time
 from tests.test_api_reference import ENTRIES, ROOT, resolve
 
 USED_BY_STUDENTS = ("gostore.lab.OpenLab", "gostore.lab.Grade", "gostore.lab.GradedCheck")
@@ -67,6 +69,23 @@ EXAMPLES = [name for name, function in CALLABLES.items() if example_of(function)
 def test_every_public_parameter_has_an_entry():
     assert {"gs.explore", "Cluster.view", "Me.send", "FsHandle.write", "DbHandle.set"} <= CALLABLES.keys()
     assert {name: wrong for name, function in CALLABLES.items() if (wrong := mismatches(function))} == {}
+
+
+def test_no_public_signature_says_any():
+    """``gostore/public_types.pyi`` has names for the values that only the user's program knows."""
+    assert [name for name, one in CALLABLES.items() if re.search(r"\bAny\b", str(inspect.signature(one)))] == []
+
+
+@pytest.mark.parametrize(
+    ("name", "function"),
+    [("DiagramOptions", space_time), ("ViewOptions", gs.ClusterView), ("PlotOptions", plot_cluster)],
+)
+def test_the_type_of_forwarded_options_lists_those_of_their_receiver(name, function):
+    stubs = ast.parse((ROOT / "gostore/public_types.pyi").read_text("utf-8")).body
+    stub = next(stub for stub in stubs if getattr(stub, "name", "") == name)
+    keys = {field.target.id for field in stub.body if isinstance(field, ast.AnnAssign)}
+    optional = {one.name for one in inspect.signature(function).parameters.values() if one.default is not one.empty}
+    assert keys == optional - {"event", "dock", "update_s"}
 
 
 def test_no_description_of_a_result_is_taken_for_a_type():

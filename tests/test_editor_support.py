@@ -106,6 +106,18 @@ def use(history: gs.check.History) -> None:
     summary: str = gs.check(history, "register").summary
     gs.lab("07").grade
     gs.simulate(int, 3, seed=1).ask_sync("n1", "read")
+    roles = {"server": gs.role(int, 3), "client": int}
+    requests = {"client": ["read", ("write", 5)]}
+    found = gs.explore(roles, ask=requests, check="register", byzantine={"server1": "twins"}, always=lambda nodes: None)
+    found.space_time(title="A run", nodes=["server1"]).save("run.svg")
+    found.film(color="role").save("run.html")
+    gs.check(history, check="register").space_time().debugger()
+    cluster = gs.simulate(roles, latency={"eu": {"eu": [0.001, 0.002]}}, service_time=lambda rng: rng.random())
+    cluster.view(layout="ring").step(1)
+    cluster.instances()[7].term + cluster.ask_sync(7, "read") + cluster.totals_sync()["sent"]
+    cluster.churn_sync(20, [1.0, 2.0], nodes=["server"])
+    gs.explore(int, check=5)  # type: ignore[arg-type]
+    found.space_time(titel="A run")  # type: ignore[call-arg]
     gs.check(history, consistncy="causal")  # type: ignore[call-arg]
     gs.simulate(int, 3, sed=1)  # type: ignore[call-overload]
 """

@@ -152,7 +152,7 @@ def run_rate() -> tuple[float, float]:
     virtual_s, events = 0.0, 0
     with _core_seconds() as spent:
         for seed in SEEDS:
-            run = run_seed(seed, seconds=SECONDS, profile="swarm", hashed=False)
+            run = run_seed(seed, seconds=SECONDS, faults="swarm", hashed=False)
             if run.virtual_s < SECONDS:
                 raise Timeout(f"seed {seed} ended after {run.virtual_s:g} virtual s: {run.violations[:1]}")
             virtual_s += run.virtual_s
@@ -329,7 +329,7 @@ def memory_growth_mb(seeds: int, progress: Callable[[str], None]) -> float:
     for seed in range(WARM_UP_SEEDS + seeds):
         if seed == WARM_UP_SEEDS:
             before = _rss_mb()
-        run_seed(seed, seconds=MEMORY_SECONDS, profile="swarm")
+        run_seed(seed, seconds=MEMORY_SECONDS, faults="swarm")
         if seed > WARM_UP_SEEDS and seed % 100 == 0:
             progress(f"{seed:,} seeds in one process: {_rss_mb() - before:+.1f} MB")
     return _rss_mb() - before

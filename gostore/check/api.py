@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.check.custom_model import is_custom_model
 from gostore.check.deliveries import Delivered, is_delivery_check
@@ -30,39 +30,45 @@ from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.result import CheckResult, inconclusive
 from gostore.check.specification import Specification, specification_of
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
+from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, VIOLATED, CheckCoverage
 from gostore.system.files.input_limits import deep_values
+
+if TYPE_CHECKING:
+    from gostore.public_types import Cluster, Property, ProtocolCluster
 
 __all__ = ["CheckResult", "check", "invariant_violation"]
 
 _PRESENT_STATE: Final = "(in the present state)"
 
 
+@renamed_keywords(model="check")
 @deep_values
 def check(
-    what: Any,
-    model: Any = None,
+    what: History | Cluster | Iterable[object],
+    check: Property | Specification | None = None,
     *,
     consistency: str | None = None,
     strict: bool = False,
     kinds: Mapping[str, str | None] | None = None,
     steps_max: int = STEPS_MAX,
-    initial: Any = FROM_HISTORY,
+    initial: object = FROM_HISTORY,
 ) -> CheckResult:
     """Check a history, the deliveries of a protocol, or a cluster: ``gs.check(cluster.history, "register")``.
 
-    The meaning of ``model`` depends on ``what``:
+    The meaning of ``check`` depends on ``what``:
 
-    * A history (``cluster.history`` or :class:`History`) is checked against a consistency model. ``model`` is one of
+    * A history (``cluster.history`` or :class:`History`) is checked against a consistency model. ``check`` is one of
       lock, queue, set, log, counter, register, key_value and transactions, your own class with a ``step`` method (see
       :mod:`gostore.check.custom_model`), or a function as for :func:`replied`. The default is the history's model.
-    * For ``cluster.deliveries``, ``model`` is ``"fifo"``, ``"causal"``, ``"total-order"`` (or ``"order"``),
-      ``"reliable-broadcast"``, ``"consensus"``, ``"agreement"``, ``"once"``, or a function as for :func:`delivered`.
-    * For a cluster, ``model`` is any of the above, or an invariant: a function that receives the instances of your
+    * For ``cluster.deliveries``, ``check`` is ``"fifo"``, ``"causal"``, ``"total-order"`` (or ``"order"``),
+      ``"reliable-broadcast"``, ``"byzantine-broadcast"``, ``"consensus"``, ``"agreement"``, ``"once"``, or a function
+      as for :func:`delivered`.
+    * For a cluster, ``check`` is any of the above, or an invariant: a function that receives the instances of your
       class by node name (see :func:`invariant_violation`). It is evaluated once, on the present state.
-    * ``model`` may also be a :class:`Specification`. Both its ``check`` and its invariant are then checked.
+    * ``check`` may also be a :class:`Specification`. All its properties are then checked.
 
     The consistency models are ``"linearizable"``, ``"sequential"``, ``"causal"``, ``"read-your-writes"`` and
     ``"monotonic-reads"``. Those of transactions are ``"strict-serializable"``, ``"serializable"`` (their default),
@@ -78,7 +84,7 @@ def check(
 
     Args:
         what: A history, ``cluster.deliveries``, or a cluster.
-        model: The property to check, in one of the forms above.
+        check: The property to check, in one of the forms above.
         consistency: The consistency model of the requests, such as ``"linearizable"`` (the default), ``"sequential"``
             or ``"causal"``. The description of ``gs.check`` lists all of them.
         strict: If true, transactions must respect real-time order too (strict serializability).
@@ -97,15 +103,15 @@ def check(
     """
     is_cluster = hasattr(what, "history") and not isinstance(what, History)
     run = what if is_cluster else getattr(what, "run", None)
-    if not is_cluster and callable(model) and not (is_custom_model(model) or isinstance(model, Delivered | Replied)):
-        model = replied(model) if isinstance(what, History) else delivered(model)
-    if not is_cluster and isinstance(model, list | tuple):
+    if not is_cluster and callable(check) and not (is_custom_model(check) or isinstance(check, Delivered | Replied)):
+        check = replied(check) if isinstance(what, History) else delivered(check)
+    if not is_cluster and isinstance(check, list | tuple):
         raise BadRequest("a list of invariants needs the cluster itself; use gs.check(cluster, functions)")
-    spec = _specification(model, run, kinds, initial, consistency)
-    is_spec = isinstance(model, Specification)
+    spec = _specification(check, run, kinds, initial, consistency)
+    is_spec = isinstance(check, Specification)
     if (spec.always is not None or spec.predicates) and run is None:
         raise BadRequest("an invariant function needs the cluster itself; use gs.check(cluster, function)")
-    source = what.history if is_cluster else what
+    source = cast("ProtocolCluster", what).history if is_cluster else what
     answers = []
     if spec.check is not None or not (is_spec or spec.always is not None):
         answers.append(_check_observations(source, run, spec, strict, steps_max))
@@ -120,7 +126,7 @@ def check(
             inconclusive(failed), details=answer.details, checked=answer.checked, properties=answer.properties
         )
     seed = getattr(source, "seed", None)
-    given = (spec.always if spec.check is None else spec.check) if is_spec else model
+    given = (spec.always if spec.check is None else spec.check) if is_spec else check
     return replace(answer, seed=getattr(run, "seed", None) if seed is None else seed, run=run, model=given, spec=spec)
 
 
@@ -196,7 +202,8 @@ def _without_byzantine_replies(history: History, byzantine: Sequence[str]) -> Hi
 def _check_function(history: History, spec: Specification) -> CheckResult:
     """Evaluate a user's function over a history."""
     seen = {"operations": len(history), "completed": sum(operation.known for operation in history)}
-    violation, checked = spec.check(history), CheckCoverage((spec.check_name,), seen=seen)
+    violation = cast(Replied, spec.check)(history)
+    checked = CheckCoverage((spec.check_name,), seen=seen)
     if violation:
         return CheckResult("not", violation, checked=checked)
     if reason := why_nothing_completed(history):

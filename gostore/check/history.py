@@ -157,7 +157,7 @@ class History:
         return derived
 
     def invoke(
-        self, process: int | str, kind: str, key: Any = None, argument: Any = None, *, time_s: float | None = None
+        self, process: int | str, kind: str, key: object = None, argument: object = None, *, time_s: float | None = None
     ) -> Operation:
         """Record the start of an operation.
 
@@ -181,7 +181,7 @@ class History:
         self.operations.append(operation)
         return operation
 
-    def ok(self, operation: Operation, result: Any = None, *, time_s: float | None = None) -> None:
+    def ok(self, operation: Operation, result: object = None, *, time_s: float | None = None) -> None:
         """Record that the operation happened, with this result.
 
         Args:
@@ -194,7 +194,9 @@ class History:
         """
         self._finish(operation, Outcome.OK, result, "", time_s)
 
-    def fail(self, operation: Operation, error: str = "", *, result: Any = None, time_s: float | None = None) -> None:
+    def fail(
+        self, operation: Operation, error: str = "", *, result: object = None, time_s: float | None = None
+    ) -> None:
         """Record that the operation certainly did not happen.
 
         Args:
@@ -208,7 +210,9 @@ class History:
         """
         self._finish(operation, Outcome.FAIL, result, error, time_s)
 
-    def info(self, operation: Operation, error: str = "", *, result: Any = None, time_s: float | None = None) -> None:
+    def info(
+        self, operation: Operation, error: str = "", *, result: object = None, time_s: float | None = None
+    ) -> None:
         """Record that it is unknown whether the operation happened, or still will.
 
         Args:
@@ -232,7 +236,7 @@ class History:
         definite = isinstance(error, GoStoreError) and error.definite
         self._finish(operation, Outcome.FAIL if definite else Outcome.INFO, None, error_text(error), None)
 
-    async def record(self, process: int | str, kind: str, key: Any, argument: Any, call: Awaitable[T]) -> T:
+    async def record(self, process: int | str, kind: str, key: object, argument: object, call: Awaitable[T]) -> T:
         """Await ``call``, record it as an operation, and return its result or raise its exception.
 
         Args:

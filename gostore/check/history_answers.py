@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.consistency.checker import check_consistency, is_defined_for, resolve_model
 from gostore.check.consistency.hierarchy import (
@@ -40,6 +40,9 @@ from gostore.core.plural import plural
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, consistency_term
 from gostore.system.files.input_limits import deep_values
 
+if TYPE_CHECKING:
+    from gostore.check.models import Model
+
 _OF_TRANSACTIONS: Final = (TRANSACTIONS, REGISTERS)
 
 
@@ -64,10 +67,10 @@ def prepare_history(history: History, model: Any, kinds: Mapping[str, str | None
 @deep_values
 def judge(
     history: History,
-    model: Any = None,
+    model: Model | type | str | None = None,
     strict: bool = False,
     steps_max: int = STEPS_MAX,
-    initial: Any = FROM_HISTORY,
+    initial: object = FROM_HISTORY,
 ) -> Linearizability | Serializability:
     """Check a history for linearizability, or for serializability if it has transactions. Return the full result."""
     _refuse_initial(history, initial)

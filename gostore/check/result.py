@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
 from gostore.check.consistency.hierarchy import weakest_of
 from gostore.check.history import Operation
@@ -21,6 +21,9 @@ from gostore.core.errors import BadRequest
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict, verdict_line
 from gostore.lazy_views import load_view
 from gostore.tab_completion import hidden_members
+
+if TYPE_CHECKING:
+    from gostore.public_types import Diagram, DiagramOptions, HistoryDiagram, Situations, TurningPoint
 
 _OUTCOMES: Final[Mapping[str, CheckOutcome]] = {"not": VIOLATED, "unknown": INCONCLUSIVE}
 """The outcome for each value of :attr:`CheckResult.verdict` that does not mean that the property holds."""
@@ -111,7 +114,7 @@ class CheckResult(Verdict):
 
     __repr__ = __str__
 
-    def turning_point(self) -> Any:
+    def turning_point(self) -> TurningPoint:
         """Find the step after which the violation became unavoidable, in every interleaving of the remaining steps.
 
         This works for runs of a protocol class, which it replays. Raises :class:`BadRequest` if there is no violation,
@@ -119,9 +122,9 @@ class CheckResult(Verdict):
         """
         if not hasattr(self.run, "turning_point"):
             raise BadRequest("turning_point() needs the run of a protocol class; use gs.check(cluster, model)")
-        return self.run.turning_point(self.spec)
+        return cast("TurningPoint", self.run.turning_point(self.spec))
 
-    def coverage(self) -> Any:
+    def coverage(self) -> Situations:
         """Report which conditions that trigger common bugs occurred in this run, and which never did.
 
         For example, a protocol class that forgets its vote passes every run without a crash. In a notebook, each
@@ -130,9 +133,9 @@ class CheckResult(Verdict):
         """
         if not hasattr(self.run, "coverage"):
             raise BadRequest("coverage() needs the run of a protocol class; use gs.check(cluster, model)")
-        return self.run.coverage(self.spec)
+        return cast("Situations", self.run.coverage(self.spec))
 
-    def diagram(self) -> Any:
+    def diagram(self) -> HistoryDiagram:
         """Draw the operations that contradict each other: one row for each client, with time running to the right.
 
         For ``consistency="strongest"``, it shows why the next stronger model fails. Raises :class:`BadRequest` unless
@@ -142,9 +145,10 @@ class CheckResult(Verdict):
         answer = self.models[weakest[0]] if weakest else self
         if not answer.about or not all(isinstance(fact, Operation) for fact in answer.about):
             raise BadRequest("diagram() shows the operations of a history that violate a model; try space_time()")
-        return load_view("HistoryDiagram", "diagram")(answer.violation, answer.about, answer.links)
+        draw = load_view("HistoryDiagram", "diagram")
+        return cast("HistoryDiagram", draw(answer.violation, answer.about, answer.links))
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> Diagram:
         """Return the space-time diagram of the events that led to the violation, or of the run if there is none.
 
         If no cluster recorded the history, the result is :meth:`diagram` for a violation.

@@ -11,7 +11,7 @@ import functools
 import inspect
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, fields, replace
-from typing import Any, Final, ParamSpec, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, ParamSpec, Self, TypeVar, cast
 
 from gostore.check.consistency.hierarchy import NAMES, validate_consistency
 from gostore.check.custom_model import CustomModel, is_custom_model
@@ -35,6 +35,10 @@ from gostore.protocol.graph_conversion import keyed_by_name, resolve_nodes
 from gostore.protocol.roles import node_names, role_of, roles_in, with_protocol
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
+
+if TYPE_CHECKING:
+    from gostore.protocol import ProtocolArgument
+    from gostore.public_types import ClassesByNode, Forwarded, Property, RequestsByClient
 
 BUDGET_MAX: Final = 50
 """The largest value allowed for ``crashes``, and the largest budget that a game passes to a search."""
@@ -154,19 +158,19 @@ class Specification:
         ConfigError: An argument is invalid.
     """
 
-    protocol: Any = None
+    protocol: ProtocolArgument | None = None
     nodes: int | Sequence[str] | NetworkxGraph = ASSUMED
     _: KW_ONLY
-    others: Mapping[str, Any] | None = None
-    byzantine: Mapping[Any, Any] | None = None
+    others: ClassesByNode | None = None
+    byzantine: ClassesByNode | None = None
     channels: str = ASSUMED
-    ask: Mapping[str, Sequence[Any]] | None = None
+    ask: RequestsByClient | None = None
     timers: int | Mapping[str, int] = DEFAULT_TIMERS
     crashes: int = 0
     restarts: bool = ASSUMED
-    check: Any = None
+    check: Property | None = None
     consistency: str | None = None
-    initial: Any = FROM_HISTORY
+    initial: object = FROM_HISTORY
     kinds: Mapping[str, str | None] | None = None
     always: Invariant | Sequence[Invariant] | None = None
     peek: str | None = None
@@ -560,7 +564,7 @@ class Specification:
         """Return a copy with a budget of ``timers`` for all nodes together, unless each node has its own."""
         return self if isinstance(self.timers, Mapping) else self.replace(timers=min(timers, BUDGET_MAX))
 
-    def replace(self, **changes: Any) -> Self:
+    def replace(self, **changes: Forwarded) -> Self:
         """Return a copy in which the given fields are changed.
 
         Args:
@@ -569,9 +573,10 @@ class Specification:
         Raises:
             ConfigError: A value is invalid.
         """
-        if "protocol" in changes and any(role.protocol is None for role in roles_in(self.protocol).values()):
+        roles = roles_in(self.protocol) if "protocol" in changes else {}
+        if any(role.protocol is None for role in roles.values()):
             given = changes["protocol"]
-            changes["protocol"] = given if isinstance(given, Mapping) else _filled(self.protocol, given)
+            changes["protocol"] = given if isinstance(given, Mapping) else _filled(roles, given)
         return replace(self, **changes)
 
 

@@ -22,7 +22,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol, Unpack
 
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.models import FrozenValue, freeze, show_operation, show_value
@@ -41,6 +41,7 @@ from gostore.core.verdict import (
 )
 
 if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, UserValue
     from gostore.trace import Journal
 
 VIOLATIONS_MAX: Final = 100
@@ -138,7 +139,7 @@ class JournalResult(Verdict):
         names = [violation.invariant for violation in self.violations] or ["the invariants of the store"]
         return verdict_line(self.outcome, names, details[self.outcome])
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> NoReturn:
         """Raise :class:`BadRequest`, because a monitor keeps no events to draw.
 
         Args:
@@ -316,7 +317,7 @@ def check_journal(journal: Journal, invariants: Iterable[EventInvariant] | None 
 _WRITES: Final = ("write", "set", "put", "delete", "cas")
 
 
-def lost_writes(history: History, final: Mapping[Any, Any]) -> list[InvariantViolation]:
+def lost_writes(history: History, final: Mapping[UserValue, object]) -> list[InvariantViolation]:
     """Return a violation for each key whose final value shows that an acknowledged write was lost.
 
     ``final`` maps each key to its value at the end, read while no write is running. Keys that are not in ``final``, or
@@ -353,7 +354,7 @@ def _value_of(write: Operation) -> Any:
     return write.argument[1] if write.kind == "cas" else write.argument
 
 
-def unequal_replicas(digests: Mapping[Any, Mapping[str, Hashable]]) -> list[InvariantViolation]:
+def unequal_replicas(digests: Mapping[UserValue, Mapping[str, Hashable]]) -> list[InvariantViolation]:
     """Return a violation for each group (shard, chunk or directory) whose replicas differ.
 
     ``digests`` maps group -> node -> digest of the replica's state, taken when the cluster is quiescent.

@@ -44,7 +44,8 @@ from gostore.system.extras import how_to_install
 @click.option(
     "--check", metavar="NAME",
     help="The property to check: lock, queue, set, log, counter, register, key_value, transactions; fifo, causal, "
-    "total-order, reliable-broadcast, consensus, agreement or once; or your own model, as FILE.py:CLASS.",
+    "total-order, reliable-broadcast, byzantine-broadcast, consensus, agreement or once; or your own model, as "
+    "FILE.py:CLASS.",
 )  # fmt: skip
 @click.option(
     "--consistency", metavar="NAME",

@@ -31,7 +31,8 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
 )  # fmt: skip
 @click.option(
     "--faults", "--nemesis", default="", metavar="NAME,...",
-    help="Faults to inject: partition, kill, pause, power_cut, loss, delay, duplicate, members.",
+    help="Faults to inject: partition, one_way, isolate, delay, loss, duplicate, reorder, kill, power_cut, pause, "
+    "slow_disk, skew, members, or a profile: crash, network, promised or swarm.",
 )  # fmt: skip
 @click.option(
     "--interval",
@@ -49,10 +50,9 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
     help="The topology that is suggested to broadcast nodes: grid, line, tree, tree2, tree3, tree4 or total.",
 )
 @click.option(
+    "--consistency",
     "--consistency-model",
     "--consistency-models",
-    "--consistency",
-    "consistency_model",
     default="strict-serializable",
     show_default=True,
     help="The isolation level that transactional workloads must satisfy.",
@@ -91,7 +91,7 @@ DASHES = ("\N{EN DASH}", "\N{EM DASH}")
 @checking_command
 def test(
     name: str, nodes: int, seconds: float, rate: float, concurrency: str | None, latency: float, latency_dist: str,
-    faults: str, interval: float, topology: str, consistency_model: str, key_count: int, max_txn_length: int,
+    faults: str, interval: float, topology: str, consistency: str, key_count: int, max_txn_length: int,
     max_writes_per_key: int, availability: str | None, twice: bool, seed: int,
     save: Path | None, program: tuple[str, ...],
 ) -> None:  # fmt: skip
@@ -108,7 +108,7 @@ def test(
     result = workload(
         name, list(program), nodes=nodes, seconds=seconds, rate=rate, concurrency=_clients(concurrency, nodes),
         latency_ms=latency, latency_dist=latency_dist, faults=[word for word in faults.split(",") if word],
-        interval_s=interval, topology=topology, consistency_model=consistency_model, key_count=key_count,
+        interval_s=interval, topology=topology, consistency=consistency, key_count=key_count,
         max_txn_length=max_txn_length, max_writes_per_key=max_writes_per_key, availability=_share(availability),
         twice=twice, seed=seed, logs=save,
     )  # fmt: skip

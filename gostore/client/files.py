@@ -8,7 +8,7 @@ import io
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
 from contextlib import aclosing
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.connection import Connection
 from gostore.client.transfer.batch_read import folder_of, read_together
@@ -36,6 +36,10 @@ from gostore.core.errors import (
     Unreachable,
 )
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_iterator_twin, sync_twin
+
+if TYPE_CHECKING:
+    from gostore.client.fsspec import GoStoreFileSystem
+    from gostore.public_types import Report
 
 READS_AHEAD: Final = 8
 """The maximum number of concurrent range reads for one file."""
@@ -682,7 +686,7 @@ class FsHandle(SyncTwins):
         *,
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
-    ) -> dict[str, Any]:
+    ) -> Report:
         """Store a local directory with its content below ``path``.
 
         This includes empty directories, symbolic links (as links), permissions, times, and names that are not valid
@@ -712,7 +716,7 @@ class FsHandle(SyncTwins):
         *,
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
-    ) -> dict[str, Any]:
+    ) -> Report:
         """Copy everything below ``path`` in the cluster into a local directory.
 
         Args:
@@ -738,7 +742,7 @@ class FsHandle(SyncTwins):
         dry_run: bool = False,
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
-    ) -> dict[str, Any]:
+    ) -> Report:
         """Make the cluster's directory ``path`` equal to a local directory, copying only what differs.
 
         Args:
@@ -767,7 +771,7 @@ class FsHandle(SyncTwins):
         dry_run: bool = False,
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
-    ) -> dict[str, Any]:
+    ) -> Report:
         """Make a local directory equal to the cluster's directory ``path``, copying only what differs.
 
         Args:
@@ -816,7 +820,7 @@ class FsHandle(SyncTwins):
 
     flush_sync = sync_twin(flush)
 
-    async def scrub(self) -> dict[str, Any]:
+    async def scrub(self) -> Report:
         """Make every node verify all its chunks and repair damaged ones from intact replicas.
 
         Returns the numbers of ``checked`` and ``damaged`` chunks, the nodes that did not reply (``unreached``), and any
@@ -841,7 +845,7 @@ class FsHandle(SyncTwins):
 
     scrub_sync = sync_twin(scrub)
 
-    async def lost(self, *, away: bool = False) -> builtins.list[dict[str, Any]]:
+    async def lost(self, *, away: bool = False) -> builtins.list[Report]:
         """Return the files that are known to have a chunk without an intact replica. :meth:`scrub` detects such damage.
 
         Args:
@@ -874,7 +878,7 @@ class FsHandle(SyncTwins):
 
     collect_sync = sync_twin(collect)
 
-    def to_fsspec(self) -> Any:
+    def to_fsspec(self) -> GoStoreFileSystem:
         """Return this file system as an fsspec file system, for libraries such as pandas, pyarrow, zarr and dask.
 
         Other processes can use the returned object too, if they have access to the cluster's directory.

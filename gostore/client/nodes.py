@@ -11,6 +11,7 @@ from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 
 if TYPE_CHECKING:
     from gostore.protocol.topology import Topology
+    from gostore.public_types import Report
 
 T = TypeVar("T")
 
@@ -130,7 +131,7 @@ class NodeHandle(SyncTwins):
 
     remove_sync = sync_twin(remove)
 
-    async def status(self) -> dict[str, Any]:
+    async def status(self) -> Report:
         """Return the node's status report: its state, membership epoch, shards and counters, and its view of the other
         nodes.
         """
@@ -139,7 +140,7 @@ class NodeHandle(SyncTwins):
 
     status_sync = sync_twin(status)
 
-    async def statistics(self) -> dict[str, Any]:
+    async def statistics(self) -> Report:
         """Return the node's metrics since its start, grouped by component."""
         metrics: dict[str, Any] = await self._owner.call(self.name, "admin", "statistics")
         return metrics

@@ -8,7 +8,7 @@ import os
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from types import TracebackType
-from typing import Any, Final, Self, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Final, Self, TypeVar, cast, overload
 
 from gostore.client import backup
 from gostore.client.connection import TIMEOUT_S, Connection
@@ -22,6 +22,9 @@ from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Entry, Path, Val
 from gostore.core.optimistic_transaction import TRANSACTION_ATTEMPTS_MAX, Transaction, transact
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.core.transaction_blocks import Block
+
+if TYPE_CHECKING:
+    from gostore.public_types import Report
 
 T = TypeVar("T")
 
@@ -227,7 +230,7 @@ class DbHandle(ObjectReader):
 
     drop_container_sync = sync_twin(drop_container)
 
-    async def containers(self) -> dict[str, dict[str, Any]]:
+    async def containers(self) -> dict[str, Report]:
         """Return the options of all containers (named key-value collections, like tables), by name."""
         return await self._store(None).containers()
 
@@ -521,7 +524,7 @@ class DbHandle(ObjectReader):
             self._runner, self._connection, container, key=key, prefix=prefix, since=since, timeout_s=timeout_s
         )
 
-    async def shards(self) -> list[dict[str, Any]]:
+    async def shards(self) -> list[Report]:
         """Return the leader (``primary``) and the replicas of every shard."""
         return list((await self._connection().call("db", "shards", repeatable=True)).value)
 
@@ -529,7 +532,7 @@ class DbHandle(ObjectReader):
 
     # backup
 
-    async def backup(self, path: str | os.PathLike[str], *, containers: Iterable[str] | None = None) -> dict[str, Any]:
+    async def backup(self, path: str | os.PathLike[str], *, containers: Iterable[str] | None = None) -> Report:
         """Write a consistent snapshot of containers (named key-value collections) to a local file.
 
         Every transaction is included completely or not at all; writers pause for a moment. Keys keep their leases,
@@ -552,7 +555,7 @@ class DbHandle(ObjectReader):
 
     async def restore(
         self, path: str | os.PathLike[str], *, containers: Iterable[str] | None = None, replace: bool = False
-    ) -> dict[str, Any]:
+    ) -> Report:
         """Restore all or some containers (named key-value collections) of a backup file.
 
         They become visible at the end, atomically in groups of up to 128. After an interruption, repeat the call.

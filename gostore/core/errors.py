@@ -54,10 +54,10 @@ class GoStoreError(ErrorWithGlossary):
     definite: bool = True
     receipt: ReadReceipt | None = None
 
-    def __init__(self, message: str, *, definite: bool | None = None, **details: Any) -> None:
+    def __init__(self, message: str, *, definite: bool | None = None, **details: object) -> None:
         super().__init__(message)
         self.message = message
-        self.details = details
+        self.details: dict[str, Any] = details
         if definite is not None:
             self.definite = definite
 

@@ -9,10 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final, Literal, Unpack
 
 from gostore.core.assertion_report import with_assertion_report
 from gostore.tab_completion import hidden_members
+
+if TYPE_CHECKING:
+    from gostore.public_types import Diagram, DiagramOptions, Report
 
 CheckOutcome = Literal["holds", "violated", "inconclusive"]
 
@@ -64,7 +67,7 @@ class CheckCoverage:
     seen: Mapping[str, int] = field(default_factory=dict)
     approximations: tuple[tuple[str, str], ...] = ()
 
-    def to_dict(self) -> dict[str, Any]:
+    def to_dict(self) -> Report:
         """Return the record as plain values, for ``--json``."""
         return {
             "properties": list(self.properties),
@@ -112,7 +115,7 @@ class Verdict:
         def violation(self) -> str: ...
         @property
         def summary(self) -> str: ...
-        def space_time(self, **options: Any) -> Any: ...
+        def space_time(self, **options: Unpack[DiagramOptions]) -> Diagram: ...
 
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)

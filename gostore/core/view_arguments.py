@@ -12,6 +12,8 @@ automatic choice, and False draws nothing.
 """
 Show = Sequence[str] | Callable[[Any], Any] | None
 """The attributes from which the automatic choice is made, or a function that returns them as a dictionary."""
+Layout = Selector | Callable[..., Any] | Mapping[Any, Any] | bool | None
+"""The name of a layout, a value of the nodes, a layout function of networkx, or the position of each node."""
 
 UPDATE_S: Final = 0.1
 """Seconds between two updates to the front end while the cluster is active."""

@@ -12,7 +12,7 @@ import asyncio
 import random
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final, Unpack
 
 from gostore.check import History, Linearizability, Linearizable, Operation, Outcome, check_linearizable
 from gostore.compat.renames import renamed_members
@@ -24,6 +24,9 @@ from gostore.sim.world import CLIENT
 from gostore.trace import Journal
 from gostore.viz.spacetime.model import SpaceTime, space_time
 from gostore.viz.spacetime.stale_read_diagram import Mistake, mistake
+
+if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, Forwarded
 
 KEYS: Final = ("w", "x", "y", "z")
 WRITES: Final = 0.4
@@ -82,7 +85,7 @@ class Lesson:
             raise BadRequest(f"operation {operation.id} has no result: its outcome is {operation.outcome}")
         return [e for e in self.journal.of_kind("recv") if e.node == CLIENT and e.time_s <= at_s][-1]
 
-    def diagram(self, operation: Operation | None = None, **options: Any) -> SpaceTime:
+    def diagram(self, operation: Operation | None = None, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Return a space-time diagram of the events that led to the result of ``operation``.
 
         Args:
@@ -137,7 +140,7 @@ class Lesson:
 
 
 def run_scenario(
-    seed: int, schedule: Sequence[Step], *, nodes: int = 5, seconds: float = 6.0, **settings: Any
+    seed: int, schedule: Sequence[Step], *, nodes: int = 5, seconds: float = 6.0, **settings: Forwarded
 ) -> Lesson:
     """Simulate clients that write and read registers under the faults in ``schedule``, and check linearizability.
 
@@ -158,7 +161,12 @@ def run_scenario(
 
 
 def find(
-    schedule: Sequence[Step], *, first: int = 1, seeds: int = SEEDS, say: Callable[[str], None] | None = None, **db: Any
+    schedule: Sequence[Step],
+    *,
+    first: int = 1,
+    seeds: int = SEEDS,
+    say: Callable[[str], None] | None = None,
+    **db: object,
 ) -> Lesson | None:
     """Simulate a register workload under the faults in ``schedule`` with successive seeds, until a read is stale.
 
@@ -177,7 +185,7 @@ def find(
     return None
 
 
-def first_violation(seeds: Iterable[int], schedule: Sequence[Step], **options: Any) -> Lesson | None:
+def first_violation(seeds: Iterable[int], schedule: Sequence[Step], **options: Forwarded) -> Lesson | None:
     """Simulate a register workload under ``schedule`` with each seed, and return the first non-linearizable run.
 
     Returns None if there is none. ``options`` are passed to :func:`run_scenario`.

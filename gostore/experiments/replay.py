@@ -23,7 +23,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field, replace
 from functools import cached_property
 from importlib.metadata import PackageNotFoundError, version
-from typing import TYPE_CHECKING, Any, Final, NoReturn, Self
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Self, Unpack
 
 import msgpack
 
@@ -45,6 +45,7 @@ from gostore.viz.spacetime.model import SpaceTime, space_time
 
 if TYPE_CHECKING:
     from gostore.experiments.simulation import Run, SimulatedRun
+    from gostore.public_types import DiagramOptions
 
 PREFIX: Final = TokenKind.SIMULATION.value
 TOKEN_SIZE_BYTES_MAX: Final = 64 * 1024
@@ -344,7 +345,7 @@ class Replay(ReplayResult):
             pass
         return Moment(index, cluster.sim.now, cluster.states(), tuple(cluster.events), cluster)
 
-    def space_time(self, **options: Any) -> SpaceTime:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw the causes of the violation as a space-time diagram.
 
         The diagram shows the causal past of the event or reply that violated a property. If there is no such event, it
@@ -359,7 +360,9 @@ class Replay(ReplayResult):
         journal, event = self.journal, self.focus
         if event is not None:
             return space_time(journal, event, **options)
-        return space_time(journal, **{"since_s": self.run.virtual_s - LAST_S, "categories": STATES, **options})
+        options.setdefault("since_s", self.run.virtual_s - LAST_S)
+        options.setdefault("categories", STATES)
+        return space_time(journal, **options)
 
     @property
     def focus(self) -> Event | None:

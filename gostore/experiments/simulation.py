@@ -8,9 +8,10 @@ import time
 from array import array
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from gostore.check.shrinking import minimal_subset
+from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.verdict import CheckCoverage
@@ -23,6 +24,9 @@ from gostore.faults.generators import FaultKinds, kinds_of
 from gostore.faults.nemesis import CRASH_STOP
 from gostore.sim import SimCluster, simulate
 from gostore.sim.errors import BreakpointReached, SimulationError
+
+if TYPE_CHECKING:
+    from gostore.public_types import Forwarded
 
 SETTLE_S: Final = 60.0
 """The virtual seconds within which a cluster must become stable after all faults are healed (bounded liveness)."""
@@ -189,15 +193,16 @@ class SimulatedRun:
         self.close()
 
 
+@renamed_keywords(profile="faults")
 def run_seed(
     seed: int,
     *,
     nodes: int = 5,
     seconds: float = 30.0,
-    profile: FaultKinds = "swarm",
+    faults: FaultKinds = "swarm",
     schedule: Sequence[Step] | None = None,
     hashed: bool = True,
-    **settings: Any,
+    **settings: Forwarded,
 ) -> Run:
     """Simulate one seed: apply load and faults for ``seconds`` of virtual time, heal, settle, and run every check.
 
@@ -205,7 +210,7 @@ def run_seed(
     :class:`~gostore.core.errors.ConfigError` for invalid arguments; any other failure is reported as a violation.
     """
     with SimulatedRun(
-        seed, nodes=nodes, seconds=seconds, profile=profile, schedule=schedule, hashed=hashed, **settings
+        seed, nodes=nodes, seconds=seconds, profile=faults, schedule=schedule, hashed=hashed, **settings
     ) as simulated:
         return simulated.perform()
 
@@ -290,7 +295,7 @@ def minimise(run: Run, *, tries_max: int = 64, progress: Callable[[str], None] =
             return None
         tries += 1
         again = run_seed(
-            run.seed, nodes=run.nodes, seconds=run.seconds, profile=run.profile, schedule=schedule, **run.settings
+            run.seed, nodes=run.nodes, seconds=run.seconds, faults=run.profile, schedule=schedule, **run.settings
         )
         if again.violations:
             progress(f"{len(schedule)} faults reproduce the failure ({tries} runs)")

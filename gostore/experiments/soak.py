@@ -111,7 +111,7 @@ def run_one(seed: int, plan: SoakPlan, *, hashed: bool = True) -> dict[str, Any]
 
     def run_it(hashed: bool) -> Run:
         return run_seed(
-            seed, nodes=plan.nodes, seconds=plan.seconds, profile=plan.profile, hashed=hashed, **plan.settings
+            seed, nodes=plan.nodes, seconds=plan.seconds, faults=plan.profile, hashed=hashed, **plan.settings
         )
 
     run = run_it(hashed)

@@ -9,8 +9,8 @@ the shortest counterexample. :mod:`gostore.explore.model.global_state` defines t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Collection, Mapping, Sequence
+from typing import TYPE_CHECKING, Final
 
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.predicates import Invariant, Predicate
@@ -23,6 +23,7 @@ from gostore.protocol.assumptions import ASSUMED
 if TYPE_CHECKING:
     from gostore.explore.result import Exploration
     from gostore.protocol import NodesArgument
+    from gostore.public_types import ClassesByNode, Property, ProtocolOrSpecification, RequestsByClient, SearchStart
 
 __all__ = ["explore"]
 
@@ -37,13 +38,13 @@ SIMULATIONS: Final = 6
 @renamed_keywords(worlds_max="max_states")
 @accepts_specification
 def explore(
-    protocol: Any,
+    protocol: ProtocolOrSpecification,
     nodes: NodesArgument = ASSUMED,
     *,
-    ask: Mapping[str, Sequence[Any]] | None = None,
-    check: Any = None,
+    ask: RequestsByClient | None = None,
+    check: Property | None = None,
     consistency: str | None = None,
-    initial: Any = FROM_HISTORY,
+    initial: object = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     always: Invariant | Sequence[Invariant] | None = None,
     sometimes: Predicate | Sequence[Predicate] | None = None,
@@ -53,19 +54,19 @@ def explore(
     timers: int | Mapping[str, int] = DEFAULT_TIMERS,
     crashes: int = 0,
     restarts: bool = ASSUMED,
-    others: Mapping[str, Any] | None = None,
-    byzantine: Mapping[Any, Any] | None = None,
+    others: ClassesByNode | None = None,
+    byzantine: ClassesByNode | None = None,
     channels: str = ASSUMED,
     symmetric: str | Collection[str | Collection[str]] | None = None,
     partition: Sequence[Sequence[str]] | None = None,
-    prune: Callable[[Mapping[str, Any]], object] | None = None,
+    prune: Predicate | None = None,
     clock_drift: float | None = None,
     clock_resolution_s: float | None = None,
     clock_ticks: int | None = None,
     max_delay_s: float | None = ASSUMED,
     fair_draws: bool = False,
     deadlock: bool = True,
-    start: Any = None,
+    start: SearchStart | None = None,
     mode: str = "exhaustive",
     seed: int | str | None = None,
     reductions: bool = True,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import html
 from dataclasses import dataclass
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, Unpack, cast
 
 from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_keywords, renamed_members
@@ -25,6 +25,9 @@ from gostore.explore.witness import Witness
 from gostore.lazy_views import load_view
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.tab_completion import hidden_members
+
+if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, FilmPlayer, Player, Situations, SpaceTime, ViewOptions
 
 
 @hidden_members("continued", "found", "sentence", "trace")
@@ -147,7 +150,7 @@ class Exploration(Verdict):
             self.trace.token, self.trace.setup, violation=self.violation, max_states=max_states, limit_s=limit_s
         )
 
-    def coverage(self) -> Any:
+    def coverage(self) -> Situations:
         """Report which situations, such as a lost message or a restart, occur in the search and which never do.
 
         For example, a search without crashes has not tested what the class forgets in a restart. In a notebook, each
@@ -155,13 +158,13 @@ class Exploration(Verdict):
         """
         if self._setup is None or self._setup.start is not None:
             raise BadRequest("coverage() is not available for a search that began in the middle of a run (start=)")
-        return load_view("situations_of_search", "coverage")(self._setup, self._budget)
+        return cast("Situations", load_view("situations_of_search", "coverage")(self._setup, self._budget))
 
-    def play(self) -> Any:
+    def play(self) -> Player:
         """Open the counterexample in the interactive player. Raises :class:`BadRequest` if there is none."""
-        return self._shown("play").play()
+        return cast("Player", self._shown("play").play())
 
-    def film(self, **encodings: Any) -> Any:
+    def film(self, **encodings: Unpack[ViewOptions]) -> FilmPlayer:
         """Return the counterexample as a film: ``found.film().save("bug.html")``, or ``"bug.gif"``.
 
         Args:
@@ -172,7 +175,7 @@ class Exploration(Verdict):
         """
         return self._shown("film").replayed.film(**encodings)
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw the counterexample, or else the witness, as a space-time diagram.
 
         Args:
@@ -188,8 +191,9 @@ class Exploration(Verdict):
             return self.witness.space_time(**options)
         if self.trace is None and self.simulation is not None:
             return self.simulation.space_time(**options)
-        title = {} if self.continued is None else {"title": self.violation}
-        return self._shown("draw").space_time(**title | options)
+        if self.continued is not None:
+            options.setdefault("title", self.violation)
+        return cast("SpaceTime", self._shown("draw").space_time(**options))
 
     def _shown(self, verb: str) -> Trace:
         """Return the counterexample or, without a violation, the witness."""
@@ -216,4 +220,4 @@ class Exploration(Verdict):
             text += f"<p>{html.escape(self.trace.first_draws)}</p>"
         if self.kind is not FailureKind.LIVENESS and self.continued is None:
             text += f"<p>{html.escape(self.turning_point().sentence)}.</p>"
-        return text + cast(str, self.space_time()._repr_html_())
+        return text + self.space_time()._repr_html_()

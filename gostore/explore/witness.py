@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import html
 from dataclasses import dataclass
-from typing import Any, cast
+from typing import TYPE_CHECKING, Unpack, cast
 
 from gostore.core.notebook_markup import html_output
 from gostore.explore.replay.counterexample import CounterexampleReplay
 from gostore.explore.trace import Trace
+
+if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, Player, SpaceTime
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -35,11 +38,11 @@ class Witness:
         """Replay the steps in a simulated cluster. Raises :class:`BadRequest` for a search with ``start``."""
         return self.trace.replayed
 
-    def play(self) -> Any:
+    def play(self) -> Player:
         """Open the steps in the interactive player. Raises :class:`BadRequest` for a search with ``start``."""
-        return self.trace.play()
+        return cast("Player", self.trace.play())
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw the steps as a space-time diagram.
 
         Args:
@@ -48,7 +51,8 @@ class Witness:
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
         """
-        return self.trace.space_time(**{"title": self.sentence} | options)
+        options.setdefault("title", self.sentence)
+        return cast("SpaceTime", self.trace.space_time(**options))
 
     def __str__(self) -> str:
         return "\n".join([self.sentence, *self.trace.lines()])
@@ -57,4 +61,4 @@ class Witness:
 
     @html_output
     def _repr_html_(self) -> str:
-        return cast(str, self.space_time()._repr_html_()) if self.steps else f"<p>{html.escape(self.sentence)}</p>"
+        return self.space_time()._repr_html_() if self.steps else f"<p>{html.escape(self.sentence)}</p>"

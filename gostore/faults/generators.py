@@ -57,7 +57,7 @@ GAP_S: Final = (0.5, 4.0)
 LASTING_S: Final = (0.5, 6.0)
 """The range from which the duration of a scheduled fault is sampled uniformly."""
 
-ALTERNATING_KINDS: Final = ("partition", "kill", "pause", "power_cut", "loss", "delay", "duplicate", "members")
+ALTERNATING_KINDS: Final = (*NETWORK, *PROCESSES, *MACHINES, "members")
 """The kinds of fault that :class:`AlternatingFaults` can inject. With ``members``, a node joins and leaves again."""
 
 ACTS_S_MAX: Final = 0.3
@@ -176,11 +176,25 @@ def _arguments(rng: Rng, kind: str, nodes: Sequence[str], down: Sequence[str], m
 
 
 def check_alternating_kinds(words: Iterable[str]) -> tuple[str, ...]:
-    """Return the kinds of fault as a tuple. Raises :class:`BadRequest` if one cannot be switched on and off."""
-    kinds = tuple(words)
-    if unknown := [kind for kind in kinds if kind not in ALTERNATING_KINDS]:
-        raise BadRequest(f"faults: {unknown[0]!r} does not exist; existing faults: {', '.join(ALTERNATING_KINDS)}")
-    return kinds
+    """Return the kinds of fault that a profile, or a list of kinds and profiles, stands for.
+
+    Raises :class:`BadRequest` if one of them cannot be switched on and off.
+    """
+    if isinstance(words, str):
+        words = [word.strip() for word in words.split(",")]
+    profiles = [name for name, kinds in PROFILES.items() if set(kinds) <= set(ALTERNATING_KINDS)]
+    chosen: list[str] = []
+    for word in words:
+        if word in ALTERNATING_KINDS:
+            chosen.append(word)
+        elif word in profiles:
+            chosen += [kind for kind in PROFILES[word] if kind not in chosen]
+        else:
+            raise BadRequest(
+                f"faults: {word!r} does not exist for a workload; existing faults: {', '.join(ALTERNATING_KINDS)}; "
+                f"existing profiles: {', '.join(profiles)}"
+            )
+    return tuple(chosen)
 
 
 class AlternatingFaults:
@@ -234,8 +248,12 @@ class AlternatingFaults:
                 return [await inject(kind, probability=round(rng.uniform(0.05, 0.3), 2))]
             case "delay":
                 return [await inject(kind, delay_s=round(rng.uniform(0.01, 0.2), 3))]
+        arguments = _arguments(rng, kind, nodes, down=(), max_down=len(nodes))
+        if arguments is None:
+            return []  # A single node has no link to cut.
+        groups = [arguments.pop("group")] if kind == "one_way" else []
         try:
-            return [await inject(kind, node=rng.choice(nodes))]
+            return [await inject(kind, *groups, **arguments)]
         except BadRequest:
             return []  # Another fault has already stopped this node.
 

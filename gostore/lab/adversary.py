@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, fields
 from itertools import product
 from random import Random
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import NotSupported, Timeout
 from gostore.faults.generators import FaultModel, StepwiseFaults
@@ -23,6 +23,9 @@ from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
 from gostore.protocol.node import Core
 from gostore.sim.links import Link
 from gostore.usercode.runtime.virtual_time import Clock
+
+if TYPE_CHECKING:
+    from gostore.sim.protocol_cluster import SimProtocolCluster
 
 __all__ = [
     "CLOCKS_S",
@@ -86,7 +89,7 @@ class SkewedClocks(RemoteProgram):
         return super().core(name, peers, clock=lambda: wall_s() + ahead_s, **more)
 
 
-async def crash_in_round(cluster: Any, node: Hashable, reaches: Collection[Hashable] = ()) -> None:
+async def crash_in_round(cluster: SimProtocolCluster, node: Hashable, reaches: Collection[Hashable] = ()) -> None:
     """Crash ``node`` so that its messages of the present synchronous round reach exactly the nodes ``reaches``.
 
     Call it between two rounds: at the start of a simulation, or after ``cluster.wait_rounds()``. Raises
@@ -102,7 +105,9 @@ async def crash_in_round(cluster: Any, node: Hashable, reaches: Collection[Hasha
         del rounds.last_receivers[name]
 
 
-async def restart_around(cluster: Any, center: str, others: Collection[str], spared: Collection[str] = ()) -> None:
+async def restart_around(
+    cluster: SimProtocolCluster, center: str, others: Collection[str], spared: Collection[str] = ()
+) -> None:
     """Cut all links but those between ``center`` and ``others``, so that only ``center`` can have a majority.
 
     These nodes and all running ones restart, unless they are ``spared``. So none follows a leader that is now cut off.
@@ -121,7 +126,7 @@ async def restart_around(cluster: Any, center: str, others: Collection[str], spa
             await cluster.faults.restart(node)
 
 
-async def competing_candidates(cluster: Any) -> None:
+async def competing_candidates(cluster: SimProtocolCluster) -> None:
     """Restart a cluster of five nodes so that the first two become candidates at about the same time.
 
     The second candidate reaches two voters. The first reaches three, but the replies of two of them are delayed.
@@ -139,7 +144,9 @@ async def competing_candidates(cluster: Any) -> None:
         await cluster.faults.restart(node)
 
 
-async def crash_after_vote(cluster: Any, old: str, messages: int, group: list[str] | None = None) -> list[str]:
+async def crash_after_vote(
+    cluster: SimProtocolCluster, old: str, messages: int, group: list[str] | None = None
+) -> list[str]:
     """Let a bare majority elect a leader, and cut a voter's power after ``messages`` messages to the candidate.
 
     The voter then reaches only the minority with the old leader, which does not know of the election. Returns the nodes

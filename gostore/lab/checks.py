@@ -27,6 +27,7 @@ from gostore.protocol.values import pack
 if TYPE_CHECKING:
     from gostore.check.result import CheckResult
     from gostore.faults.generators import FaultModel
+    from gostore.testbed.protocol_cluster import ProtocolCluster
 
 T = TypeVar("T")
 
@@ -105,7 +106,7 @@ def _time_s(fact: Any) -> float:
     return float(fact.time_s)
 
 
-def asked(cluster: Any, node: str | None, kind: str, *args: Any) -> Operation:
+def asked(cluster: ProtocolCluster, node: str | None, kind: str, *args: object) -> Operation:
     """Return the latest client request of this ``kind`` in the cluster's history, sent to ``node`` (any node if None).
 
     If ``args`` are given, the request must have these arguments. Right after awaiting a request, you can use
@@ -119,14 +120,14 @@ def asked(cluster: Any, node: str | None, kind: str, *args: Any) -> Operation:
     raise LookupError(f"the history has no matching {kind!r} request to {node or 'any node'}")
 
 
-def request_events(cluster: Any, *operations: Operation) -> list[Event]:
+def request_events(cluster: ProtocolCluster, *operations: Operation) -> list[Event]:
     """Return the events at which nodes received these requests. Given such an event, a diagram shows its effects."""
     numbers = [operation.id for operation in operations]
     events: list[Event] = cluster.events.of_kind("request", where=lambda event: event.data["operation"] in numbers)
     return events
 
 
-def last_message(cluster: Any, node: str, value: Any) -> list[Event]:
+def last_message(cluster: ProtocolCluster, node: str, value: object) -> list[Event]:
     """Return a list of the latest receive event at ``node`` whose message contains ``value``, or an empty list."""
     packed = pack(value)
     sent = {event.id for event in cluster.events.of_kind("send") if packed in event.data.get("content", b"")}
@@ -134,7 +135,7 @@ def last_message(cluster: Any, node: str, value: Any) -> list[Event]:
     return received[-1:]
 
 
-def last_fault(cluster: Any, word: str, node: str | None = None) -> Event:
+def last_fault(cluster: ProtocolCluster, word: str, node: str | None = None) -> Event:
     """Return the latest fault event of kind ``word``, such as ``"partition"``, at ``node`` (any node if None).
 
     Raises ``IndexError`` if there is none.

@@ -5,10 +5,10 @@ from __future__ import annotations
 import contextlib
 import json
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
 from random import Random
-from typing import Any, Final, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.check.history import Outcome
 from gostore.check.specification import Specification
@@ -28,6 +28,10 @@ from gostore.protocol.topology import NetworkxGraph, Topology, topology_in
 from gostore.system.browser import IN_TAB
 from gostore.system.cpu_affinity import pin_to_one_cpu
 from gostore.usercode.runtime.error_reports import line_below
+
+if TYPE_CHECKING:
+    from gostore.public_types import Forwarded, SearchStart, UserValue
+    from gostore.sim.protocol_cluster import SimProtocolCluster
 
 CALLBACKS_MAX: Final = 100_000
 """The limit on callbacks in one run, which stops message floods. The largest lab's solution needs a fraction of it."""
@@ -200,11 +204,11 @@ class ClassSubject(Subject):
     def __call__(self, *args: Any, **options: Any) -> RemoteObject:
         return self.student().new(*args, **options)
 
-    def in_process_with_other_hashes(self, *args: Any, **options: Any) -> RemoteObject:
+    def in_process_with_other_hashes(self, *args: object, **options: object) -> RemoteObject:
         """Instantiate the student's class in a second process with other string hashes, as if on another machine."""
         return self.student(1).new(*args, **options)
 
-    def in_second_process(self, *args: Any, **options: Any) -> RemoteObject:
+    def in_second_process(self, *args: object, **options: object) -> RemoteObject:
         """Instantiate the student's class in a second process with the same string hashes.
 
         This serves checks that are not about hashes.
@@ -285,9 +289,9 @@ class ProtocolSubject(Subject):
         self._runs: dict[tuple[Any, ...], _SharedRun] = {}
 
     def simulate(
-        self, nodes: int | Sequence[str] | Mapping[str, Any] | NetworkxGraph, draws: Draws | int, *,
-        clocks_differ: bool = False, graph: Topology | NetworkxGraph | None = None, **options: Any,
-    ) -> Any:  # fmt: skip
+        self, nodes: int | Sequence[str] | Mapping[str, object] | NetworkxGraph, draws: Draws | int, *,
+        clocks_differ: bool = False, graph: Topology | NetworkxGraph | None = None, **options: Forwarded,
+    ) -> SimProtocolCluster:  # fmt: skip
         """Create a simulated cluster that runs the student's class, like :func:`gostore.simulate`.
 
         ``nodes`` is their number, their names, a graph, or a mapping of roles with None for the student's class.
@@ -317,7 +321,7 @@ class ProtocolSubject(Subject):
             cluster.disable_recording()
         cluster.step_within(partial(_pin_to_one_cpu, self._students))
         self.clusters.append(cluster)
-        return cluster
+        return cast("SimProtocolCluster", cluster)
 
     def program(self) -> Any:
         """Return the student's protocol class in the form that simulated nodes can run."""
@@ -330,8 +334,8 @@ class ProtocolSubject(Subject):
     @renamed_keywords(worlds_max="max_states")
     def explore(
         self, spec: Specification | int | NetworkxGraph = 3, /, *, max_states: int, answers: bool = True,
-        start: Any = None,
-        mode: str = "exhaustive", seed: int | str | None = None, **fields: Any,
+        start: SearchStart | None = None,
+        mode: str = "exhaustive", seed: int | str | None = None, **fields: object,
     ) -> None:  # fmt: skip
         """Model-check the student's class like :func:`gostore.explore`, visiting at most ``max_states`` global states.
 
@@ -352,10 +356,10 @@ class ProtocolSubject(Subject):
             spec, max_states = self.widen(spec, max_states)
         model_check(self, spec, start, max_states, answers, **options)
 
-    def simulate_scenario(self, spec: Specification, seed: int) -> Any:
+    def simulate_scenario(self, spec: Specification, seed: int) -> SimProtocolCluster:
         """Simulate the student's class with a specification's nodes, other classes and channels; return the cluster."""
         cluster = self.simulate(
-            spec.protocol if spec.roles else spec.nodes,
+            roles_in(spec.protocol) or spec.nodes,
             seed,
             graph=topology_in(spec.names),
             channels=spec.channels,
@@ -374,7 +378,7 @@ class ProtocolSubject(Subject):
         count = self.student(self.hash_seed).ask("held", node)
         return count if isinstance(count, int) else 0
 
-    def run(self, scenario: Callable[[ProtocolSubject, Draws], Any], draws: Draws) -> Any:
+    def run(self, scenario: Callable[[ProtocolSubject, Draws], object], draws: Draws) -> UserValue:
         """Return ``scenario(subject, draws)``, cached so that checks with the same scenario and seed share one run."""
         self.scenario = scenario
         key = (scenario.__name__, draws.number, self.hashed, self.hash_seed)
@@ -460,8 +464,8 @@ class ProtocolSubject(Subject):
 
     def run_simulated_and_real(
         self,
-        nodes: int | Mapping[str, Any] | NetworkxGraph,
-        script: Callable[[Any], Any],
+        nodes: int | Mapping[str, object] | NetworkxGraph,
+        script: Callable[[UserValue], Coroutine[object, None, object]],
         *,
         channels: str | None = None,
     ) -> None:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
+
+if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, SpaceTime
 
 NOT_RUN: Final = "No check has run yet. Fix this first."
 """The hint that every check shows when a submission cannot be graded at all."""
@@ -77,7 +80,7 @@ class GradedCheck(Verdict):
     def __str__(self) -> str:
         return "\n".join([self.summary, *self.told[1:]])
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Return the space-time diagram of the check's run.
 
         Args:
@@ -94,7 +97,7 @@ class GradedCheck(Verdict):
                 "there is no diagram, because the run was not stored with this result; "
                 f'use gs.lab(LAB).show(CLASS, "{self.name}", seed={self.seed})'
             )
-        return self.draw(**options)
+        return cast("SpaceTime", self.draw(**options))
 
     @property
     def missing(self) -> bool:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from os import PathLike
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.predicates import Invariant, Predicate
@@ -47,6 +47,17 @@ from gostore.viz.debugger.widget import DebuggerWidget
 from gostore.viz.spacetime.labels import state_after
 from gostore.viz.spacetime.model import SpaceTime
 from gostore.viz.static_image import live_image
+
+if TYPE_CHECKING:
+    from gostore.protocol import NodesArgument
+    from gostore.public_types import (
+        ClassesByNode,
+        Property,
+        ProtocolOrSpecification,
+        RecordedRun,
+        RequestsByClient,
+    )
+    from gostore.testbed.protocol_cluster import ProtocolCluster
 
 LIMIT_S: Final = 10.0
 """The time limit of the search behind the button "Find a counterexample"."""
@@ -504,13 +515,13 @@ def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
 
 
 def play(
-    protocol: Any,
-    nodes: Any = None,
+    protocol: ProtocolOrSpecification | RecordedRun,
+    nodes: NodesArgument | ProtocolOrSpecification | None = None,
     *,
-    ask: Mapping[str, Sequence[Any]] | None = None,
-    check: Any = None,
+    ask: RequestsByClient | None = None,
+    check: Property | None = None,
     consistency: str | None = None,
-    initial: Any = FROM_HISTORY,
+    initial: object = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     always: Invariant | Sequence[Invariant] | None = None,
     sometimes: Predicate | Sequence[Predicate] | None = None,
@@ -520,10 +531,10 @@ def play(
     timers: int | Mapping[str, int] | None = None,
     crashes: int | None = None,
     restarts: bool | None = None,
-    others: Mapping[str, Any] | None = None,
-    byzantine: Mapping[Any, Any] | None = None,
+    others: ClassesByNode | None = None,
+    byzantine: ClassesByNode | None = None,
     partition: Sequence[Sequence[str]] | None = None,
-    prune: Callable[[Any], object] | None = None,
+    prune: Predicate | None = None,
     channels: str | None = None,
     clock_drift: float | None = None,
     clock_resolution_s: float | None = None,
@@ -533,7 +544,7 @@ def play(
     fair_draws: bool | None = None,
     deadlock: bool | None = None,
     token: str | None = None,
-    run: Any = None,
+    run: ProtocolCluster | None = None,
     step: int | None = None,
     not_checked: str = "",
 ) -> Player:
@@ -629,7 +640,7 @@ def play(
         fair_draws=fair_draws,
     )  # fmt: skip
     if is_recording:
-        return play_recording(protocol, spec, step=step)
+        return play_recording(cast("Recording | RecordingReplay | str", protocol), spec, step=step)
     is_given = isinstance(protocol, Specification)
     if isinstance(timers, int) and isinstance(spec.timers, Mapping):
         spec = spec.replace(timers=0)  # the number replaces the budgets of the single nodes

@@ -26,7 +26,7 @@ Word = str | os.PathLike[str]
 def program(
     command: Word | Sequence[Word], *, services: Iterable[str] = (), logs: str | os.PathLike[str] | None = None
 ) -> Program:
-    """Wrap an external program as a protocol: ``gs.simulate(5, protocol=gs.program(["./node"]))``.
+    """Wrap an external program as a protocol: ``gs.simulate(gs.program(["./node"]), 5)``.
 
     Every node runs the program in a separate process, which reads and prints messages as lines of JSON; see
     ``docs/protocols/languages.md``. ``await cluster.ask("n1", "read", {"key": 1})`` sends a request and returns the

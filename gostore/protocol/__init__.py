@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from gostore.protocol.topology import NetworkxGraph
 
     NodesArgument = int | Sequence[str] | NetworkxGraph
-    ProtocolArgument = type | Role | Mapping[str, type | Role] | PolicySource | Runnable
+    # The values of a mapping of roles are classes and roles. For a variable with both, a type checker infers object.
+    ProtocolArgument = type | Role | Mapping[str, object] | PolicySource | Runnable
 
 LOSSY_FIFO: Final = "lossy-fifo"
 """Channels that may lose any message, but neither reorder nor duplicate one."""

@@ -63,6 +63,7 @@ from gostore.usercode.runtime.step_limit import CALLBACKS, StepBudget
 
 if TYPE_CHECKING:
     from gostore.protocol.layers import LayerStack
+    from gostore.public_types import Label, UserValue
     from gostore.usercode.runtime.module_isolation import IsolatedModules
 
 ACTIONS_MAX: Final = 20_000
@@ -244,7 +245,7 @@ class Me(Handle):
         graph = on_graph(self._core.given_peers)
         return self._core.name if graph is None or graph.label is None else unpack(graph.label)
 
-    def label_of(self, node: Hashable) -> Any:
+    def label_of(self, node: Hashable) -> Label:
         """Return the label of a node in the graph, such as that of a message's sender. Without a graph, it is the name.
 
         Args:
@@ -285,7 +286,7 @@ class Me(Handle):
         graph = on_graph(self._core.given_peers)
         return {} if graph is None else unpack(graph.data, self._core.classes)
 
-    def edge(self, peer: Hashable) -> dict[str, Any]:
+    def edge(self, peer: Hashable) -> dict[str, UserValue]:
         """Return a copy of the attributes of the edge to ``peer`` or, if there is none, of the edge from it.
 
         Args:
@@ -336,7 +337,7 @@ class Me(Handle):
         """Return the seconds since the cluster's start, by this node's clock. Other nodes' clocks may differ."""
         return self._core.clock()
 
-    def send(self, to: Any, message: Any) -> None:
+    def send(self, to: Label, message: UserValue) -> None:
         """Send a copy of a serializable value to the node ``to``, whose ``on_message`` receives it.
 
         With the default ``channels="lossy"``, the message may be lost, duplicated or overtaken without notice.
@@ -388,7 +389,7 @@ class Me(Handle):
         else:
             core.actions.append(action)
 
-    def call(self, to: Hashable, message: Any, timeout_s: float | None = None) -> Awaitable[Any]:
+    def call(self, to: Hashable, message: object, timeout_s: float | None = None) -> Awaitable[UserValue]:
         """Send one message to the node ``to``, and return what its ``on_call(sender, message)`` returns. Await this.
 
         Nothing is retried, and a call that the network duplicates runs twice.
@@ -417,9 +418,9 @@ class Me(Handle):
         return self._core.scheduler().call(to, message, timeout_s)
 
     def quorum(
-        self, message: Any, count: int | None = None, timeout_s: float | None = None, *,
+        self, message: object, count: int | None = None, timeout_s: float | None = None, *,
         nodes: Iterable[Hashable] | None = None,
-    ) -> Awaitable[dict[str, Any]]:  # fmt: skip
+    ) -> Awaitable[dict[str, UserValue]]:  # fmt: skip
         """Call all nodes, and return ``{node: reply}`` as soon as ``count`` of them have replied. Await this.
 
         This node is included: its own ``on_call`` runs at the ``await``, without a message.
@@ -456,7 +457,7 @@ class Me(Handle):
         """
         return self._core.scheduler().sleep(seconds)
 
-    def round(self) -> Awaitable[list[tuple[str, Any]]]:
+    def round(self) -> Awaitable[list[tuple[str, UserValue]]]:
         """Wait for the end of the synchronous round, and return its messages as (sender, message). Await this.
 
         They are in the order of the nodes. Raises ``ValueError`` unless the cluster has ``channels="synchronous"``.
@@ -527,7 +528,7 @@ class Me(Handle):
     def _timer_name(self, name: Hashable) -> Hashable:
         return name
 
-    def save(self, value: Any) -> None:
+    def save(self, value: object) -> None:
         """Persist a value across crashes, replacing the previous one.
 
         The call returns at once. Messages and replies that follow it leave the node only when the value is on disk.
@@ -566,7 +567,7 @@ class Me(Handle):
         """
         return Storage(self)
 
-    def deliver(self, value: Any) -> None:
+    def deliver(self, value: object) -> None:
         """Deliver a value to the application, as a broadcast protocol does. The checks inspect these deliveries.
 
         Args:
@@ -577,18 +578,28 @@ class Me(Handle):
 
     @overload
     def use(
-        self, cls: type[T], /, on_deliver: Callable[[Any], object] | None = None, name: Hashable = None,
-        **parameters: Any,
+        self, cls: type[T], /, on_deliver: Callable[[UserValue], object] | None = None, name: Hashable = None,
+        **parameters: object,
     ) -> T: ...  # fmt: skip
 
     @overload
     def use(
-        self, cls: Role, /, on_deliver: Callable[[Any], object] | None = None, name: Hashable = None, **parameters: Any
-    ) -> Any: ...
+        self,
+        cls: Role,
+        /,
+        on_deliver: Callable[[UserValue], object] | None = None,
+        name: Hashable = None,
+        **parameters: object,
+    ) -> UserValue: ...
 
     def use(
-        self, cls: Any, /, on_deliver: Callable[[Any], object] | None = None, name: Hashable = None, **parameters: Any
-    ) -> Any:
+        self,
+        cls: type | Role,
+        /,
+        on_deliver: Callable[[UserValue], object] | None = None,
+        name: Hashable = None,
+        **parameters: object,
+    ) -> UserValue:
         """Run another protocol class inside this one, as a layer, and return its object.
 
         The layer has its own messages, calls, timers, rounds, saved value and storage, and exchanges messages with the
@@ -647,7 +658,7 @@ class Request:
         self.answered: bool = False
         """Whether :meth:`reply` or :meth:`fail` has been called."""
 
-    def reply(self, value: Any = None) -> None:
+    def reply(self, value: object = None) -> None:
         """Send ``value`` to the client as the successful result of the request.
 
         Args:

@@ -10,11 +10,14 @@ import functools
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.protocol.peer_names import OtherNodes
+
+if TYPE_CHECKING:
+    from gostore.public_types import ProtocolArgument
 
 NODES_MAX: Final = 100_000
 
@@ -39,7 +42,7 @@ class Role:
         return f"role({', '.join([str(getattr(self.protocol, '__name__', self.protocol)), *count, *keywords])})"
 
 
-def role(protocol: Any, /, count: int | None = None, **parameters: Any) -> Role:
+def role(protocol: ProtocolArgument | None, /, count: int | None = None, **parameters: object) -> Role:
     """Describe a group of nodes that run the class ``protocol``.
 
     ``me.nodes("server")`` lists the nodes of a role. A role without a count can also stand wherever a class can, to

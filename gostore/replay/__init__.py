@@ -7,10 +7,11 @@ The tokens of counterexamples are replayed by :mod:`gostore.explore.replay`, and
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast, overload
 
 from gostore.check.initial_value import FROM_HISTORY
+from gostore.check.predicates import Invariant, Predicate
 from gostore.check.specification import Specification, specification_of
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
@@ -21,6 +22,7 @@ from gostore.recordings.recording import SUFFIX, Recording, as_recording
 if TYPE_CHECKING:
     from gostore.experiments.replay import Replay, Token
     from gostore.explore.replay.counterexample import CounterexampleReplay
+    from gostore.public_types import ClassesByNode, Property, ProtocolOrSpecification
     from gostore.replay.recording_replay import RecordingReplay
 
 __all__ = ["replay"]
@@ -30,34 +32,53 @@ __all__ = ["replay"]
 def replay(token: str | Token, protocol: None = None, *, anyway: bool = ...) -> Replay: ...
 @overload
 def replay(
-    token: str, protocol: Any, *, check: Any = ..., always: Any = ..., others: Mapping[str, Any] | None = ...,
-    byzantine: Mapping[Any, Any] | None = ...,
-    initial: Any = ..., kinds: Mapping[str, str | None] | None = ..., peek: str | None = ...,
-    sometimes: Any = ..., eventually: Any = ..., eventually_always: Any = ..., consistency: str | None = ...,
-) -> CounterexampleReplay: ...  # fmt: skip
+    token: str,
+    protocol: ProtocolOrSpecification,
+    *,
+    check: Property | None = ...,
+    always: Invariant | Sequence[Invariant] | None = ...,
+    others: ClassesByNode | None = ...,
+    byzantine: ClassesByNode | None = ...,
+    initial: object = ...,
+    kinds: Mapping[str, str | None] | None = ...,
+    peek: str | None = ...,
+    sometimes: Predicate | Sequence[Predicate] | None = ...,
+    eventually: Predicate | Sequence[Predicate] | None = ...,
+    eventually_always: Predicate | Sequence[Predicate] | None = ...,
+    consistency: str | None = ...,
+) -> CounterexampleReplay: ...
 @overload
 def replay(
-    token: Recording | os.PathLike[str], protocol: Any, *, check: Any = ..., always: Any = ...,
-    byzantine: Mapping[Any, Any] | None = ...,
-    others: Mapping[str, Any] | None = ..., initial: Any = ..., kinds: Mapping[str, str | None] | None = ...,
-    peek: str | None = ..., sometimes: Any = ..., eventually: Any = ..., eventually_always: Any = ...,
+    token: Recording | os.PathLike[str],
+    protocol: ProtocolOrSpecification,
+    *,
+    check: Property | None = ...,
+    always: Invariant | Sequence[Invariant] | None = ...,
+    others: ClassesByNode | None = ...,
+    byzantine: ClassesByNode | None = ...,
+    initial: object = ...,
+    kinds: Mapping[str, str | None] | None = ...,
+    peek: str | None = ...,
+    sometimes: Predicate | Sequence[Predicate] | None = ...,
+    eventually: Predicate | Sequence[Predicate] | None = ...,
+    eventually_always: Predicate | Sequence[Predicate] | None = ...,
     consistency: str | None = ...,
-) -> RecordingReplay: ...  # fmt: skip
+) -> RecordingReplay: ...
 def replay(
     token: str | os.PathLike[str] | Token | Recording,
-    protocol: Any = None,
+    protocol: ProtocolOrSpecification | None = None,
     *,
     anyway: bool = False,
-    check: Any = None,
-    always: Any = None,
-    others: Mapping[str, Any] | None = None,
-    byzantine: Mapping[Any, Any] | None = None,
-    initial: Any = FROM_HISTORY,
+    check: Property | None = None,
+    always: Invariant | Sequence[Invariant] | None = None,
+    others: ClassesByNode | None = None,
+    byzantine: ClassesByNode | None = None,
+    initial: object = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     peek: str | None = None,
-    sometimes: Any = None,
-    eventually: Any = None,
-    eventually_always: Any = None,
+    sometimes: Predicate | Sequence[Predicate] | None = None,
+    eventually: Predicate | Sequence[Predicate] | None = None,
+    eventually_always: Predicate | Sequence[Predicate] | None = None,
     consistency: str | None = None,
 ) -> Replay | CounterexampleReplay | RecordingReplay:
     """Replay a recorded run, or the simulated run or counterexample that a replay token describes.

@@ -9,7 +9,7 @@ import struct
 from bisect import bisect_right
 from collections.abc import Mapping
 from operator import attrgetter
-from typing import Any
+from typing import TYPE_CHECKING, Any, Unpack
 
 from gostore.check.history import Operation
 from gostore.check.inconclusive_reasons import why_nodes_failed
@@ -30,6 +30,9 @@ from gostore.replay.divergence import explain_divergence
 from gostore.replay.recorded_run import RecordedRun
 from gostore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
 from gostore.replay.turning_point import turning_point_of
+
+if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, SpaceTime
 
 
 @renamed_members(parted="diverged_at", why="divergence_cause", broken_at="violated_at")
@@ -191,7 +194,7 @@ class RecordingReplay(ReplayResult):
         """
         return turning_point_of(self, max_states, limit_s)
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw the run as a space-time diagram. For a violation, the diagram shows the events that led to it.
 
         Args:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from gostore.check.specification import Specification
     from gostore.protocol import NodesArgument, ProtocolArgument
     from gostore.protocol.roles import Role
+    from gostore.public_types import Bandwidth, ClassesByNode, Forwarded, Latency, Regions, ServiceTime
     from gostore.sim.base import SimOptions
     from gostore.sim.cluster import SimCluster
     from gostore.sim.loop import Processor
@@ -42,44 +43,48 @@ DEFAULT_NODES: Final = 5
 def simulate(
     what: int | None = ..., /, *, nodes: int | None = ..., protocol: None = ...,
     seed: int | str | None = ..., name: str = ..., timeout_s: float = ...,
-    latency: Any = ..., net: NetConfig | None = ...,
+    latency: Latency | None = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ..., service_time: None = ..., regions: Any = ..., bandwidth: Any = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: None = ...,
+    regions: Regions = ..., bandwidth: Bandwidth | None = ...,
     placement: type | None = ..., policies: Mapping[str, type] | None = ...,
-    services: Sequence[type | str] | None = ..., **settings: Any,
+    services: Sequence[type | str] | None = ..., **settings: Forwarded,
 ) -> SimCluster: ...  # fmt: skip
 @overload
 def simulate(
     what: ProtocolArgument | Specification, /, nodes: NodesArgument | None = ..., *,
-    byzantine: Mapping[Any, type | Role | str] | None = ...,
+    byzantine: ClassesByNode | None = ...,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str | None = ..., name: str = ..., timeout_s: float = ...,
-    latency: Any = ..., net: NetConfig | None = ...,
+    latency: Latency | None = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ..., regions: Any = ..., bandwidth: Any = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: ServiceTime | None = ...,
+    regions: Regions = ..., bandwidth: Bandwidth | None = ...,
     actions_per_s_max: float | None = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 @overload
 def simulate(
     what: NodesArgument | None = ..., /, *, nodes: NodesArgument | None = ...,
     protocol: ProtocolArgument | Specification,
-    byzantine: Mapping[Any, type | Role | str] | None = ...,
+    byzantine: ClassesByNode | None = ...,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str | None = ..., name: str = ..., timeout_s: float = ...,
-    latency: Any = ..., net: NetConfig | None = ...,
+    latency: Latency | None = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ..., regions: Any = ..., bandwidth: Any = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: ServiceTime | None = ...,
+    regions: Regions = ..., bandwidth: Bandwidth | None = ...,
     actions_per_s_max: float | None = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 @overload
 def simulate(
     *, nodes: Mapping[str, type | Role],
-    byzantine: Mapping[Any, type | Role | str] | None = ...,
+    byzantine: ClassesByNode | None = ...,
     others: Mapping[str, type | Role] | None = ..., channels: str | None = ...,
     seed: int | str | None = ..., name: str = ..., timeout_s: float = ...,
-    latency: Any = ..., net: NetConfig | None = ...,
+    latency: Latency | None = ..., net: NetConfig | None = ...,
     processor: Processor | None = ..., trace_sink: Callable[[str], None] | None = ..., virtual_s_max: float = ...,
-    callbacks_max: int = ..., hashed: bool = ..., service_time: Any = ..., regions: Any = ..., bandwidth: Any = ...,
+    callbacks_max: int = ..., hashed: bool = ..., service_time: ServiceTime | None = ...,
+    regions: Regions = ..., bandwidth: Bandwidth | None = ...,
     actions_per_s_max: float | None = ...,
 ) -> SimProtocolCluster: ...  # fmt: skip
 def simulate(
@@ -90,17 +95,17 @@ def simulate(
     seed: int | str | None = None,
     protocol: ProtocolArgument | Specification | None = None,
     others: Mapping[str, type | Role] | None = None,
-    byzantine: Mapping[Any, type | Role | str] | None = None,
+    byzantine: ClassesByNode | None = None,
     channels: str | None = None,
     name: str = "gostore",
     placement: type | None = None,
     policies: Mapping[str, type] | None = None,
     services: Sequence[type | str] | None = None,
     timeout_s: float = 60.0,
-    latency: Any = None,
-    regions: Any = None,
-    bandwidth: Any = None,
-    service_time: Any = None,
+    latency: Latency | None = None,
+    regions: Regions = None,
+    bandwidth: Bandwidth | None = None,
+    service_time: ServiceTime | None = None,
     actions_per_s_max: float | None = None,
     net: NetConfig | None = None,
     processor: Processor | None = None,
@@ -108,7 +113,7 @@ def simulate(
     virtual_s_max: float = 3600.0,
     callbacks_max: int = 200_000_000,
     hashed: bool = True,
-    **settings: Any,
+    **settings: Forwarded,
 ) -> SimCluster | SimProtocolCluster:
     """Simulate a cluster in this process: ``cluster = await gs.simulate(5, seed=7)``.
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol, cast
 
 from gostore.client.nodes import ProcessState
+from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults import Nemesis, Step, draw
@@ -141,18 +142,19 @@ class SimulatedCluster(Cluster):
 
     # process faults
 
+    @renamed_keywords(profile="faults")
     async def random_faults(
-        self, seconds: float, profile: FaultKinds | None = None, *, max_down: int | None = None, clients: bool = False
+        self, seconds: float, faults: FaultKinds | None = None, *, max_down: int | None = None, clients: bool = False
     ) -> list[Step]:
         """Inject random faults for ``seconds``, then heal them all and restart the nodes. Return their schedule.
 
         The cluster's seed decides the faults. Run this method beside your clients with ``asyncio.gather``. If a
-        protocol class declares its fault model with ``gs.assumes``, that gives the defaults of ``profile`` and
+        protocol class declares its fault model with ``gs.assumes``, that gives the defaults of ``faults`` and
         ``max_down``. A :class:`NoFaultWarning` says if no fault can have an effect.
 
         Args:
             seconds: The virtual time during which faults occur.
-            profile: The kinds of faults, as for ``gostore sim --faults``, such as ``"crash"``, ``"network"`` or the
+            faults: A profile, as for ``gostore sim --faults``, such as ``"crash"``, ``"network"`` or the
                 default ``"swarm"`` (both, and pauses, slow disks and skewed clocks). It may be a list of kinds, such as
                 ``["kill", "loss"]``; after a ``crash_stop``, no restart follows.
             max_down: The most nodes that are down at a time; by default a minority, or a lone host.
@@ -167,16 +169,16 @@ class SimulatedCluster(Cluster):
         if clients and not self._client_machines:
             raise NotSupported("clients=True needs gs.simulate_hosts; the requests of this cluster bypass its network")
         rng, machines = self.sim.rng(f"faults from {self.sim.now}"), self._client_machines if clients else ()
-        profile, max_down, broken = self._plan_faults(profile, max_down)
-        schedule = self._draw_faults(rng, seconds, profile, max_down, machines)
-        warn_of_broken(broken, stacklevel=2)
-        if kinds_of(profile) and not self._has_effect(schedule, machines):
+        faults, max_down, broken = self._plan_faults(faults, max_down)
+        schedule = self._draw_faults(rng, seconds, faults, max_down, machines)
+        warn_of_broken(broken, stacklevel=3)  # the level above this one is the wrapper of renamed_keywords
+        if kinds_of(faults) and not self._has_effect(schedule, machines):
             warnings.warn(
-                f"random_faults({seconds:g}, {profile!r}) injects no fault with seed {self.seed!r}: the first comes "
+                f"random_faults({seconds:g}, {faults!r}) injects no fault with seed {self.seed!r}: the first comes "
                 f"after up to {GAP_S[1]:g} s, and a lone node needs max_down=1 for crashes and clients=True for "
                 "network faults",
                 NoFaultWarning,
-                stacklevel=2,
+                stacklevel=3,
             )
         await Nemesis(cast(Any, self), schedule).run(seconds)
         return schedule

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import zip_longest
-from typing import Any, Final, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Unpack
 
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest
@@ -15,6 +15,9 @@ from gostore.protocol.value_walk import DEPTH_MAX, is_deeper, is_plain_value
 from gostore.protocol.values import short
 from gostore.sim import determinism_guard
 from gostore.sim.trace import Trace, describe_callback, trace_factory
+
+if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, UserValue
 
 ENTRIES_MAX: Final = 1_000_000
 """The most trace entries that are compared. Each takes about 200 bytes."""
@@ -99,7 +102,7 @@ class DeterminismResult(Verdict):
         scope = f"(seed {self.checked.bounds['seed']!r}, {self.checked.seen['entries']:,} trace entries)"
         return verdict_line(self.outcome, "determinism", self.violation or self.reason or scope)
 
-    def space_time(self, **options: Any) -> NoReturn:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> NoReturn:
         """Raise :class:`BadRequest`, because this check keeps no cluster.
 
         Args:
@@ -113,7 +116,7 @@ class DeterminismResult(Verdict):
         return "\n".join([self.summary, *self.violation.splitlines()[1:]])
 
 
-def check_determinism(run: Callable[[Any], object], seed: int | str | None = None) -> DeterminismResult:
+def check_determinism(run: Callable[[UserValue], object], seed: int | str | None = None) -> DeterminismResult:
     """Call ``run(seed)`` twice, and compare every callback, packet and fault of the simulations that it creates.
 
     Both calls happen in this process, so a dependence on ``PYTHONHASHSEED`` goes unnoticed.

@@ -25,7 +25,7 @@ from functools import partial
 from itertools import islice
 from numbers import Real
 from random import Random
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.predicates import Invariant, subject_of
 from gostore.check.shrinking import minimal_subset
@@ -49,6 +49,10 @@ from gostore.sim.host_program import Host
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.watched_run import refuse_unchecked_fields
 from gostore.system.browser_stubs import refuse_without
+
+if TYPE_CHECKING:
+    from gostore.protocol import NodesArgument
+    from gostore.public_types import Property, ProtocolOrSpecification
 
 SEEDS_MAX: Final = 1_000_000
 
@@ -260,16 +264,16 @@ def _seed_list(seeds: Any) -> list[int | str]:
 
 
 def search_faults(
-    system: Any,
+    system: ProtocolOrSpecification | NodesArgument,
     workload: Workload | None = None,
-    check: Any = None,
+    check: Property | Specification | None = None,
     *,
     always: Invariant | Sequence[Invariant] | None = None,
     seeds: int | Iterable[int | str] = 50,
     faults: FaultKinds | None = None,
     max_down: int | None = None,
     schedule: Schedule | None = None,
-    **options: Any,
+    **options: object,
 ) -> FaultSearchResult:
     """Run a workload under random faults for many seeds, and shrink the faults of the first failure.
 
@@ -285,12 +289,13 @@ def search_faults(
             an ``async`` function of the cluster that asserts, or returns a result. By default, a history that the
             clients of hosts have recorded is checked against its model. It may also be a specification.
         always: An invariant, or a list of them, which is evaluated on the running nodes after every callback.
-        seeds: The number of seeds, or a list of them.
+        seeds: The number of seeds, counting from 0, or a list of them. Within a row of a sweep, the count begins at the
+            row's seed times this number, so that no two rows share a seed.
         faults: A profile, or a list of kinds such as ``["kill", "loss"]``, as in ``cluster.random_faults``. The clients
             of hosts are cut off too. The default is the fault model that the class declares, or else ``"swarm"``.
         max_down: The most nodes that are down at a time; by default, what the class tolerates, or a minority.
         schedule: The only faults that each seed runs, which replays a result.
-        options: Further arguments for the simulation, such as ``nodes``.
+        **options: Further arguments for the simulation, such as ``nodes``.
 
     Returns:
         The result. It is inconclusive if the test raises another exception under faults, if no run with a fault could

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Unpack
 
 from gostore.core.plural import plural
 from gostore.core.verdict import (
@@ -21,6 +21,9 @@ from gostore.core.verdict import (
 )
 from gostore.faults.nemesis import Step
 from gostore.protocol.assumptions import OVERRIDDEN, describe_broken
+
+if TYPE_CHECKING:
+    from gostore.public_types import Diagram, DiagramOptions
 
 _AFTER_EVENT_S: Final = 1e-6
 
@@ -139,7 +142,7 @@ class FaultSearchResult(Verdict):
             remedy = "Remove the cause that the first line names, or raise seeds=."
         return displayed_verdict([self._verdict_line()], assumptions, [remedy])
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> Diagram:
         """Draw the run. For a violation, the diagram marks the conflicting operations and the writes that were lost.
 
         Args:

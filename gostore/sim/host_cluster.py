@@ -33,6 +33,7 @@ from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 from gostore.usercode.runtime.error_reports import ERROR_CHARACTERS, describe_user_error, leave_to_debugger
 
 if TYPE_CHECKING:
+    from gostore.public_types import Bandwidth, Latency, Regions
     from gostore.sim.hosts.world import HostNode, HostWorld
 
 HOSTS_MAX: Final = 2_000
@@ -52,9 +53,10 @@ _is_scheduled: Final = ContextVar("is_scheduled", default=False)
 
 def simulate_hosts(
     hosts: Mapping[str, Program | Host], *, seed: int | str | None = None, model: str = "register",
-    private_modules: Iterable[str] = (), name: str = "gostore", latency: Any = None, net: NetConfig | None = None,
+    private_modules: Iterable[str] = (), name: str = "gostore", latency: Latency | None = None,
+    net: NetConfig | None = None,
     processor: Processor | None = None, virtual_s_max: float = VIRTUAL_S_MAX, callbacks_max: int = CALLBACKS_MAX,
-    regions: Any = None, bandwidth: Any = None,
+    regions: Regions = None, bandwidth: Bandwidth | None = None,
 ) -> SimHostCluster:  # fmt: skip
     """Simulate ordinary asyncio programs, each on its own host.
 

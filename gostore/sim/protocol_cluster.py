@@ -15,7 +15,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
 from gostore.check.predicates import Invariant, Invariants, SkippedState, functions_in, normalize_functions
@@ -87,6 +87,9 @@ from gostore.usercode.runtime.error_reports import leave_to_debugger
 from gostore.usercode.runtime.module_isolation import on_shared
 from gostore.usercode.runtime.output_capture import ROUTING
 from gostore.usercode.runtime.resource_limits import ResourceLimits
+
+if TYPE_CHECKING:
+    from gostore.public_types import Label, UserValue
 
 NODES_MAX: Final = 100_000
 OUTSIDE_CLIENT: Final = "the caller"
@@ -692,7 +695,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """Return the snapshot without running a task on the simulated client, which would take virtual time."""
         return _run_by_hand(self._look()) if self._running else self.snapshot_sync()
 
-    def instances(self) -> dict[str, Any]:
+    def instances(self) -> dict[Label, UserValue]:
         """Return the instances of the user's protocol class, by node name. Read them, but do not modify them.
 
         The result covers the running nodes, and the nodes that crashed with an exception in the class.
@@ -701,7 +704,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         found = failed | self._instances.by_name()
         return self._with_labels({name: found[name] for name in self._places if name in found})
 
-    def running_instances(self) -> dict[str, Any]:
+    def running_instances(self) -> dict[Label, UserValue]:
         """Return the running nodes' instances of the user's protocol class, by name.
 
         Invariants are checked on these.

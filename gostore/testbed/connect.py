@@ -9,18 +9,22 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Unpack
 
 from gostore.client.cluster_location import Target, parse_seeds, read_connection
 from gostore.client.store_client import StoreClient
 from gostore.core.errors import ConfigError
 from gostore.core.sync_wrappers import sync_twin
-from gostore.core.view_arguments import UPDATE_S, Encoding, Show
+from gostore.core.view_arguments import UPDATE_S, Encoding, Layout, Show
 
 if TYPE_CHECKING:
+    import networkx as nx
+    from matplotlib.axes import Axes
+
     from gostore.client.nodes import Nodes
     from gostore.core.events import Event
     from gostore.protocol.layer_views import Hide
+    from gostore.public_types import ClusterView, DiagramOptions, Forwarded, PlotOptions, Report, SpaceTime, UserValue
     from gostore.testbed.attached import AttachedCluster, AttachedFaults
     from gostore.trace import Journal
 
@@ -87,7 +91,7 @@ class Client(StoreClient):
         """The injector of network faults between the nodes. Its faults are removed when this client is closed."""
         return self.cluster.faults
 
-    async def snapshot(self) -> dict[str, Any]:
+    async def snapshot(self) -> Report:
         """Return the cluster's current status as JSON-serializable values. :mod:`gostore.viz.cluster.networkx_graph`
         has the schema.
         """
@@ -95,7 +99,7 @@ class Client(StoreClient):
 
     snapshot_sync = sync_twin(snapshot)
 
-    async def call(self, /, node: str, service: str, function: str, *args: Any, **options: Any) -> Any:
+    async def call(self, /, node: str, service: str, function: str, *args: object, **options: Forwarded) -> UserValue:
         """Call a remote function of a service on one node, like ``cluster.call``.
 
         Args:
@@ -109,7 +113,9 @@ class Client(StoreClient):
 
     call_sync = sync_twin(call)
 
-    async def call_owner(self, /, key: str, service: str, function: str, *args: Any, **options: Any) -> Any:
+    async def call_owner(
+        self, /, key: str, service: str, function: str, *args: object, **options: Forwarded
+    ) -> UserValue:
         """Call a remote function of a service on the owner of ``key``, like ``cluster.call_owner``.
 
         Args:
@@ -131,12 +137,12 @@ class Client(StoreClient):
         edges: Encoding = None,
         log: Encoding = None,
         chart: Encoding = None,
-        layout: Any = None,
+        layout: Layout = None,
         show: Show = None,
         hide: Hide = None,
         dock: bool = False,
         update_s: float = UPDATE_S,
-    ) -> Any:
+    ) -> ClusterView:
         """Return a notebook widget that draws the cluster and keeps the drawing up to date, like ``cluster.view``.
 
         Args:
@@ -168,7 +174,7 @@ class Client(StoreClient):
             dock=dock, update_s=update_s,
         )  # fmt: skip
 
-    def graph(self, *, plain: bool = False) -> Any:
+    def graph(self, *, plain: bool = False) -> nx.DiGraph:
         """Return the cluster as a networkx graph.
 
         Args:
@@ -177,7 +183,7 @@ class Client(StoreClient):
         """
         return self.cluster.graph(plain=plain)
 
-    def plot(self, **options: Any) -> Any:
+    def plot(self, **options: Unpack[PlotOptions]) -> Axes:
         """Draw the cluster's current token ring and its nodes, and return the matplotlib axes.
 
         Args:
@@ -185,7 +191,7 @@ class Client(StoreClient):
         """
         return self.cluster.plot(**options)
 
-    def space_time(self, event: Event | None = None, **options: Any) -> Any:
+    def space_time(self, event: Event | None = None, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw a space-time diagram (Lamport diagram) of messages and events.
 
         Args:

@@ -7,7 +7,7 @@ import warnings
 from abc import abstractmethod
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout
 from gostore.core.sync_wrappers import sync_twin
@@ -24,6 +24,9 @@ from gostore.protocol.state_graph import EdgeSelector, plain_graph, pointer_grap
 from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import Cluster, check_number
+
+if TYPE_CHECKING:
+    import networkx as nx
 
 SETTLED_TIMEOUT_S: Final = 60.0
 
@@ -214,7 +217,7 @@ class GraphCluster(Cluster):
 
     restore_link_sync = sync_twin(restore_link)
 
-    async def add_link(self, source: Hashable, target: Hashable, /, **attributes: Any) -> None:
+    async def add_link(self, source: Hashable, target: Hashable, /, **attributes: object) -> None:
         """Add a link with these edge attributes, or update those of an existing one, as networkx's ``add_edge`` does.
 
         The ends of a new link run ``on_link(peer, True)``.
@@ -397,7 +400,7 @@ class GraphCluster(Cluster):
 
     # results
 
-    def graph(self, *, edges: EdgeSelector | None = None, plain: bool = False, hide: Hide = None) -> Any:
+    def graph(self, *, edges: EdgeSelector | None = None, plain: bool = False, hide: Hide = None) -> nx.Graph:
         """Return the cluster as a networkx graph.
 
         On a graph, the result has your labels and the working links. A node has its original attributes, ``name``,

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable,
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.check.broadcasts import Restart, Submission
 from gostore.check.history import History, Outcome
@@ -60,6 +60,19 @@ from gostore.usercode.runtime.error_reports import line_below
 
 if TYPE_CHECKING:
     import pandas as pd
+
+    from gostore.check.specification import Specification
+    from gostore.public_types import (
+        Duration,
+        Label,
+        NodeSelection,
+        Player,
+        Property,
+        Report,
+        Situations,
+        TurningPoint,
+        UserValue,
+    )
 
 ASK_TIMEOUT_S: Final = 10.0
 
@@ -211,12 +224,12 @@ class ProtocolCluster(GraphCluster):
         self,
         node: Hashable,
         kind: str,
-        *args: Any,
+        *args: object,
         timeout_s: float = ASK_TIMEOUT_S,
         client: str | None = None,
         region: str | None = None,
         retry: bool | float = False,
-    ) -> Any:
+    ) -> UserValue:
         """Send a request to a node's ``on_request`` and return its reply. Both are recorded in :attr:`history`.
 
         Example::
@@ -304,14 +317,14 @@ class ProtocolCluster(GraphCluster):
 
     async def load(
         self,
-        to: Any,
-        request: Any,
+        to: NodeSelection,
+        request: str | Sequence[object] | Callable[..., object],
         *,
         rate: float | None = None,
         clients: int | None = None,
         seconds: float | None = None,
         count: int | None = None,
-        think_s: Any = None,
+        think_s: Duration | None = None,
         region: str | Sequence[str] | None = None,
         keys: int = 1000,
         skew: float = 0.0,
@@ -428,7 +441,7 @@ class ProtocolCluster(GraphCluster):
         kept = self._delivered.copy()
         return Deliveries(kept, self._delivered_total - len(kept), self)
 
-    def delivered(self, node: Hashable) -> list[Any]:
+    def delivered(self, node: Hashable) -> list[UserValue]:
         """Return the values that the user's protocol on ``node`` has delivered to the application, in order.
 
         Args:
@@ -460,7 +473,7 @@ class ProtocolCluster(GraphCluster):
             submissions.insert(next(later, len(submissions)), late)
         return submissions, list(self._restarts)
 
-    async def totals(self, *, hide: Hide = None) -> dict[str, Any]:
+    async def totals(self, *, hide: Hide = None) -> Report:
         """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`.
 
         ``bytes_max`` is the size of the largest message. With synchronous channels, ``rounds`` is the number of rounds
@@ -519,7 +532,7 @@ class ProtocolCluster(GraphCluster):
     def original_programs(self) -> dict[str, Runnable]:
         """Return the user's protocol code of every node that has run, including the removed ones."""
 
-    def turning_point(self, check: Any = None) -> Any:
+    def turning_point(self, check: Property | Specification | None = None) -> TurningPoint:
         """Find the step of this run after which a violation became unavoidable, by replaying its recording.
 
         Args:
@@ -529,9 +542,9 @@ class ProtocolCluster(GraphCluster):
             BadRequest: There is no violation, or the model checker cannot start from the states of this run.
         """
         replay = load_view("repeat_run", "turning_point")(self.recording_sync(), self.original_programs(), check)
-        return replay.turning_point()
+        return cast("TurningPoint", replay.turning_point())
 
-    def take_over(self, step: int, check: Any = None) -> Any:
+    def take_over(self, step: int, check: Property | Specification | None = None) -> Player:
         """Return a game (``gs.play``) that continues this run from one of its steps.
 
         Args:
@@ -541,17 +554,18 @@ class ProtocolCluster(GraphCluster):
         Raises:
             BadRequest: The run cannot be branched there.
         """
-        return load_view("take_over", "take_over")(self.recording_sync(), self.original_programs(), check, step)
+        open_game = load_view("take_over", "take_over")
+        return cast("Player", open_game(self.recording_sync(), self.original_programs(), check, step))
 
-    def coverage(self, check: Any = None) -> Any:
+    def coverage(self, check: Property | Specification | None = None) -> Situations:
         """Report which common triggers of bugs, such as a power cut, occurred in this run and which never did.
 
         Args:
             check: The property that the protocol must satisfy, as for ``gs.check``.
         """
-        return load_view("situations_of", "coverage")(self, check)
+        return cast("Situations", load_view("situations_of", "coverage")(self, check))
 
-    def instances(self) -> dict[str, Any]:
+    def instances(self) -> dict[Label, UserValue]:
         """Return the user's protocol objects, by node. Only a simulation supports this."""
         raise NotSupported(
             "cannot read protocol objects in the nodes' processes: use attributes(), or gs.simulate(...)"

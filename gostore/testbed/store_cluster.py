@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Unpack
 
 from gostore.check.history import History, Operation
 from gostore.client.connection import BUILT_IN_SERVICES, TIMEOUT_S
@@ -40,6 +40,7 @@ from gostore.usercode.capture.from_object import policy_source
 from gostore.usercode.runtime.error_reports import note_failure
 
 if TYPE_CHECKING:
+    from gostore.public_types import Diagram, DiagramOptions, Forwarded, Report, UserValue
     from gostore.testbed.service_client import ServiceClient
 
 SETTLED_TIMEOUT_S: Final = 120.0
@@ -234,12 +235,12 @@ class Testbed(Cluster):
         node: str,
         service: str,
         function: str,
-        *args: Any,
-        data: Any = b"",
+        *args: object,
+        data: UserValue = b"",
         timeout_s: float | None = None,
         client: str | None = None,
-        **keywords: Any,
-    ) -> Any:
+        **keywords: object,
+    ) -> UserValue:
         """Call a remote function of one node and return its value. Calls of your services enter :attr:`history`.
 
         The call raises whatever the function raises.
@@ -269,8 +270,15 @@ class Testbed(Cluster):
 
     @forwards_keywords
     async def call_owner(
-        self, /, key: str, service: str, function: str, *args: Any, timeout_s: float | None = None, **keywords: Any
-    ) -> Any:
+        self,
+        /,
+        key: str,
+        service: str,
+        function: str,
+        *args: object,
+        timeout_s: float | None = None,
+        **keywords: Forwarded,
+    ) -> UserValue:
         """Call a remote function like :meth:`call`, on the node that owns ``key`` on the consistent-hashing ring.
 
         If that node is down or refuses the call, the next owner is called. If it fails during the call, the error is
@@ -303,7 +311,13 @@ class Testbed(Cluster):
         self._service_client.history.run = self
         return self._service_client.history
 
-    def explain(self, sentence: str, time_s: float | None = None, about: Iterable[Any] = (), **options: Any) -> Any:
+    def explain(
+        self,
+        sentence: str,
+        time_s: float | None = None,
+        about: Iterable[object] = (),
+        **options: Unpack[DiagramOptions],
+    ) -> Diagram:
         """Draw a failure. Conflicting calls of services get one row per client; anything else a space-time diagram.
 
         Args:
@@ -321,7 +335,7 @@ class Testbed(Cluster):
             return load_view("HistoryDiagram", "explain")(sentence, facts, ())
         return super().explain(sentence, time_s, facts, **options)
 
-    def instances(self, service: str | None = None) -> dict[str, Any]:
+    def instances(self, service: str | None = None) -> dict[str, UserValue]:
         """Return the objects of a service on the running nodes, by node. Only a simulation supports this.
 
         Args:
@@ -336,7 +350,7 @@ class Testbed(Cluster):
             raise BadRequest(f"name one of this cluster's services; it has {', '.join(self.services) or 'none'}")
         return service
 
-    async def service_objects(self, service: str | None = None) -> dict[str, Any]:
+    async def service_objects(self, service: str | None = None) -> dict[str, UserValue]:
         """Return a copy of a service's object from each node that answers.
 
         Args:
@@ -394,7 +408,7 @@ class Testbed(Cluster):
 
     install_sync = sync_twin(install)
 
-    async def locate(self, key: str | bytes) -> dict[str, Any]:
+    async def locate(self, key: str | bytes) -> Report:
         """Return a key's position (token) on the consistent-hashing ring, and the nodes that own it.
 
         Args:
@@ -408,7 +422,7 @@ class Testbed(Cluster):
 
     locate_sync = sync_twin(locate)
 
-    async def locate_file(self, path: str) -> dict[str, Any]:
+    async def locate_file(self, path: str) -> Report:
         """Return which nodes should store a file's directory entry and chunks, and which hold the chunks now.
 
         Args:
@@ -446,7 +460,7 @@ class Testbed(Cluster):
     async def follow_write(
         self,
         target: str,
-        value: Any = NO_VALUE,
+        value: object = NO_VALUE,
         *,
         container: str | None = None,
         via: str | None = None,

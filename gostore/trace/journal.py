@@ -13,10 +13,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, deque
-from collections.abc import Callable, Container, Coroutine, Iterable, Iterator
+from collections.abc import Callable, Container, Coroutine, Hashable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event
@@ -28,6 +28,11 @@ from gostore.trace import journal_file, tables
 from gostore.trace.causality import Causality
 from gostore.trace.event_buffer import EventBuffer, Message, event_of
 from gostore.trace.idle_traffic import IdleTrafficFilter
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from gostore.public_types import RunPlayer
 
 EVENTS_KEPT_MAX: Final = 200_000
 """Maximum number of events in a journal; beyond it the oldest are dropped. A higher limit keeps a longer history and
@@ -289,7 +294,7 @@ class Journal(SyncTwins):
         matching = [e for e in self if wanted is not None and e.kind in wanted and node in (None, e.node)]
         return sorted((e for e in matching if where is None or where(e)), key=lambda e: (e.stamp, e.node, e.seq))
 
-    def names_of(self, nodes: Iterable[Any] | None) -> list[str] | None:
+    def names_of(self, nodes: Iterable[Hashable] | None) -> list[str] | None:
         """Return the names of nodes that are given by name or label.
 
         Args:
@@ -366,7 +371,7 @@ class Journal(SyncTwins):
         since_s: float | None = None,
         until_s: float | None = None,
         plain: bool = False,
-    ) -> Any:
+    ) -> pd.DataFrame:
         """Return the events that :meth:`select` would return as a ``pandas.DataFrame``, one event per row.
 
         Args:
@@ -427,7 +432,7 @@ class Journal(SyncTwins):
         journal.origin_s = origin_s if isinstance(origin_s := header.get("origin_s"), float) else 0.0
         return journal
 
-    def play(self, *, title: str = "", by_time: bool = False) -> Any:
+    def play(self, *, title: str = "", by_time: bool = False) -> RunPlayer:
         """Play the run back in a notebook: a user's protocol in the debugger, other runs with a time slider.
 
         Args:

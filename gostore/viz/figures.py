@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 LOG_COLUMNS: Final = 8
 
 
-def plot(what: Mapping[str, Any] | nx.Graph, ax: Axes | None = None, *, layout: str = "auto") -> Axes:
+def plot(what: Mapping[str, object] | nx.Graph, ax: Axes | None = None, *, layout: str = "auto") -> Axes:
     """Draw a cluster snapshot or any networkx graph, and return the matplotlib axes.
 
     A snapshot, or a graph made from one, is drawn as the token ring with its nodes. Other graphs are drawn as

@@ -13,7 +13,7 @@ import asyncio
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from html import escape
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import traitlets
 
@@ -21,6 +21,9 @@ from gostore.core.errors import BadRequest
 from gostore.viz.assets import HOME, build_widget_module
 from gostore.viz.static_image import live
 from gostore.viz.widget_base import FallbackWidget
+
+if TYPE_CHECKING:
+    from gostore.public_types import UserValue
 
 CHOICES_MAX: Final = 12
 
@@ -118,9 +121,9 @@ class Prediction(FallbackWidget):
 def predict(
     question: str,
     choices: Sequence[str],
-    run: Callable[[], Any] | None = None,
+    run: Callable[[], object] | None = None,
     *,
-    answer: str | Callable[[Any], str] | None = None,
+    answer: str | Callable[[UserValue], str] | None = None,
 ) -> Prediction:
     """Ask a question, then run an experiment and show its result next to the chosen answer.
 

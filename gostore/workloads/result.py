@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
 from gostore.check.history import History
 from gostore.check.result import MultilineText
@@ -12,6 +12,9 @@ from gostore.compat.renames import renamed_members
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict, verdict_line
 from gostore.programs.messages import SERVICES
 from gostore.programs.process import SILENCE_MS
+
+if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, SpaceTime
 
 SHOWN_MAX: Final = 10
 """The maximum number of problems that a printed result lists."""
@@ -89,7 +92,7 @@ class Result(Verdict):
 
     __repr__ = __str__
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Return the space-time diagram of the run, up to the first violation if there was one.
 
         Args:
@@ -101,7 +104,7 @@ class Result(Verdict):
         options.setdefault("nodes", [*self.cluster.nodes, *self._services()])
         if self.time_s is not None:
             options.setdefault("until_s", self.time_s)
-        return self.cluster.space_time(**options)
+        return cast("SpaceTime", self.cluster.space_time(**options))
 
     def _services(self) -> list[str]:
         """Return the names of the built-in Maelstrom services, such as ``lin-kv``, that the nodes have used."""

@@ -10,11 +10,12 @@ import asyncio
 import math
 import random
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import History, Operation, Outcome
+from gostore.compat.renames import renamed_keywords
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
 from gostore.core.user_arguments import from_numpy_scalar
@@ -41,6 +42,11 @@ from gostore.workloads.requests import Request
 from gostore.workloads.result import VERDICTS, Result
 from gostore.workloads.topology import TOPOLOGIES
 from gostore.workloads.workload import Exchange, Judgement, Workload
+
+if TYPE_CHECKING:
+    import os
+
+    from gostore.programs.program import Word
 
 TIMEOUT_S: Final = 5.0
 SETUP_TIMEOUT_S: Final = 10.0
@@ -84,9 +90,10 @@ class WorkloadPlan:
     options: dict[str, Any] = field(default_factory=dict)
 
 
+@renamed_keywords(consistency_model="consistency")
 def workload(
     name: str,
-    command: Any,
+    command: Word | Sequence[Word] | Program,
     *,
     nodes: int = 5,
     seconds: float = 20.0,
@@ -98,13 +105,13 @@ def workload(
     interval_s: float = 10.0,
     seed: int | str | None = None,
     topology: str = "grid",
-    consistency_model: str = "strict-serializable",
+    consistency: str = "strict-serializable",
     key_count: int = 10,
     max_txn_length: int = 4,
     max_writes_per_key: int = 16,
     availability: float | None = None,
     twice: bool = False,
-    logs: Any = None,
+    logs: str | os.PathLike[str] | None = None,
 ) -> Result:
     """Run a workload against programs in a simulated cluster, and check the history that their clients observed.
 
@@ -120,13 +127,13 @@ def workload(
         concurrency: The number of clients. By default it grows with the number of nodes.
         latency_ms: The mean delay of a message. With 0, messages take about half a millisecond, as on a LAN.
         latency_dist: The distribution of that delay, ``"constant"``, ``"uniform"`` or ``"exponential"``.
-        faults: Any of ``partition``, ``kill``, ``pause``, ``power_cut``, ``loss``, ``delay``, ``duplicate`` and
-            ``members``.
+        faults: A profile, as for ``gs.search_faults``, such as ``"crash"``, ``"network"`` or ``"swarm"``, or a list of
+            profiles and kinds, such as ``["partition", "kill"]``. With the kind ``members``, a node joins and leaves.
         interval_s: Each fault starts and ends after random pauses of up to twice this time.
         seed: The seed of the simulation. The default is 1 or, within a row of a sweep, the row's seed.
         topology: The neighbours that ``broadcast`` suggests to the nodes. It is ``"grid"``, ``"line"``, ``"total"``,
             ``"tree"``, or ``"tree2"`` to ``"tree4"`` with that number of children.
-        consistency_model: The isolation level that transactions must have.
+        consistency: The isolation level that transactions must have, such as ``"serializable"``.
         key_count: The number of keys that are in use at a time.
         max_txn_length: The largest number of operations in a transaction.
         max_writes_per_key: The number of writes after which a new key replaces a key.
@@ -164,9 +171,9 @@ def workload(
     node_program = replace(node_program, first=0)  # solutions written for Maelstrom expect n0
     timeout_s = max(1.0, latency_ms / 100) if name == "lin-kv" else TIMEOUT_S
     plan = WorkloadPlan(
-        float(seconds), float(rate), workers, check_alternating_kinds([faults] if isinstance(faults, str) else faults),
+        float(seconds), float(rate), workers, check_alternating_kinds(faults),
         float(interval_s), timeout_s,
-        {"topology": topology, "clients": workers, "consistency_model": consistency_model, "key_count": key_count,
+        {"topology": topology, "clients": workers, "consistency_model": consistency, "key_count": key_count,
          "max_txn_length": max_txn_length, "max_writes_per_key": max_writes_per_key, "availability": availability},
     )  # fmt: skip
     net = network(latency_ms, latency_dist)

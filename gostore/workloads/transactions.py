@@ -66,7 +66,7 @@ class ListAppendWorkload(Workload):
         super().__init__(nodes, rng, options)
         self._model = options["consistency_model"]
         if self._model not in MODELS:
-            raise BadRequest(f"consistency_model = {self._model!r}: choose one of {', '.join(MODELS)}")
+            raise BadRequest(f"consistency = {self._model!r}: choose one of {', '.join(MODELS)}")
         self.requirements = tuple(
             name
             for name, anomaly in _REQUIREMENTS.items()

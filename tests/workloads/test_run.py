@@ -16,6 +16,7 @@ from gostore.check.history import History
 from gostore.check.linearizability.checker import check_linearizable
 from gostore.cli.workload import test as workload_command
 from gostore.core.errors import BadRequest
+from gostore.faults.generators import kinds_of
 from gostore.workloads import run as run_module
 from gostore.workloads.kafka import MESSAGES
 from gostore.workloads.sets import judge_set
@@ -54,6 +55,26 @@ def test_an_empty_list_may_be_null() -> None:
     """As Go writes one that was never filled."""
     assert MESSAGES.holds({"k": None, "l": [[1, "x"]]})
     assert not MESSAGES.holds({"k": [None]})
+
+
+@pytest.mark.parametrize("faults", ["swarm", ["crash", "one_way", "kill"], "isolate,reorder"])
+def test_a_workload_takes_the_faults_of_a_fault_search(faults: str | list[str]) -> None:
+    result = gs.workload("echo", NODE, nodes=2, seconds=3, interval_s=0.3, faults=faults)
+    injected = {event.data["fault"] for event in result.cluster.events.of_kind("fault")}
+    assert set(result.checked.bounds["faults"]) == set(kinds_of(faults))
+    assert {"partition" if kind == "one_way" else kind for kind in kinds_of(faults)} <= injected
+    assert result.outcome != "violated"
+
+
+def test_a_profile_that_a_workload_cannot_inject_is_refused() -> None:
+    with pytest.raises(BadRequest, match="existing profiles: none, crash, network, promised, swarm$"):
+        gs.workload("echo", NODE, faults="disks")
+
+
+@pytest.mark.parametrize("keyword", ["consistency", "consistency_model"])
+def test_the_isolation_level_has_the_usual_name_and_its_former_one(keyword: str) -> None:
+    with pytest.raises(BadRequest, match="^consistency = 'causal': choose one of"):
+        gs.workload("txn-list-append", NODE, **{keyword: "causal"})
 
 
 def test_unknown_names_are_refused() -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.custom_model import wrap_custom_model
 from gostore.check.history import History, Operation
@@ -21,6 +21,9 @@ from gostore.check.linearizability.search import MEMORY_BYTES_MAX, STEPS_MAX, Bu
 from gostore.check.linearizability.unique_writes import find_contradiction
 from gostore.check.models import FrozenValue, Model, freeze, model_named, show_value
 from gostore.system.files.input_limits import deep_values
+
+if TYPE_CHECKING:
+    from gostore.public_types import Report
 
 FIRST_STEPS: Final = 20_000
 """The budget of model steps per key in the first pass over all keys. Most violations are found with few steps."""
@@ -73,7 +76,7 @@ class Linearizability(HistoryVerdict):
     def fine(self) -> bool:
         return self.verdict is Linearizable.LINEARIZABLE
 
-    def figures(self) -> dict[str, Any]:
+    def figures(self) -> Report:
         """Return statistics for reports: counts of keys and steps, the non-linearizable keys and the initial value."""
         bad = [key.key for key in self.keys if key.verdict is Linearizable.NOT]
         first = None if self.initial is MODELS_OWN else self.initial
@@ -111,7 +114,7 @@ def check_linearizable(
     history: History | Iterable[Operation],
     model: Model | type | str | None = None,
     *,
-    initial: Any = MODELS_OWN,
+    initial: object = MODELS_OWN,
     steps_max: int = STEPS_MAX,
     memory_bytes_max: int = MEMORY_BYTES_MAX,
 ) -> Linearizability:

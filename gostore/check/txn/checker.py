@@ -26,7 +26,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import pairwise
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.check.history import History, Operation
 from gostore.check.history_verdict import CheckerInput, HistoryVerdict
@@ -38,6 +38,9 @@ from gostore.check.txn.dependency_graph import Dependencies, dependencies
 from gostore.check.txn.transactions import Transaction, transactions_of
 from gostore.check.txn.unordered_writes import OutOfSteps, contradiction
 from gostore.system.files.input_limits import deep_values
+
+if TYPE_CHECKING:
+    from gostore.public_types import Report
 
 TRIES_MAX: Final = 500
 """The most edges per component and cycle type from which a cycle search starts. More tries can find shorter cycles."""
@@ -171,7 +174,7 @@ class Serializability(HistoryVerdict):
     def fine(self) -> bool:
         return self.verdict is Serializable.SERIALIZABLE
 
-    def figures(self) -> dict[str, Any]:
+    def figures(self) -> Report:
         """Return statistics for reports: the number of dependencies, the anomalies' names and the initial value."""
         anomalies = list(dict.fromkeys(anomaly.name for anomaly in self.anomalies))
         first = None if self.initial is MODELS_OWN else self.initial

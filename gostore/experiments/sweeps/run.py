@@ -49,7 +49,10 @@ from gostore.usercode.capture.pickled_function import PickledFunction
 from gostore.usercode.capture.value_identity import DIGITS
 
 if TYPE_CHECKING:
+    import distributed
     import pandas as pd
+
+    from gostore.public_types import UserValue
 
 ROWS_MAX: Final = 10_000_000
 """Maximum number of rows in a sweep. A larger sweep almost certainly comes from an error in its settings."""
@@ -70,16 +73,16 @@ RESERVED: Final = ("error", "token", "source", "version", "cpu_s")
 
 
 def sweep(
-    function: Callable[..., Any],
+    function: Callable[..., object],
     *,
     seeds: int | Iterable[int] = 10,
     file: str | Path | None = None,
     jobs: int | None = None,
-    client: Any = None,
+    client: distributed.Client | None = None,
     timeout_s: float | None = None,
     progress: bool | None = None,
     allow_failures: bool = False,
-    **settings: Any,
+    **settings: object,
 ) -> pd.DataFrame:
     """Call ``function(seed=..., **settings)`` for every combination of settings and seeds, and return a DataFrame.
 
@@ -283,7 +286,9 @@ def _without_values(lost: LostJob) -> Outcome:
     return {"values": {}, "error": lost.why, "cpu_s": round(lost.after_s, 6)}
 
 
-def rerun(function: Callable[..., Any], row: Any, **settings: Any) -> Any:
+def rerun(
+    function: Callable[..., object], row: str | pd.Series | Mapping[str, object], **settings: object
+) -> UserValue:
     """Repeat the call of one sweep row in this process, and return its result or raise its exception.
 
     As in the sweep, a copy of the function and its variables is called; imported modules are not copied. A warning says

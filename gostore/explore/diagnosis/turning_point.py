@@ -24,7 +24,7 @@ import html
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
 from gostore.compat.renames import renamed_members
 from gostore.core.confidence_intervals import proportion_interval
@@ -49,6 +49,9 @@ from gostore.explore.model.step import StepKind
 from gostore.explore.search_config import Setup
 from gostore.protocol.message_labels import text_of
 from gostore.protocol.values import unpack
+
+if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, SpaceTime
 
 """Maps a kind of channel to the network model for continuations, in which a delivered message is consumed."""
 
@@ -143,7 +146,7 @@ class TurningPoint:
 
     __repr__ = __str__
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw the counterexample as a space-time diagram in which this step is marked.
 
         Args:
@@ -156,7 +159,7 @@ class TurningPoint:
             raise BadRequest(
                 "this counterexample was not replayed, so it has no diagram; use the result's space_time()"
             )
-        return self.picture(**options)
+        return cast("SpaceTime", self.picture(**options))
 
     @html_output
     def _repr_html_(self) -> str:

@@ -6,7 +6,7 @@ import html
 import math
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
 from gostore.check.specification import specification_of
 from gostore.compat.renames import renamed_keywords
@@ -24,6 +24,9 @@ from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import describe_missing
 from gostore.lazy_views import load_view
 from gostore.viz.spacetime.violation import events_of
+
+if TYPE_CHECKING:
+    from gostore.public_types import DiagramOptions, FilmPlayer, SpaceTime, ViewOptions
 
 SEEDS_MAX: Final = 32
 """The maximum number of seeds that a replay tries. The seed decides whether an unfinished save survives a crash."""
@@ -153,7 +156,7 @@ class CounterexampleReplay(ReplayResult):
                 return event
         return None
 
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw the run as a space-time diagram that marks the step after which the violation was unavoidable.
 
         Args:
@@ -162,29 +165,29 @@ class CounterexampleReplay(ReplayResult):
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
         """
-        shown: dict[str, Any] = {"title": self.violation or (self.token.what if self._is_failure else "")} | options
+        options.setdefault("title", self.violation or (self.token.what if self._is_failure else ""))
         stall = None if self._run.stalled is None else self._run.stalled.stall
         if stall is not None and stall.cycle and self.step == stall.length:
             began_s = self._director.began[-stall.cycle]
             before = [event for event in self.cluster.events if event.time_s < began_s]
-            shown.setdefault("landmarks", [(event, CYCLE_LANDMARK) for event in before[-1:]])
-        if "too_late" not in shown and self._is_failure and self.token.steps and self.token.kind != "eventually":
-            shown["too_late"] = self.turning_point().marked_step
+            options.setdefault("landmarks", [(event, CYCLE_LANDMARK) for event in before[-1:]])
+        if "too_late" not in options and self._is_failure and self.token.steps and self.token.kind != "eventually":
+            options["too_late"] = self.turning_point().marked_step
         director = self._director
-        shown.setdefault("branch", partial(load_view("open_failure", "play"), director.found, self.token))
+        options.setdefault("branch", partial(load_view("open_failure", "play"), director.found, self.token))
         last = self.cluster.events.recent(1)
         if self.token.kind == "sometimes" and self.reproduced and last:
-            shown.setdefault("landmarks", [(last[0], REACHED_LANDMARK)])
-        shown.setdefault("violation", events_of(self.cluster, self.about) or (last if self.violation else ()))
-        return self.cluster.space_time(**shown)
+            options.setdefault("landmarks", [(last[0], REACHED_LANDMARK)])
+        options.setdefault("violation", events_of(self.cluster, self.about) or (last if self.violation else ()))
+        return self.cluster.space_time(**options)
 
-    def film(self, **encodings: Any) -> Any:
+    def film(self, **encodings: Unpack[ViewOptions]) -> FilmPlayer:
         """Return a player that shows the steps on the nodes, with captions. Its ``save`` writes a page or a GIF.
 
         Args:
             **encodings: What the film shows of each node, as for ``cluster.view``, such as ``color`` and ``label``.
         """
-        return load_view("play_counterexample", "film")(self, **encodings)
+        return cast("FilmPlayer", load_view("play_counterexample", "film")(self, **encodings))
 
     def __repr__(self) -> str:
         deviations = "; ".join(self._deviations()) if self.violation else ""
@@ -193,7 +196,7 @@ class CounterexampleReplay(ReplayResult):
     @html_output
     def _repr_html_(self) -> str:
         remark = f"<p>{html.escape(repr(self))}</p>" if self.reason or self._deviations() else ""
-        return remark + cast(str, self.space_time()._repr_html_())
+        return remark + self.space_time()._repr_html_()
 
 
 def perform(token: Token, found: Setup) -> CounterexampleReplay:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Unpack
 
 from gostore.compat.renames import renamed_members
 from gostore.core.verdict import HOLDS, VIOLATED, CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
 
 if TYPE_CHECKING:
     from gostore.explore.diagnosis.turning_point import TurningPoint
+    from gostore.public_types import DiagramOptions, SpaceTime
 
 
 @renamed_members(same="reproduced")
@@ -60,7 +61,7 @@ class ReplayResult(Verdict, ABC):
         return outcome_of(self.violation, self.reason)
 
     @abstractmethod
-    def at(self, step: int, /) -> Any:
+    def at(self, step: int, /) -> object:
         """Replay the run again, and pause after ``step`` steps. The result's ``cluster`` is the paused cluster.
 
         Args:
@@ -68,7 +69,7 @@ class ReplayResult(Verdict, ABC):
         """
 
     @abstractmethod
-    def space_time(self, **options: Any) -> Any:
+    def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw the run as a space-time diagram.
 
         Args:
@@ -78,7 +79,7 @@ class ReplayResult(Verdict, ABC):
                 others.
         """
 
-    def diagram(self, **options: Any) -> Any:
+    def diagram(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw the same diagram as :meth:`space_time`.
 
         Args:

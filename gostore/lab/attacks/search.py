@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from copy import copy
 from itertools import chain
 from random import Random
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from gostore.lab.attacks.case_runner import LONG_RUN, CaseRunner, EpisodeCase, Nodes
 from gostore.lab.attacks.minimizer import JudgedRun, ScheduleMinimizer
@@ -94,7 +94,13 @@ WRAPPED: Final = (
 
 
 def attack(
-    protocol: ProtocolSubject, rng: Draws, target: type[Target], nodes: Sequence[Nodes], *, budget: int, **options: Any
+    protocol: ProtocolSubject,
+    rng: Draws,
+    target: type[Target],
+    nodes: Sequence[Nodes],
+    *,
+    budget: int,
+    **options: object,
 ) -> None:
     """Let the adversary attack the student's class, and raise :class:`~gostore.lab.Wrong` for the first failure.
 

@@ -108,7 +108,7 @@ class Bars(FallbackWidget):
         return self.answer.outcome == VIOLATED
 
 
-def bars(what: Iterable[Sequence[Any]] | History, key: Any = None) -> Bars:
+def bars(what: Iterable[Sequence[object]] | History, key: object = None) -> Bars:
     """Draw up to twelve operations on one register as draggable bars, and check them for linearizability.
 
     ``what`` is a recorded history (``cluster.history``), or tuples (client, "write" or "read", value, begin, end) with

@@ -8,7 +8,7 @@ from dataclasses import fields, replace
 from functools import partial
 from html import escape
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
 from gostore.core.errors import BadRequest, ErrorWithGlossary
 from gostore.core.notebook_markup import without_formulas
@@ -28,8 +28,11 @@ from gostore.usercode.module_bundle import read
 from gostore.usercode.runtime.error_reports import quiet
 
 if TYPE_CHECKING:
+    from gostore.check.result import MultilineText
+    from gostore.lab.grading.break_it import Finding
     from gostore.lab.ui.grade_table import NotebookGrade
     from gostore.lab.ui.regrade_on_change import GradeWatcher
+    from gostore.public_types import DiagramOptions, GameOrDebugger, SpaceTime
     from gostore.trace import Journal
 
 Solution = type | str | Path
@@ -213,7 +216,7 @@ class OpenLab:
             return ""
         return f'gs.lab("{self.lab.number}").show({cls}, "{self.lab.check(check).shown_name}", seed={seed})'
 
-    def show(self, cls: Solution, check: str, seed: int = 1, **options: Any) -> Any:
+    def show(self, cls: Solution, check: str, seed: int = 1, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Return the space-time diagram of a check's run. If the check failed, it shows the events that led to that.
 
         A failure that the adversary has found is minimized first, so its values may differ from those in the grade.
@@ -233,7 +236,7 @@ class OpenLab:
         wrong, cluster, found = self._run(cls, check, seed, minimizes=True)
         options.setdefault("branch", partial(take_over, self.lab, self._source(cls), cluster, found))
         if wrong is None:
-            return cluster.space_time(**options)
+            return cast("SpaceTime", cluster.space_time(**options))
         options.setdefault("too_late", wrong.too_late)
         return draw_failure(cluster, wrong, **options)
 
@@ -254,7 +257,7 @@ class OpenLab:
         finally:
             subject.close()
 
-    def play(self, cls: Solution, check: str | None = None, seed: int = 1) -> Any:
+    def play(self, cls: Solution, check: str | None = None, seed: int = 1) -> GameOrDebugger:
         """Open an interactive game in which you act as the network for your protocol class, choosing each next step.
 
         An indicator shows whether the lab's safety property holds.
@@ -276,7 +279,7 @@ class OpenLab:
             return begin(self.lab, source)
         return open_run(self.lab, source, *self._run(cls, check, seed, minimizes=True))
 
-    def break_it(self, node: int | None = None, schedule: Sequence[Any] | None = None) -> Any:
+    def break_it(self, node: int | None = None, schedule: Sequence[object] | None = None) -> Finding | MultilineText:
         """Play the "Break it" game: run your ``schedule`` of requests and faults to expose an injected bug.
 
         Args:

@@ -9,7 +9,7 @@ from collections.abc import Coroutine
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from gostore.client.connection import BUILT_IN_SERVICES, Connection
 from gostore.client.files import FsHandle
@@ -27,6 +27,9 @@ from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.values import pack, unpack
 from gostore.services.user.life_cycle import LifeCycle
+
+if TYPE_CHECKING:
+    from gostore.public_types import UserValue
 
 T = TypeVar("T")
 
@@ -203,8 +206,14 @@ class ServiceNode:
 
     @forwards_keywords
     async def call(
-        self, to: str, function: str, *args: Any, service: str = "", timeout_s: float | None = None, **keywords: Any
-    ) -> Any:
+        self,
+        to: str,
+        function: str,
+        *args: object,
+        service: str = "",
+        timeout_s: float | None = None,
+        **keywords: object,
+    ) -> UserValue:
         """Call a remote function of this service (or another one) on a member and return its value.
 
         Args:
@@ -231,8 +240,8 @@ class ServiceNode:
 
     @forwards_keywords
     async def call_owner(
-        self, key: str, function: str, *args: Any, timeout_s: float = OWNER_TIMEOUT_S, **keywords: Any
-    ) -> Any:
+        self, key: str, function: str, *args: object, timeout_s: float = OWNER_TIMEOUT_S, **keywords: object
+    ) -> UserValue:
         """Call a remote function of this service on the owner of ``key``, and return its value.
 
         If the owner goes offline during the call, the next owner is tried, so the function may run twice. The
@@ -252,7 +261,7 @@ class ServiceNode:
         return await route_to_owner(self._directory, key, request, timeout_s, may_repeat=True)
 
     @forwards_keywords
-    def cast(self, to: str, function: str, *args: Any, **keywords: Any) -> None:
+    def cast(self, to: str, function: str, *args: object, **keywords: object) -> None:
         """Call a remote function of this service on a member without waiting. The call may be lost silently.
 
         Args:
@@ -299,7 +308,7 @@ class ServiceNode:
             raise BadRequest("only a remote function whose caller waits can redirect; use call_owner or call")
         raise forward
 
-    def start(self, coroutine: Coroutine[Any, Any, Any]) -> None:
+    def start(self, coroutine: Coroutine[object, None, object]) -> None:
         """Run a coroutine in the background until it ends or the node stops. Its exception is a node failure.
 
         Args:
@@ -315,7 +324,7 @@ class ServiceNode:
         """A copy of the value that this service last saved on this node, or None if it has saved nothing."""
         return None if self._saved is None else unpack(self._saved, self._classes)
 
-    async def save(self, value: Any) -> None:
+    async def save(self, value: object) -> None:
         """Store a value on this node's disk, replacing the previous one, and wait until it is durable.
 
         Args:

@@ -32,7 +32,7 @@ class Following:
     _film: Film
     _rumour: Rumour | None = None
 
-    def follow_write(self, target: str = SAMPLE_PATH, *value: Any, **options: Any) -> FollowedWrite:
+    def follow_write(self, target: str = SAMPLE_PATH, *value: object, **options: object) -> FollowedWrite:
         """Perform one write, play its hops in slow motion, and return them.
 
         Args:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import copy
 import time
+from collections.abc import Hashable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -19,7 +20,7 @@ import traitlets
 
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
-from gostore.core.view_arguments import UPDATE_S
+from gostore.core.view_arguments import UPDATE_S, Layout
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.cluster.view_model import graph_picture, node_ids, ring_of
@@ -90,7 +91,7 @@ class ClusterView(PictureView, LiveViewController):
         edges: Encoding = None,
         log: Encoding = None,
         chart: Encoding = None,
-        layout: Any = None,
+        layout: Layout = None,
         show: Show = None,
         hide: Hide = None,
         dock: bool = False,
@@ -251,7 +252,7 @@ class GraphView(PictureView):
         self.picture = picture
         self._keep()
 
-    def pulse(self, start: Any, end: Any, kind: str = "call") -> None:
+    def pulse(self, start: Hashable, end: Hashable, kind: str = "call") -> None:
         """Animate a message along an edge.
 
         Args:

@@ -16,7 +16,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore import viz
 from gostore.core.errors import BadRequest
@@ -39,6 +39,9 @@ from gostore.viz.spacetime.open_debuggers import close_debuggers, open_debugger
 from gostore.viz.spacetime.panels import Panel
 from gostore.viz.spacetime.run import Run
 from gostore.viz.spacetime.value_origins import ValueTracer
+
+if TYPE_CHECKING:
+    from gostore.public_types import Debugger
 
 EVENTS_MAX: Final = 120
 """Default maximum number of events (rows) in a diagram; about four screens."""
@@ -158,7 +161,7 @@ class SpaceTime:
         """Return the static diagram as an ``img`` element: JupyterLab hides inline SVG in an untrusted notebook."""
         return static_image.image(self.svg(), f"{self.title}. {self.note}")
 
-    def debugger(self) -> Any:
+    def debugger(self) -> Debugger:
         """Return a new :class:`~gostore.viz.debugger.widget.Debugger` widget for this diagram's run."""
         return viz.Debugger(self)
 

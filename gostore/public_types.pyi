@@ -1,0 +1,140 @@
+# The types that public signatures name; public_types.py says why they are in a stub.
+#
+# The values of a user's mapping are `object`, because a type checker infers that for a variable with mixed values,
+# such as `roles = {"server": gs.role(Server, 3), "client": Client}`.
+import os
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from typing import Any, Protocol, SupportsFloat, TypeAlias, TypedDict
+
+import pandas as pd
+from matplotlib.axes import Axes
+
+from gostore.check.specification import Specification
+from gostore.core.events import Event
+from gostore.core.view_arguments import Encoding, Layout, Show
+from gostore.explore.diagnosis.turning_point import TurningPoint as TurningPoint
+from gostore.explore.replay.result import ReplayResult
+from gostore.play.player import Player as Player
+from gostore.play.situation_table import Situations as Situations
+from gostore.protocol import ProtocolArgument as ProtocolArgument
+from gostore.protocol.layer_views import Hide
+from gostore.recordings.recording import Recording
+from gostore.testbed import Cluster as Cluster
+from gostore.testbed.protocol_cluster import ProtocolCluster as ProtocolCluster
+from gostore.testbed.state_history import StateHistory
+from gostore.viz.debugger.widget import Debugger as Debugger
+from gostore.viz.history_diagram import HistoryDiagram as HistoryDiagram
+from gostore.viz.live.film_player import FilmPlayer as FilmPlayer
+from gostore.viz.live.widget import ClusterView as ClusterView
+from gostore.viz.spacetime.model import SpaceTime as SpaceTime
+
+# Values whose type only the user's program knows. With `object`, that program would need a cast for each use.
+
+UserValue: TypeAlias = Any
+"""A message, a reply, a node's object, or the result of a user's function."""
+
+Label: TypeAlias = Any
+"""A node's name, or its key in a networkx graph. A mapping with `Hashable` keys would match no `dict[str, ...]`."""
+
+Forwarded: TypeAlias = Any
+"""A keyword argument that is passed on, such as a setting of the nodes. Its receiver validates it."""
+
+Report: TypeAlias = dict[str, Any]
+"""Named figures of several types. The function that returns them lists the keys."""
+
+# Scenarios and properties
+
+ProtocolOrSpecification: TypeAlias = ProtocolArgument | Specification
+
+ClassesByNode: TypeAlias = Mapping[Label, object]
+"""A class or a role for each node. For a Byzantine node, it may also be the name of a behaviour."""
+
+RequestsByClient: TypeAlias = Mapping[Label, Sequence[object]]
+"""Each request is its kind, or a tuple of its kind and its arguments."""
+
+NodeSelection: TypeAlias = Hashable | Iterable[Hashable]
+"""A node, a role, a collection of these, or None for all nodes."""
+
+class SequentialModel(Protocol):
+    """A user's model of the requests, whose `step` receives a state and an operation."""
+
+    @property
+    def step(self) -> Callable[..., object]: ...
+
+Property: TypeAlias = str | type | SequentialModel | Callable[..., object] | Sequence[Callable[..., object]]
+"""The name of a model or of a check of deliveries, a user's model, or functions that state the property."""
+
+SearchStart: TypeAlias = Cluster | ReplayResult
+RecordedRun: TypeAlias = Recording | ReplayResult | str | os.PathLike[str]
+
+# Durations
+
+class ScipyDistribution(Protocol):
+    @property
+    def ppf(self) -> Callable[..., object]: ...
+
+class NormalDistribution(Protocol):
+    @property
+    def inv_cdf(self) -> Callable[..., object]: ...
+
+Duration: TypeAlias = (
+    SupportsFloat | Sequence[SupportsFloat] | ScipyDistribution | NormalDistribution | Callable[..., SupportsFloat]
+)
+"""Seconds, as a number, a list of measurements, a distribution or a function."""
+
+Latency: TypeAlias = Duration | Mapping[Label, object] | pd.DataFrame
+"""A duration, or a table of durations between regions."""
+
+ServiceTime: TypeAlias = Duration | Mapping[Label, object]
+Regions: TypeAlias = Hashable | Mapping[Label, object]
+Bandwidth: TypeAlias = SupportsFloat | Mapping[Label, SupportsFloat]
+
+# Diagrams and views. Where the run decides the class of a result, the caller knows which one to expect. A union with
+# `Any` lets an editor complete the usual class, and accepts the methods of the other one without a cast.
+
+Diagram: TypeAlias = SpaceTime | Any
+"""A space-time diagram or, for a history without messages, a `HistoryDiagram`."""
+
+RunPlayer: TypeAlias = Debugger | Any
+"""The debugger for the run of a protocol, or a `FilmPlayer` for that of the store."""
+
+GameOrDebugger: TypeAlias = Player | Any
+"""A game or, for a run that cannot be played, the debugger."""
+
+class DiagramOptions(TypedDict, total=False):
+    """The keyword arguments of `gostore.viz.space_time`."""
+
+    since_s: float | None
+    until_s: float | None
+    nodes: Iterable[Label] | None
+    categories: Iterable[str] | None
+    hide: Hide
+    by_steps: bool
+    title: str
+    events_max: int
+    width_px: int
+    too_late: Event | int | None
+    violation: Sequence[Event]
+    landmarks: Sequence[tuple[Event, str]]
+    branch: Callable[[int], object] | None
+    analyse: Callable[[], object] | None
+    states: Callable[[], StateHistory] | None
+
+class ViewOptions(TypedDict, total=False):
+    """The arguments of `cluster.view` that choose what is drawn."""
+
+    color: Encoding
+    label: Encoding
+    edges: Encoding
+    log: Encoding
+    chart: Encoding
+    layout: Layout
+    show: Show
+    hide: Hide
+
+class PlotOptions(ViewOptions, total=False):
+    """The arguments of `cluster.plot`."""
+
+    ax: Axes | None
+    key: str | None
+    file: str | None
