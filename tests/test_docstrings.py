@@ -18,9 +18,6 @@ from gostore.viz.figures import plot_cluster
 from gostore.viz.spacetime.model import space_time
 from tests.test_api_reference import ENTRIES, ROOT, resolve
 
-USED_BY_STUDENTS = ("gostore.lab.OpenLab", "gostore.lab.Grade", "gostore.lab.GradedCheck")
-"""The other classes of ``gostore.lab`` serve the authors of labs, and describe their parameters in prose."""
-
 
 def listed_methods(cls, options):
     """Return the names of the methods that the entry of a class in the API reference shows."""
@@ -34,12 +31,14 @@ def listed_methods(cls, options):
 
 
 def public_callables():
-    """Return the functions and classes of ``gs``, and the methods in the API reference, by name."""
+    """Return the functions and classes of ``gs``, and the functions and methods in the API reference, by name."""
     found = {f"gs.{name}": resolve(f"gostore.{name}") for name in gs.__all__}
     for name in ("algorithms", "Me", "Request"):  # a module, and two classes that only a node creates
         del found[f"gs.{name}"]
     for kind, name, options in ENTRIES:
-        if kind == "class" and (name in USED_BY_STUDENTS or not name.startswith("gostore.lab.")):
+        if kind == "function" and resolve(name) not in found.values():
+            found[name] = resolve(name)
+        if kind == "class":
             cls = resolve(name)
             found |= {f"{cls.__name__}.{method}": getattr(cls, method) for method in listed_methods(cls, options)}
     return found

@@ -72,7 +72,16 @@ def judge(
     steps_max: int = STEPS_MAX,
     initial: object = FROM_HISTORY,
 ) -> Linearizability | Serializability:
-    """Check a history for linearizability, or for serializability if it has transactions. Return the full result."""
+    """Check a history for linearizability, or for serializability if it has transactions. Return the full result.
+
+    Args:
+        history: The operations to check.
+        model: The name of a model, or a class with a ``step`` method (:mod:`gostore.check.custom_model`). The default
+            is the history's model.
+        strict: If true, transactions must respect real-time order too.
+        steps_max: The number of steps at which the search gives up.
+        initial: The initial value of every key. By default it is inferred from the history.
+    """
     _refuse_initial(history, initial)
     if history.model == TRANSACTIONS:
         return check_serializable(history, strict=strict, steps_max=steps_max)

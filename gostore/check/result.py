@@ -119,6 +119,9 @@ class CheckResult(Verdict):
 
         This works for runs of a protocol class, which it replays. Raises :class:`BadRequest` if there is no violation,
         or if the result does not come from such a run.
+
+        Returns:
+            The step, with its node, its message and the line of your class.
         """
         if not hasattr(self.run, "turning_point"):
             raise BadRequest("turning_point() needs the run of a protocol class; use gs.check(cluster, model)")
@@ -130,6 +133,9 @@ class CheckResult(Verdict):
         For example, a protocol class that forgets its vote passes every run without a crash. In a notebook, each
         condition has a button that shows an example. Raises :class:`BadRequest` if no protocol cluster recorded the
         history.
+
+        Returns:
+            A table of the situations, whose ``missing`` lists those that never occurred.
         """
         if not hasattr(self.run, "coverage"):
             raise BadRequest("coverage() needs the run of a protocol class; use gs.check(cluster, model)")
@@ -140,6 +146,9 @@ class CheckResult(Verdict):
 
         For ``consistency="strongest"``, it shows why the next stronger model fails. Raises :class:`BadRequest` unless
         the result is a violation by operations of a history.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
         weakest = weakest_of([name for name, answer in self.models.items() if answer.outcome == VIOLATED])
         answer = self.models[weakest[0]] if weakest else self

@@ -301,6 +301,10 @@ def check_journal(journal: Journal, invariants: Iterable[EventInvariant] | None 
     """Check a run's event journal against invariants, by default the standard ones, and return the result.
 
     If events are missing and no invariant is violated, the verdict is "unknown".
+
+    Args:
+        journal: The events of the run, such as ``cluster.events``.
+        invariants: The invariants to check, by default those of :func:`standard_invariants`.
     """
     watch = InvariantMonitor(standard_invariants() if invariants is None else invariants, consecutive=False)
     for event in journal:
@@ -320,11 +324,15 @@ _WRITES: Final = ("write", "set", "put", "delete", "cas")
 def lost_writes(history: History, final: Mapping[UserValue, object]) -> list[InvariantViolation]:
     """Return a violation for each key whose final value shows that an acknowledged write was lost.
 
-    ``final`` maps each key to its value at the end, read while no write is running. Keys that are not in ``final``, or
-    that have no acknowledged write, are not checked. The final value must come from a write that no acknowledged write
-    follows (that is, was invoked after its return). A write with an unknown outcome always qualifies, because it may
-    take effect at any time. Only overwriting operations count: write, set, put and cas with their value, and delete
-    with null. Arrays and maps are compared as JSON values, so they need not be hashable.
+    The final value must come from a write that no acknowledged write follows (that is, was invoked after its return). A
+    write with an unknown outcome always qualifies, because it may take effect at any time. Only overwriting operations
+    count: write, set, put and cas with their value, and delete with null. Arrays and maps are compared as JSON values,
+    so they need not be hashable.
+
+    Args:
+        history: The operations of the clients.
+        final: The value of each key at the end, read while no write is running. Keys that are missing here, or that
+            have no acknowledged write, are not checked.
     """
     keys: dict[FrozenValue, list[Operation]] = {}
     for operation in history:
@@ -357,7 +365,8 @@ def _value_of(write: Operation) -> Any:
 def unequal_replicas(digests: Mapping[UserValue, Mapping[str, Hashable]]) -> list[InvariantViolation]:
     """Return a violation for each group (shard, chunk or directory) whose replicas differ.
 
-    ``digests`` maps group -> node -> digest of the replica's state, taken when the cluster is quiescent.
+    Args:
+        digests: For each group, the digest of each node's replica, taken when the cluster is quiescent.
     """
     violations: list[InvariantViolation] = []
     for group, replicas in digests.items():

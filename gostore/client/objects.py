@@ -395,6 +395,9 @@ class DbHandle(ObjectReader):
 
         Args:
             via: The name of the node that the client asks. By default the client chooses one.
+
+        Returns:
+            The transaction, which commits at the end of the block.
         """
         return TransactionHandle(self._runner, Transaction(self._store(via)), via)
 

@@ -121,6 +121,9 @@ class Watch(SyncTwins):
 
         Raises ``BadRequest`` and ``Compacted`` if ``since`` is invalid or too old, ``TooLarge`` if there are too many
         watches, and the errors of a read.
+
+        Returns:
+            The watch itself.
         """
         if self._closed:
             raise Unavailable("this watch was closed; open a new one")

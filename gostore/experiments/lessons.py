@@ -144,10 +144,19 @@ def run_scenario(
 ) -> Lesson:
     """Simulate clients that write and read registers under the faults in ``schedule``, and check linearizability.
 
-    The run lasts ``seconds`` of virtual time. Returns its history, verdict and events as a :class:`Lesson`.
+    Args:
+        seed: The seed of all random choices.
+        schedule: The faults to inject, with their times.
+        nodes: The number of nodes.
+        seconds: The virtual time during which clients send requests.
+        **settings: The settings of all nodes, as for ``gs.simulate``.
 
-    ``settings`` configure the cluster, as for :func:`gostore.simulate`. Raises :class:`BadRequest` for an invalid
-    schedule, and :class:`ConfigError` for invalid settings.
+    Returns:
+        The history, verdict and events of the run.
+
+    Raises:
+        BadRequest: The schedule is invalid.
+        ConfigError: A setting is invalid.
     """
     cluster = simulate(nodes, seed=seed, **settings)
     try:
@@ -170,9 +179,15 @@ def find(
 ) -> Lesson | None:
     """Simulate a register workload under the faults in ``schedule`` with successive seeds, until a read is stale.
 
-    Returns the first run with a stale read that :meth:`Lesson.stale_read_diagram` can draw, or None if none of the
-    ``seeds`` seeds from ``first`` on has one. ``db`` holds database settings, such as ``replication="quorum"``.
-    Progress and the result are reported to ``say``, which by default prints them on one line.
+    Args:
+        schedule: The faults to inject, with their times.
+        first: The first seed to try.
+        seeds: The number of seeds to try.
+        say: A function that receives the progress and the result as text. By default they are printed on one line.
+        **db: Settings of the database, such as ``replication="quorum"``.
+
+    Returns:
+        The first run with a stale read that :meth:`Lesson.stale_read_diagram` can draw, or None if no seed has one.
     """
     say = say or (lambda text: print(f"\r{text:<72}", end="", flush=True))
     for seed in range(first, first + seeds):
@@ -188,7 +203,13 @@ def find(
 def first_violation(seeds: Iterable[int], schedule: Sequence[Step], **options: Forwarded) -> Lesson | None:
     """Simulate a register workload under ``schedule`` with each seed, and return the first non-linearizable run.
 
-    Returns None if there is none. ``options`` are passed to :func:`run_scenario`.
+    Args:
+        seeds: The seeds to try, in order.
+        schedule: The faults to inject, with their times.
+        **options: Further arguments of :func:`run_scenario`.
+
+    Returns:
+        That run, or None if every run is linearizable.
     """
     return next((lesson for seed in seeds if (lesson := run_scenario(seed, schedule, **options)).is_violated), None)
 

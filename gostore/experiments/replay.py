@@ -356,6 +356,9 @@ class Replay(ReplayResult):
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
         journal, event = self.journal, self.focus
         if event is not None:

@@ -206,8 +206,21 @@ def run_seed(
 ) -> Run:
     """Simulate one seed: apply load and faults for ``seconds`` of virtual time, heal, settle, and run every check.
 
-    ``schedule`` replaces the faults that the seed would generate. Raises :class:`BadRequest` or
-    :class:`~gostore.core.errors.ConfigError` for invalid arguments; any other failure is reported as a violation.
+    Args:
+        seed: The seed of all random choices.
+        nodes: The number of nodes.
+        seconds: The virtual time during which clients send requests.
+        faults: A profile such as ``"crash"``, or a list of kinds of fault.
+        schedule: The faults to inject, in place of those that the seed would generate.
+        hashed: Whether to compute the hash by which two runs are compared.
+        **settings: The settings of all nodes, as for ``gs.simulate``.
+
+    Returns:
+        The run. Any failure other than an invalid argument is among its ``violations``.
+
+    Raises:
+        BadRequest: An argument is invalid.
+        ConfigError: A setting is invalid.
     """
     with SimulatedRun(
         seed, nodes=nodes, seconds=seconds, profile=faults, schedule=schedule, hashed=hashed, **settings

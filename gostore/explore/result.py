@@ -130,7 +130,11 @@ class Exploration(Verdict):
         return self.trace.schedule if self.trace else None
 
     def replay(self) -> CounterexampleReplay:
-        """Replay the counterexample in a simulated cluster. Raises :class:`BadRequest` if there is none."""
+        """Replay the counterexample in a simulated cluster. Raises :class:`BadRequest` if there is none.
+
+        Returns:
+            The replay, whose ``cluster`` is paused after the last step.
+        """
         return self._shown("replay").replayed
 
     @renamed_keywords(worlds_max="max_states")
@@ -155,13 +159,20 @@ class Exploration(Verdict):
 
         For example, a search without crashes has not tested what the class forgets in a restart. In a notebook, each
         situation has a button that reproduces it. Raises :class:`BadRequest` for a search with ``start``.
+
+        Returns:
+            A table of the situations, whose ``missing`` lists those that never occurred.
         """
         if self._setup is None or self._setup.start is not None:
             raise BadRequest("coverage() is not available for a search that began in the middle of a run (start=)")
         return cast("Situations", load_view("situations_of_search", "coverage")(self._setup, self._budget))
 
     def play(self) -> Player:
-        """Open the counterexample in the interactive player. Raises :class:`BadRequest` if there is none."""
+        """Open the counterexample in the interactive player. Raises :class:`BadRequest` if there is none.
+
+        Returns:
+            The game, which a notebook displays as a widget.
+        """
         return cast("Player", self._shown("play").play())
 
     def film(self, **encodings: Unpack[ViewOptions]) -> FilmPlayer:
@@ -183,6 +194,9 @@ class Exploration(Verdict):
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
 
         Raises:
             BadRequest: There is neither.

@@ -35,11 +35,19 @@ class Witness:
         return self.trace.token_text
 
     def replay(self) -> CounterexampleReplay:
-        """Replay the steps in a simulated cluster. Raises :class:`BadRequest` for a search with ``start``."""
+        """Replay the steps in a simulated cluster. Raises :class:`BadRequest` for a search with ``start``.
+
+        Returns:
+            The replay, whose ``cluster`` is paused after the last step.
+        """
         return self.trace.replayed
 
     def play(self) -> Player:
-        """Open the steps in the interactive player. Raises :class:`BadRequest` for a search with ``start``."""
+        """Open the steps in the interactive player. Raises :class:`BadRequest` for a search with ``start``.
+
+        Returns:
+            The game, which a notebook displays as a widget.
+        """
         return cast("Player", self.trace.play())
 
     def space_time(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
@@ -50,6 +58,9 @@ class Witness:
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
         options.setdefault("title", self.sentence)
         return cast("SpaceTime", self.trace.space_time(**options))

@@ -379,7 +379,11 @@ class StepwiseFaults(ABC):
                 self._partitions.append(await self._nemesis.inject("partition", side, others))
 
     async def power_cut(self, node: str) -> None:
-        """Cut a node's power. Half of the cuts follow its next send, to expose code that sends before it persists."""
+        """Cut a node's power. Half of the cuts follow its next send, to expose code that sends before it persists.
+
+        Args:
+            node: The name of the node.
+        """
         if self._rng.random() < 0.5:
             with suppress(Timeout):
                 await self.cluster.events.wait_for("send", node=node, timeout_s=ACTS_S_MAX)

@@ -163,6 +163,9 @@ class Faults(SyncTwins):
         Returns:
             The fault, which :meth:`heal` accepts.
 
+        Raises:
+            BadRequest: There is no group, a group is empty, or a node is in two groups.
+
         Example::
 
             async with gs.simulate(gs.algorithms.ABD, 3) as cluster:
@@ -203,6 +206,9 @@ class Faults(SyncTwins):
 
         Returns:
             The fault, which :meth:`heal` accepts.
+
+        Raises:
+            BadRequest: The direction is invalid.
         """
         name = self._node(node)
         if direction not in ("out", "in", "both"):
@@ -466,6 +472,9 @@ class Faults(SyncTwins):
 
         Args:
             running: False ends the second cluster.
+
+        Raises:
+            NotSupported: The cluster is not a simulated store.
         """
         if getattr(self, "_copy_disks", None) is None:
             raise NotSupported(f"faults.copy_disks: {self._why_not('copy_disks')}")

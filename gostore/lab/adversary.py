@@ -92,8 +92,15 @@ class SkewedClocks(RemoteProgram):
 async def crash_in_round(cluster: SimProtocolCluster, node: Hashable, reaches: Collection[Hashable] = ()) -> None:
     """Crash ``node`` so that its messages of the present synchronous round reach exactly the nodes ``reaches``.
 
-    Call it between two rounds: at the start of a simulation, or after ``cluster.wait_rounds()``. Raises
-    :class:`NotSupported` for other channels.
+    Call it between two rounds: at the start of a simulation, or after ``cluster.wait_rounds()``.
+
+    Args:
+        cluster: The cluster that runs the student's class.
+        node: The name or label of the node that crashes.
+        reaches: The nodes that still get its messages.
+
+    Raises:
+        NotSupported: The channels are not synchronous.
     """
     if (rounds := cluster.mail.rounds) is None:
         raise NotSupported(f"crash_in_round: these channels are {cluster.channels!r}; pass channels='synchronous'")
@@ -111,6 +118,12 @@ async def restart_around(
     """Cut all links but those between ``center`` and ``others``, so that only ``center`` can have a majority.
 
     These nodes and all running ones restart, unless they are ``spared``. So none follows a leader that is now cut off.
+
+    Args:
+        cluster: The cluster that runs the student's class.
+        center: The node that keeps its links to ``others``.
+        others: The nodes that stay connected to ``center``.
+        spared: The nodes that do not restart.
     """
     connected = {center, *others}
     await cluster.faults.heal()
@@ -130,6 +143,9 @@ async def competing_candidates(cluster: SimProtocolCluster) -> None:
     """Restart a cluster of five nodes so that the first two become candidates at about the same time.
 
     The second candidate reaches two voters. The first reaches three, but the replies of two of them are delayed.
+
+    Args:
+        cluster: The cluster that runs the student's class.
     """
     first, second, *voters = cluster.nodes
     await cluster.faults.partition([second], [first, voters[0]])
@@ -149,8 +165,16 @@ async def crash_after_vote(
 ) -> list[str]:
     """Let a bare majority elect a leader, and cut a voter's power after ``messages`` messages to the candidate.
 
-    The voter then reaches only the minority with the old leader, which does not know of the election. Returns the nodes
-    of the replica group (by default, the whole cluster): first the candidate and those that can still reach it.
+    The voter then reaches only the minority with the old leader, which does not know of the election.
+
+    Args:
+        cluster: The cluster that runs the student's class.
+        old: The old leader.
+        messages: The number of messages that the voter sends to the candidate before it crashes.
+        group: The nodes of the replica group, by default the whole cluster.
+
+    Returns:
+        The nodes of the group. The candidate and those that can still reach it come first.
     """
     names = sorted(group or cluster.nodes)
     index = names.index(old)

@@ -90,7 +90,13 @@ class Inconclusive(Wrong):
 def require(found: CheckResult, hint: str = "") -> None:
     """Fail the check unless ``found``, a result of ``gs.check``, holds.
 
-    Raises :class:`Wrong` with ``hint`` for a violation, and :class:`Inconclusive` if nothing was judged.
+    Args:
+        found: The result of ``gs.check``.
+        hint: The hint for a violation, in place of that of the check.
+
+    Raises:
+        Wrong: The property is violated.
+        Inconclusive: The result is inconclusive.
     """
     if found.outcome == VIOLATED:
         raise Wrong(found.violation, time_s=found.time_s, hint=hint, about=found.about)
@@ -107,10 +113,18 @@ def _time_s(fact: Any) -> float:
 
 
 def asked(cluster: ProtocolCluster, node: str | None, kind: str, *args: object) -> Operation:
-    """Return the latest client request of this ``kind`` in the cluster's history, sent to ``node`` (any node if None).
+    """Return the latest matching request in the cluster's history.
 
-    If ``args`` are given, the request must have these arguments. Right after awaiting a request, you can use
-    ``cluster.history.latest`` instead. Raises ``LookupError`` if no request matches.
+    Right after awaiting a request, you can use ``cluster.history.latest`` instead.
+
+    Args:
+        cluster: The cluster that runs the student's class.
+        node: The node that received the request, or None for any.
+        kind: The kind of the request.
+        *args: If given, the arguments that the request must have.
+
+    Raises:
+        LookupError: No request matches.
     """
     for operation in reversed(cluster.history.operations):
         argument = operation.argument
@@ -121,14 +135,25 @@ def asked(cluster: ProtocolCluster, node: str | None, kind: str, *args: object) 
 
 
 def request_events(cluster: ProtocolCluster, *operations: Operation) -> list[Event]:
-    """Return the events at which nodes received these requests. Given such an event, a diagram shows its effects."""
+    """Return the events at which nodes received these requests. Given such an event, a diagram shows its effects.
+
+    Args:
+        cluster: The cluster that runs the student's class.
+        *operations: Requests of ``cluster.history``.
+    """
     numbers = [operation.id for operation in operations]
     events: list[Event] = cluster.events.of_kind("request", where=lambda event: event.data["operation"] in numbers)
     return events
 
 
 def last_message(cluster: ProtocolCluster, node: str, value: object) -> list[Event]:
-    """Return a list of the latest receive event at ``node`` whose message contains ``value``, or an empty list."""
+    """Return a list of the latest receive event at ``node`` whose message contains ``value``, or an empty list.
+
+    Args:
+        cluster: The cluster that runs the student's class.
+        node: The receiver.
+        value: The message, or any part of it.
+    """
     packed = pack(value)
     sent = {event.id for event in cluster.events.of_kind("send") if packed in event.data.get("content", b"")}
     received: list[Event] = cluster.events.of_kind("recv", node=node, where=lambda event: event.cause in sent)
@@ -136,9 +161,15 @@ def last_message(cluster: ProtocolCluster, node: str, value: object) -> list[Eve
 
 
 def last_fault(cluster: ProtocolCluster, word: str, node: str | None = None) -> Event:
-    """Return the latest fault event of kind ``word``, such as ``"partition"``, at ``node`` (any node if None).
+    """Return the event of the latest matching fault.
 
-    Raises ``IndexError`` if there is none.
+    Args:
+        cluster: The cluster that runs the student's class.
+        word: The kind of the fault, such as ``"partition"``.
+        node: The node that the fault has hit, or None for any.
+
+    Raises:
+        IndexError: There is no such fault.
     """
     faults = cluster.events.of_kind("fault", where=lambda event: event.data["fault"] == word)
     latest: Event = [event for event in faults if node in (None, event.data["arguments"].get("node"))][-1]
@@ -178,7 +209,11 @@ class Check:
         return self.alias or self.name
 
     def is_named(self, name: str) -> bool:
-        """Return whether ``name`` is the check's name or its alias."""
+        """Return whether ``name`` is the check's name or its alias.
+
+        Args:
+            name: The name to test.
+        """
         return name in (self.name, self.shown_name)
 
 
@@ -187,14 +222,26 @@ def check(
     *, points: int, hint: str, title: str = "", once: bool = False, starter_passes: bool = False,
     directed: CheckFunction | None = None, stage: str = "",
 ) -> Callable[[CheckFunction], CheckFunction]:  # fmt: skip
-    """Decorate a function of a lab's ``checks.py`` as a graded check worth ``points``. ``hint`` is shown when it fails.
+    """Decorate a function of a lab's ``checks.py`` as a graded check.
 
-    ``title`` names the check in grade tables and reports, by default with the words of the function's name.
-    ``once`` marks a scripted test, which runs once instead of with every seed. ``starter_passes`` marks a check that
-    the starter code passes, so it earns no points alone. ``directed`` is a scripted test or a search that
-    precedes the check's random runs. ``stage`` names a part of the lab; a grade then says which stage is next.
+    The function receives the student's class and a seeded random generator.
 
-    Raises ``TypeError`` for a coroutine function, a generator function, or a function that does not take two arguments.
+    Args:
+        points: The points that the check is worth.
+        hint: The hint for a failure that has none of its own.
+        title: The name of the check in grade tables and reports, by default the words of the function's name.
+        once: If true, the check is a fixed scenario, and runs once instead of with every seed.
+        starter_passes: If true, the starter code passes the check, so its points count only if the student also passes
+            another check. nbgrader ignores this rule.
+        directed: A fixed scenario or a search that runs before the check's random runs.
+        stage: The part of the lab to which the check belongs, such as ``"FIFO broadcast"``. A grade then names the next
+            stage to solve.
+
+    Returns:
+        The decorator.
+
+    Raises:
+        TypeError: The function is a coroutine function or a generator function, or does not take two arguments.
     """
 
     def mark(function: CheckFunction) -> CheckFunction:
@@ -232,6 +279,10 @@ def simplest(run: Callable[[], T], *simpler: Callable[[], object]) -> T:
     """Return the result of ``run()``. If it fails, report the first of the ``simpler`` runs that also fails instead.
 
     A simpler failure gives a better hint. The simpler runs never affect the grade.
+
+    Args:
+        run: A function without arguments that runs the scenario of the check.
+        *simpler: Such functions for simpler scenarios, the simplest first.
     """
     try:
         return run()

@@ -205,13 +205,28 @@ class ClassSubject(Subject):
         return self.student().new(*args, **options)
 
     def in_process_with_other_hashes(self, *args: object, **options: object) -> RemoteObject:
-        """Instantiate the student's class in a second process with other string hashes, as if on another machine."""
+        """Instantiate the student's class in a second process with other string hashes, as if on another machine.
+
+        Args:
+            *args: The positional arguments of the class.
+            **options: Its keyword arguments.
+
+        Returns:
+            A proxy whose methods run on the new object.
+        """
         return self.student(1).new(*args, **options)
 
     def in_second_process(self, *args: object, **options: object) -> RemoteObject:
         """Instantiate the student's class in a second process with the same string hashes.
 
         This serves checks that are not about hashes.
+
+        Args:
+            *args: The positional arguments of the class.
+            **options: Its keyword arguments.
+
+        Returns:
+            A proxy whose methods run on the new object.
         """
         return self.student(number=1).new(*args, **options)
 
@@ -231,7 +246,8 @@ class ClassSubject(Subject):
 
         Each real node runs the class in its own sandbox process.
 
-        ``template`` is the policy's source, in which ``remote(...)`` creates an instance of the student's class.
+        Args:
+            template: The policy's source, in which ``remote(...)`` creates an instance of the student's class.
         """
         self.used_real_nodes = True
         wire = json.dumps(self.source.to_wire())
@@ -294,8 +310,15 @@ class ProtocolSubject(Subject):
     ) -> SimProtocolCluster:  # fmt: skip
         """Create a simulated cluster that runs the student's class, like :func:`gostore.simulate`.
 
-        ``nodes`` is their number, their names, a graph, or a mapping of roles with None for the student's class.
-        Roles run on ``graph``. ``clocks_differ`` skews the nodes' clocks by up to a minute.
+        Args:
+            nodes: The number of nodes, their names, a graph, or a mapping of roles with None for the student's class.
+            draws: The random generator that the check has received, or a seed.
+            clocks_differ: If true, the nodes' clocks are skewed by up to a minute.
+            graph: The network on which the roles run.
+            **options: Further arguments of ``gs.simulate``.
+
+        Returns:
+            The cluster. Start it with ``with``.
         """
         from gostore.lab.adversary import SkewedClocks
         from gostore.sim import simulate
@@ -339,12 +362,20 @@ class ProtocolSubject(Subject):
     ) -> None:  # fmt: skip
         """Model-check the student's class like :func:`gostore.explore`, visiting at most ``max_states`` global states.
 
-        ``spec`` is a :class:`Specification` without a class, or the number of nodes. ``fields`` replace fields of the
-        specification, such as ``ask`` and ``check``. ``mode="random"`` and ``seed`` select the random mode.
+        There is no time limit, so grades do not depend on the machine. A search that cannot judge the class returns,
+        but the check then earns no points; :mod:`gostore.lab.model_checking` has the rules.
 
-        There is no time limit, so grades do not depend on the machine. Raises :class:`Wrong` for a violation and, if
-        ``answers`` is true, for a request that never gets a reply. A search that cannot judge the class returns, but
-        the check then earns no points; :mod:`gostore.lab.model_checking` has the rules.
+        Args:
+            spec: A :class:`Specification` without a class, the number of nodes, or a graph.
+            max_states: The largest number of global states; in the random mode, of steps.
+            answers: If true, a request that never gets a reply fails the check.
+            start: A simulation from whose present state the search starts.
+            mode: ``"exhaustive"`` or ``"random"``.
+            seed: The seed of the random mode.
+            **fields: New values for fields of the specification, such as ``ask``, ``crashes`` and ``restarts``.
+
+        Raises:
+            Wrong: The class violates a property.
         """
         spec = spec if isinstance(spec, Specification) else Specification(nodes=spec)
         self._search(spec.replace(**fields), start, max_states, answers, mode=mode, seed=seed)
@@ -357,7 +388,12 @@ class ProtocolSubject(Subject):
         model_check(self, spec, start, max_states, answers, **options)
 
     def simulate_scenario(self, spec: Specification, seed: int) -> SimProtocolCluster:
-        """Simulate the student's class with a specification's nodes, other classes and channels; return the cluster."""
+        """Simulate the student's class with a specification's nodes, other classes and channels; return the cluster.
+
+        Args:
+            spec: The specification.
+            seed: The seed of the simulation.
+        """
         cluster = self.simulate(
             roles_in(spec.protocol) or spec.nodes,
             seed,
@@ -374,12 +410,21 @@ class ProtocolSubject(Subject):
         return _pin_to_one_cpu(self._students)
 
     def held(self, node: str) -> int:
-        """Return the number of values in all collections of a node's protocol object."""
+        """Return the number of values in all collections of a node's protocol object.
+
+        Args:
+            node: The name of the node.
+        """
         count = self.student(self.hash_seed).ask("held", node)
         return count if isinstance(count, int) else 0
 
     def run(self, scenario: Callable[[ProtocolSubject, Draws], object], draws: Draws) -> UserValue:
-        """Return ``scenario(subject, draws)``, cached so that checks with the same scenario and seed share one run."""
+        """Return ``scenario(subject, draws)``, cached so that checks with the same scenario and seed share one run.
+
+        Args:
+            scenario: A function of the student's class and a random generator, like a check.
+            draws: The random generator that the check has received.
+        """
         self.scenario = scenario
         key = (scenario.__name__, draws.number, self.hashed, self.hash_seed)
         if key in self._runs:
@@ -472,8 +517,15 @@ class ProtocolSubject(Subject):
         """Run the coroutine function ``script(cluster)`` on simulated nodes, and then on as many real processes.
 
         The simulation exposes bugs in the class deterministically. The real nodes must then pass the same script,
-        however long they take, so the script must not depend on their speed. ``nodes`` is their number, a graph, or a
-        mapping of roles with None for the student's class.
+        however long they take, so the script must not depend on their speed.
+
+        Args:
+            nodes: The number of nodes, a graph, or a mapping of roles with None for the student's class.
+            script: An ``async`` function of the cluster, which sends requests and checks the replies.
+            channels: The guarantee of the network, as for ``gs.simulate``.
+
+        Raises:
+            Wrong: The simulated run has passed, but the run in real processes has failed.
         """
         from gostore.launch import launch
 

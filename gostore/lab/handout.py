@@ -333,9 +333,18 @@ List papers and textbook chapters.
 
 
 def skeleton(folder: Path, *, protocol: bool, class_name: str | None = None) -> Path:
-    """Write a small lab that passes ``gostore lab prove``, and in which students write the class ``class_name``.
+    """Write a small lab that passes ``gostore lab prove``.
 
-    Raises :class:`BadRequest` if the folder exists, or if ``class_name`` cannot name a class.
+    Args:
+        folder: The new folder of the lab.
+        protocol: If true, the class runs on every node and sends messages.
+        class_name: The name of the class that students write.
+
+    Returns:
+        The folder.
+
+    Raises:
+        BadRequest: The folder exists, or ``class_name`` cannot name a class.
     """
     if folder.exists():
         raise BadRequest(f"{folder} exists; choose another name")

@@ -52,7 +52,11 @@ class Mistake:
     def applied_to(self, reference: str) -> str:
         """Return the source of the buggy class.
 
-        Raises :class:`BadRequest` if a text to replace is not in ``reference``.
+        Args:
+            reference: The source of the reference solution.
+
+        Raises:
+            BadRequest: A text to replace is not in ``reference``.
         """
         if self.source:
             return self.source

@@ -124,7 +124,14 @@ class Lab:
         return self.of_teacher("reference.py")
 
     def check(self, name: str) -> Check:
-        """Return the check with this name or alias. Raises ``NotFound``."""
+        """Return the check with this name or alias.
+
+        Args:
+            name: The name of the check's function, or its alias.
+
+        Raises:
+            NotFound: The lab has no such check.
+        """
         for check in self.checks:
             if check.is_named(name):
                 return check
@@ -132,7 +139,11 @@ class Lab:
         raise NotFound(f"lab {self.name} has no check {name!r}; its checks are {names}")
 
     def of_teacher(self, name: str) -> Path:
-        """Return the path of a teacher-only file. If the lab's folder lacks it, use the copy installed with GoStore."""
+        """Return the path of a teacher-only file. If the lab's folder lacks it, use the copy installed with GoStore.
+
+        Args:
+            name: The name of the file, such as ``"reference.py"``.
+        """
         own = self.folder / name
         installed = installed_lab(self.name)
         return own if own.exists() or installed is None or not (installed / name).exists() else installed / name
@@ -147,7 +158,11 @@ def installed_lab(name: str) -> Path | None:
 def labs_folder(given: str | Path | None = None) -> Path:
     """Return the folder of labs: ``given``, else one in or above the current directory, else the one in GoStore.
 
-    Raises ``NotFound``, naming the path, if that folder does not exist.
+    Args:
+        given: The folder that the user has named, if any.
+
+    Raises:
+        NotFound: That folder does not exist.
     """
     if given:
         directory = Path(given)
@@ -167,7 +182,11 @@ def _labs_at(directory: Path) -> Path | None:
 
 
 def find_labs(where: Path) -> list[Lab]:
-    """Load all labs in a folder, sorted by name."""
+    """Load all labs in a folder, and return them sorted by name.
+
+    Args:
+        where: The folder that holds the labs.
+    """
     return [load_lab(where, name) for name in _folder_names(where)]
 
 
@@ -255,9 +274,15 @@ def _not_found(directory: Path, name: str, matches: list[str]) -> NotFound:
 
 
 def load_lab(folder: Path, name: str) -> Lab:
-    """Load one lab by its folder's name, its number (``03`` or ``3``), or a standard name such as ``vector clocks``.
+    """Load one lab, and return it.
 
-    Raises ``NotFound``, listing the existing labs, and ``BadRequest`` if the lab's files are invalid.
+    Args:
+        folder: The folder that holds the labs.
+        name: The name of the lab's folder, its number (``03`` or ``3``), or a standard name such as ``vector clocks``.
+
+    Raises:
+        NotFound: There is no such lab. The message lists the existing ones.
+        BadRequest: The lab's files are invalid.
     """
     matches = _named(folder, name)
     if len(matches) != 1:

@@ -74,8 +74,12 @@ def prove(
 ) -> Proof:
     """Validate a lab's checks by grading its solutions and the buggy variants in ``wrong.py``; return a :class:`Proof`.
 
-    The solutions are graded with ``seeds`` seeds, and each buggy variant with the seeds that students are graded with.
-    If ``mistakes`` is false, only the solutions are graded.
+    Args:
+        lab: The lab, from :func:`load_lab`.
+        seed: The first seed.
+        seeds: The number of seeds for the solutions. Each buggy variant gets the seeds that students are graded with.
+        mistakes: If false, only the solutions are graded.
+        say: A function that receives each line of progress.
     """
     seeds = lab.seeds if seeds is None else seeds
     solutions = solutions_of(lab)

@@ -80,10 +80,7 @@ def grade_files(
     lab: Lab, files: Sequence[Path], *, seed: int, seeds: int | None, jobs: int, done: Callable[[Row], None],
     own: Sequence[int] | None = None, told: Callable[[GradedCheck], None] | None = None,
 ) -> list[Row]:  # fmt: skip
-    """Grade the files and return their rows in order. ``done`` is called with each row as soon as it is ready.
-
-    ``own`` holds each student's first individual seed. If there is only one file, ``told`` is called early with its
-    first failure.
+    """Grade the files, and return their rows in order.
 
     On ``KeyboardInterrupt``, the submissions in progress in worker processes are finished and passed to ``done`` before
     it propagates. Raises ``NotSupported``, before grading anything, if this installation cannot read one of the files.
@@ -91,6 +88,16 @@ def grade_files(
     A failure of the grader never becomes a row. If it concerns every submission, :class:`GraderUnavailable` is raised
     at once. Otherwise the other files are graded first, and then a :class:`GraderError` names each file that was not;
     its ``details["not_graded"]`` maps these files to the causes.
+
+    Args:
+        lab: The lab, from :func:`load_lab`.
+        files: The submissions.
+        seed: The first seed.
+        seeds: The number of seeds, or None for the lab's setting.
+        jobs: The number of processes.
+        done: A function that is called with each row as soon as it is ready.
+        own: Each student's first individual seed, in the order of the files.
+        told: If there is only one file, this function is called early with its first failure.
     """
     _check_readers(files, lab.class_name)
     first: list[_Numbers] = [(seed, seeds, own[index] if own else None) for index in range(len(files))]

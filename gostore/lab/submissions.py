@@ -55,9 +55,16 @@ Submission = Sequence[Cell]
 def read_submission(path: Path) -> Submission:
     """Read the code cells of a notebook or Python file, which may be in a zip archive.
 
-    ``path`` is a path through the archive, or the archive itself if that has only one such file.
+    Args:
+        path: The file. In an archive, it is a path through the archive, or the archive itself if that has only one such
+            file.
 
-    Raises ``NotFound`` if the file cannot be read, and ``BadRequest`` if it is too large, empty or in another format.
+    Returns:
+        The submission, for :func:`grade`.
+
+    Raises:
+        NotFound: The file cannot be read.
+        BadRequest: The file is too large, empty or in another format.
     """
     if is_typed(path):  # Moodle's editor removes the indentation of code
         raise BadRequest(f"{path}: typed into Moodle's text box; hand in a notebook (.ipynb) or a Python file (.py)")

@@ -64,6 +64,9 @@ class ClassroomClient(Client):
         """Connect to the teacher's cluster, start the student's node and wait until it is a member.
 
         Raises the errors of :func:`join`.
+
+        Returns:
+            The client itself.
         """
         if self.joined:
             return self

@@ -81,6 +81,9 @@ class Situations:
         Args:
             situation: The text of the situation, or its position in ``counts``, counted from 1.
 
+        Returns:
+            The game, which a notebook displays as a widget.
+
         Raises:
             BadRequest: The situation is unknown, or no game can be opened for it.
         """

@@ -174,6 +174,9 @@ class RecordingReplay(ReplayResult):
         Args:
             step: The number of steps to replay, from 0.
 
+        Returns:
+            A new replay, whose ``cluster`` is paused there.
+
         Raises:
             BadRequest: The run has fewer steps.
         """
@@ -202,6 +205,9 @@ class RecordingReplay(ReplayResult):
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
         options.setdefault("branch", functools.partial(self.cluster.take_over, check=self.spec))
         if self.violation:

@@ -150,6 +150,9 @@ class FaultSearchResult(Verdict):
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
         if self._run.verdict is not None and self._run.verdict.outcome == VIOLATED:
             return self._run.verdict.space_time(**options)

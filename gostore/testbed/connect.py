@@ -108,6 +108,9 @@ class Client(StoreClient):
             function: The name of its remote function.
             *args: The function's positional arguments.
             **options: ``timeout_s``, ``client``, and the function's keyword arguments.
+
+        Returns:
+            The value that the function has returned.
         """
         return await (await self.attach()).call(node, service, function, *args, **options)
 
@@ -124,6 +127,9 @@ class Client(StoreClient):
             function: The name of its remote function.
             *args: The function's positional arguments.
             **options: ``timeout_s``, ``client``, and the function's keyword arguments.
+
+        Returns:
+            The value that the function has returned.
         """
         return await (await self.attach()).call_owner(key, service, function, *args, **options)
 

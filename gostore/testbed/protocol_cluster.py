@@ -538,6 +538,9 @@ class ProtocolCluster(GraphCluster):
         Args:
             check: A specification, or a property in any form that ``gs.check`` accepts.
 
+        Returns:
+            The step, with its node, its message and the line of your class.
+
         Raises:
             BadRequest: There is no violation, or the model checker cannot start from the states of this run.
         """
@@ -562,11 +565,18 @@ class ProtocolCluster(GraphCluster):
 
         Args:
             check: The property that the protocol must satisfy, as for ``gs.check``.
+
+        Returns:
+            A table of the situations, whose ``missing`` lists those that never occurred.
         """
         return cast("Situations", load_view("situations_of", "coverage")(self, check))
 
     def instances(self) -> dict[Label, UserValue]:
-        """Return the user's protocol objects, by node. Only a simulation supports this."""
+        """Return the user's protocol objects, by node. Only a simulation supports this.
+
+        Raises:
+            NotSupported: The nodes are real processes. Use :meth:`attributes` there.
+        """
         raise NotSupported(
             "cannot read protocol objects in the nodes' processes: use attributes(), or gs.simulate(...)"
         )

@@ -291,6 +291,9 @@ class Testbed(Cluster):
             *args: The function's positional arguments.
             timeout_s: How long to wait for the reply, 30 s by default.
             **keywords: The function's keyword arguments.
+
+        Returns:
+            The value that the function has returned.
         """
 
         async def request(owner: str, left_s: float) -> Any:
@@ -329,6 +332,9 @@ class Testbed(Cluster):
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
         facts = tuple(about)
         if facts and not options and all(isinstance(fact, Operation) for fact in facts):
@@ -340,6 +346,9 @@ class Testbed(Cluster):
 
         Args:
             service: The name of the service. It may be left out if the cluster runs only one.
+
+        Raises:
+            NotSupported: The nodes are real processes. Use :meth:`attributes` there.
         """
         raise NotSupported("cannot read services' objects in the nodes' processes: use attributes(), or gs.simulate")
 

@@ -439,6 +439,9 @@ class Journal(SyncTwins):
             title: The title of the player.
             by_time: If true, a protocol gets the time slider too.
 
+        Returns:
+            The player, which a notebook displays as a widget.
+
         Raises:
             BadRequest: The journal is empty.
             NotSupported: The notebook packages are not installed.

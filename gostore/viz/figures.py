@@ -31,9 +31,12 @@ LOG_COLUMNS: Final = 8
 def plot(what: Mapping[str, object] | nx.Graph, ax: Axes | None = None, *, layout: str = "auto") -> Axes:
     """Draw a cluster snapshot or any networkx graph, and return the matplotlib axes.
 
-    A snapshot, or a graph made from one, is drawn as the token ring with its nodes. Other graphs are drawn as
-    :func:`gostore.viz.cluster.view_model.graph_picture` describes. Without ``ax``, a new figure of 5 x 5 inches is
-    created; its axes have ``save("ring.pdf")``, and ``.figure`` can be resized.
+    Args:
+        what: A snapshot, or a graph made from one, is drawn as the token ring with its nodes. Other graphs are drawn as
+            :func:`gostore.viz.cluster.view_model.graph_picture` describes.
+        ax: The axes to draw on. By default, a new figure of 5 x 5 inches is created; its axes have
+            ``save("ring.pdf")``, and ``.figure`` can be resized.
+        layout: The layout of a graph, as for ``gs.GraphView``.
     """
     graph = graph_of(what) if isinstance(what, Mapping) else what
     is_cluster = "arcs" in graph.graph or isinstance(what, Mapping)

@@ -197,19 +197,28 @@ def read_history(
     model: str | CustomModel | None = None,
     order: str | None = None,
 ) -> History:
-    """Read a history from the lines of a file in one of :data:`FORMATS`. ``auto`` detects the format.
+    """Read a history from the lines of a file in one of :data:`FORMATS`.
 
-    The keyword arguments apply to histories of other tools. With ``refused_cas``, a ``:fail`` of a ``:cas`` means that
-    the register held a different value. By default it follows Jepsen's rule: the operation did not take place, for
-    whatever reason. With ``nil_unknown``, a read that returned nil gives no information, as in Knossos; by default it
-    observed an absent value. ``model`` selects the model if the names of the operations are ambiguous.
+    The keyword-only arguments apply to histories of other tools.
 
-    ``order`` says whether the ``"lines"`` or their ``"time"`` give the order of events. By default, the lines do; times
-    that put two operations in the opposite order are then refused, and a smaller difference gives a warning. The
-    history's ``notes`` list what was skipped.
+    Args:
+        lines: The lines of the file. Pass the open file, so that it is read in pieces.
+        name: The name of the file in error messages.
+        format: ``"gostore"``, ``"jepsen"``, ``"key-value"``, or ``"auto"`` to detect it.
+        refused_cas: If true, a ``:fail`` of a ``:cas`` means that the register held a different value. By default it
+            follows Jepsen's rule: the operation did not take place, for whatever reason.
+        nil_unknown: If true, a read that returned nil gives no information, as in Knossos. By default it observed an
+            absent value.
+        model: The data model, if the names of the operations are ambiguous.
+        order: Whether the ``"lines"`` or their ``"time"`` give the order of events. By default, the lines do; times
+            that put two operations in the opposite order are then refused, and a smaller difference gives a warning.
 
-    Raises :class:`BadRequest` for a line that cannot be read, with ``name``, the line number and the expected form.
-    That includes a line that is too long or nested too deeply. Pass the open file, so that it is read in pieces.
+    Returns:
+        The history. Its ``notes`` list what was skipped.
+
+    Raises:
+        BadRequest: A line cannot be read, is too long or is nested too deeply. The message has its number and the
+            expected form.
     """
     if format != "auto" and format not in FORMATS:
         raise BadRequest(f"format {format!r} does not exist; existing formats: auto, {', '.join(FORMATS)}")

@@ -120,13 +120,20 @@ def check_linearizable(
 ) -> Linearizability:
     """Check whether a history is linearizable.
 
-    ``model`` is the name of a model, or a class with a ``step`` method (:mod:`gostore.check.custom_model`); the default
-    is the history's model. ``steps_max`` and ``memory_bytes_max`` apply to each key separately.
+    Args:
+        history: The operations to check.
+        model: The name of a model, or a class with a ``step`` method (:mod:`gostore.check.custom_model`). The default
+            is the history's model.
+        initial: The initial value of every key, in place of the model's default. :data:`FROM_HISTORY` infers it from
+            the history (:mod:`gostore.check.initial_value`).
+        steps_max: The number of steps at which the search gives up, for each key separately.
+        memory_bytes_max: The memory at which it does so.
 
-    ``initial`` replaces the model's default as the initial value of every key. :data:`FROM_HISTORY` infers it from the
-    history (:mod:`gostore.check.initial_value`).
+    Returns:
+        The verdict for the history and for each key.
 
-    Raises :class:`gostore.core.errors.BadRequest` for an unknown model, or for an operation that the model lacks.
+    Raises:
+        BadRequest: The model is unknown, or lacks an operation of the history.
     """
     if model is None:
         model = history.model if isinstance(history, History) else "register"

@@ -206,12 +206,20 @@ def check_serializable(
     steps_max: int = STEPS_MAX,
     orders_writes: bool = True,
 ) -> Serializability:
-    """Check whether transactions are serializable. With ``strict``, the serial order must also respect real time.
+    """Check whether transactions are serializable.
 
-    ``steps_max`` bounds the search for short cycles; if a cycle exists, one is always found. With ``orders_writes``, it
-    also bounds the search for an order of the unread appends, which tells a lost update from a write skew.
+    Args:
+        history: The transactions to check.
+        strict: If true, the serial order must also respect real time.
+        steps_max: Bounds the search for short cycles. If a cycle exists, one is always found.
+        orders_writes: If true, up to ``steps_max`` steps also search for an order of the unread appends, which tells a
+            lost update from a write skew.
 
-    Raises :class:`gostore.core.errors.BadRequest` for a history whose operations are not transactions.
+    Returns:
+        The verdict, with the anomalies that were found.
+
+    Raises:
+        BadRequest: The operations of the history are not transactions.
     """
     transactions = transactions_of(history) if isinstance(history, History) else list(history)
     graph = dependencies(transactions, strict=strict)

@@ -154,6 +154,12 @@ class TurningPoint:
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
+
+        Raises:
+            BadRequest: The counterexample was not replayed.
         """
         if self.picture is None:
             raise BadRequest(

@@ -164,6 +164,9 @@ class CounterexampleReplay(ReplayResult):
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
         options.setdefault("title", self.violation or (self.token.what if self._is_failure else ""))
         stall = None if self._run.stalled is None else self._run.stalled.stall

@@ -77,6 +77,9 @@ class ReplayResult(Verdict, ABC):
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
 
     def diagram(self, **options: Unpack[DiagramOptions]) -> SpaceTime:
@@ -87,6 +90,9 @@ class ReplayResult(Verdict, ABC):
                 and ``hide`` leaves out the messages of a layer's class. ``events_max`` limits the number of events, and
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
+
+        Returns:
+            The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
         return self.space_time(**options)
 

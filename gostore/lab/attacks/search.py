@@ -109,8 +109,16 @@ def attack(
     target has quorums, systematic episodes follow for at most half as many. Staged episodes then try stale messages,
     load, outages and repeated values for at most three times as many, up to 6,000. The long run comes last.
 
-    The failure is shrunk, and unless ``target`` has given it a hint, it gets one that names a kind of fault which
-    it needs. ``options`` are those of ``protocol.simulate``, such as ``channels="fifo"``.
+    The failure is shrunk, and unless ``target`` has given it a hint, it gets one that names a kind of fault which it
+    needs.
+
+    Args:
+        protocol: The student's class, as the check has received it.
+        rng: The random generator that the check has received.
+        target: Your subclass of :class:`Target`, which describes the requests, the faults and the properties.
+        nodes: The clusters to try, smallest first. Each is a number of nodes, a graph or a mapping of roles.
+        budget: The number of callbacks that the random episodes may run.
+        **options: Further arguments of ``protocol.simulate``, such as ``channels="fifo"``.
     """
     allowed = budget * protocol.attack_share
     staged_budget = min(STAGED_FACTOR * budget, STAGED_BUDGET_MAX) * protocol.attack_share

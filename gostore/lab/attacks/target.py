@@ -73,17 +73,31 @@ class Target(ABC):
 
     @abstractmethod
     async def request(self, node: str) -> bool:
-        """Send one request to ``node``, and return whether it has succeeded. It is cancelled when the episode ends."""
+        """Send one request to ``node``, and return whether it has succeeded. It is cancelled when the episode ends.
+
+        Args:
+            node: The node that receives the request.
+        """
 
     async def fail_over(self, nodes: Sequence[str]) -> None:  # noqa: B027 (overriding it is optional)
         """Check that ``nodes`` make progress while the node that replied last is down. By default, check nothing.
 
         Some episodes call it before :meth:`finish`, if several nodes of that node's group have replied to requests,
         or if the target ``has_outages``.
+
+        Args:
+            nodes: The nodes that must make progress.
         """
 
     async def add_load(self, node: str) -> bool:
-        """Send one of the requests that keep arriving during :meth:`keep_up`. By default, call :meth:`request`."""
+        """Send one of the requests that keep arriving during :meth:`keep_up`. By default, call :meth:`request`.
+
+        Args:
+            node: The node that receives the request.
+
+        Returns:
+            Whether the request has succeeded.
+        """
         return await self.request(node)
 
     async def keep_up(self) -> None:

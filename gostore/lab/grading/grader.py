@@ -83,20 +83,26 @@ def grade(
 ) -> Grade:
     """Run a lab's checks on a submission with ``seeds`` seeds, starting at ``seed``, and return the grade.
 
-    ``seeds`` defaults to the lab's setting. ``source`` may name a file, or be, for some labs, a program in another
-    language. A lab whose submissions are fault schedules instead of code runs all its checks with one fixed seed, and
-    ignores ``seed``, ``seeds``, ``only`` and all other options.
+    A lab whose submissions are fault schedules instead of code runs all its checks with one fixed seed, and ignores all
+    options.
 
-    * ``own`` is the first of this student's individual seeds, a few of which run after the shared seeds. A failure with
-      one of them costs one point in total (:data:`OWN_POINTS`), which limits the effect of luck on the grade.
-    * ``vary`` makes the random delays in scripted scenarios depend on the seed; otherwise these use one fixed seed.
-    * ``only`` names the checks to run; the others are left out.
-    * ``trusted`` runs a protocol class that belongs to the lab in this process, without a sandbox.
-    * ``told`` is called with the first failure as soon as it is known, since the other checks take seconds more.
-    * ``jobs`` is the number of processes that run the checks of a protocol class, or 0 to use the free CPUs. It does
-      not affect the grade.
+    Args:
+        lab: The lab, from :func:`load_lab`.
+        source: The submission, its source code or its file. For some labs, it may be a program in another language.
+        seed: The first seed.
+        seeds: The number of seeds, by default the lab's setting.
+        only: The names of the checks to run; the others are left out.
+        trusted: If true, a protocol class that belongs to the lab runs in this process, without a sandbox.
+        own: The first of this student's individual seeds, a few of which run after the shared seeds. A failure with one
+            of them costs one point in total (:data:`OWN_POINTS`), which limits the effect of luck on the grade.
+        vary: If true, the random delays in scripted scenarios depend on the seed; otherwise these use one fixed seed.
+        told: A function that is called with the first failure as soon as it is known, since the other checks take
+            seconds more.
+        jobs: The number of processes that run the checks of a protocol class, or 0 to use the free CPUs. It does not
+            affect the grade.
 
-    Raises :class:`~gostore.lab.errors.GraderError` if the grader itself fails.
+    Raises:
+        GraderError: The grader itself has failed.
     """
     if (file := file_named(source)) is not None:
         source = cells_of(file)

@@ -111,11 +111,21 @@ class Bars(FallbackWidget):
 def bars(what: Iterable[Sequence[object]] | History, key: object = None) -> Bars:
     """Draw up to twelve operations on one register as draggable bars, and check them for linearizability.
 
-    ``what`` is a recorded history (``cluster.history``), or tuples (client, "write" or "read", value, begin, end) with
-    times from 0 to 12. For a history, ``key`` selects the register, and the bars show the order of invocations and
-    returns rather than their real times.
+    Example::
 
-    >>> gs.lab.bars([("Ann", "write", 1, 0, 4), ("Bob", "read", 1, 2, 6)])
+        gs.lab.bars([("Ann", "write", 1, 0, 4), ("Bob", "read", 1, 2, 6)])
+
+    Args:
+        what: A recorded history (``cluster.history``), or tuples (client, "write" or "read", value, begin, end) with
+            times from 0 to 12. For a history, the bars show the order of invocations and returns rather than their real
+            times.
+        key: The register of the history that is drawn.
+
+    Returns:
+        A widget, which a notebook displays.
+
+    Raises:
+        BadRequest: There are no operations or more than twelve, or two operations of one client overlap.
     """
     operations = _recorded(what, key) if isinstance(what, History) else [_bar(row) for row in what]
     if not 1 <= len(operations) <= BARS_MAX:

@@ -163,6 +163,9 @@ class OpenLab:
             seed: The seed of the run. A grade uses several seeds, which begin with this one.
             seeds: The number of seeds; by default as many as the lab sets.
 
+        Returns:
+            The grade, with the points and the hint of each check.
+
         Raises:
             GraderError: The grader itself has failed.
         """
@@ -199,6 +202,9 @@ class OpenLab:
 
         Args:
             cls: Your class, as a cell of this notebook defines it.
+
+        Returns:
+            The widget that shows them.
         """
         from gostore.lab.ui.regrade_on_change import GradeWatcher
 
@@ -268,6 +274,9 @@ class OpenLab:
                 needed. If the failure depends on more than the order of steps, such as when a timer expires, the
                 recorded run opens instead, and "Take over from here" starts the game at any step.
             seed: The seed of the run. A grade uses several seeds, which begin with this one.
+
+        Returns:
+            The game, which a notebook displays as a widget.
 
         Raises:
             BadRequest: The check simulates no cluster.
