@@ -267,7 +267,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
     if any(isinstance(one, Program) for one in classes):
         raise ConfigError(
             "an external program cannot be model-checked, because its state cannot be copied; simulate it with many "
-            "seeds instead: gs.simulate(protocol=gs.program(...)), or `gostore test`"
+            "seeds instead: gs.simulate(gs.program(...)), or `gostore test`"
         )
     config = Setup(names, classes, requests, spec, start)
     config.settled(lambda: config.rules("growing", Budget(), all_times=True))
@@ -317,7 +317,7 @@ def _on_graph_of(start: SimProtocolCluster | None, spec: Specification) -> Speci
 def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping[str, Runnable], channels: str) -> None:
     """Raise :class:`ConfigError` unless ``start`` is a simulation with the same nodes, classes and channels."""
     if getattr(start, "world", "") != "simulation" or not hasattr(start, "drivers"):
-        raise ConfigError("start: expected a simulated cluster, gs.simulate(3, protocol=...)")
+        raise ConfigError("start: expected a simulated cluster, such as gs.simulate(MyClass, 3)")
     if tuple(start.nodes) != names:
         raise ConfigError(
             f"start has the nodes {', '.join(start.nodes)}, but the search is for {', '.join(names)}; "

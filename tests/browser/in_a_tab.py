@@ -210,7 +210,7 @@ def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str,
     page.run(page.code("class Turn"))
     page.run(page.code("import gostore as gs"))
     assert "hint: Which nodes has n2 asked for permission?" in text(page.run(page.code("holder_excludes_others")))
-    simulation = page.code("gs.simulate(5, protocol=Turn)")
+    simulation = page.code("gs.simulate(Turn, 5)")
     page.run(simulation)
     page.wait("the live view", lambda: chromium.find_elements("css selector", ".gs-clock-step"))
     launched = text(page.run(simulation, "gs.launch(5)"))

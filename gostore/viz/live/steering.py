@@ -19,7 +19,7 @@ from gostore.viz.live.run_navigator import RunNavigator, notice
 from gostore.viz.live.simulation_clock import SimulationClock
 
 REQUEST_CHARACTERS_MAX: Final = 1_024
-NEEDS_PROTOCOL: Final = "this needs a cluster that runs your own class: gs.simulate(..., protocol=...)"
+NEEDS_PROTOCOL: Final = "this needs a cluster that runs your own class: gs.simulate(MyClass, 3)"
 
 OPEN_VIEWS: Final[weakref.WeakSet[Steering]] = weakref.WeakSet()
 """The live views of protocols, which a lab tells about each new grade."""
