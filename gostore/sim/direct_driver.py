@@ -10,15 +10,16 @@ turns it off, and ``tests/sim/test_direct_driver.py`` compares the two.
 
 from __future__ import annotations
 
-from collections.abc import Hashable
 from heapq import heappush
 from math import floor
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
+from gostore.core.hlc import LOGICAL_BITS
 from gostore.protocol.driver import Driver, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.node import Action, Send, SetTimer
 from gostore.recordings.recorder import MESSAGE, TIMER, RecordingProtocol
+from gostore.sim.clock import _AHEAD, SimStamps
 from gostore.sim.handles import PlainTimer, SimTimer
 from gostore.sim.links import QUANTILE_SCALE, Link
 from gostore.sim.net import Host, Network
@@ -37,7 +38,9 @@ _InFlight = tuple[Host, Host, Link, bytes, Parts]
 class DirectDriver(Driver):
     """A driver that sends and receives through the scheduler's heap whenever nothing but loss stands in the way."""
 
-    __slots__ = ("_context", "_host", "_hosts", "_journal", "_links", "_mail", "_scheduler", "_stamps", "_trace")
+    __slots__ = (
+        "_context", "_fired", "_host", "_hosts", "_journal", "_links", "_mail", "_scheduler", "_stamps", "_trace",
+    )  # fmt: skip
 
     _wire: NodeWire
     _postmark: _Events
@@ -55,7 +58,9 @@ class DirectDriver(Driver):
         self._scheduler = wire._scheduler
         self._trace = wire._scheduler.trace
         self._journal = self._postmark._journal
-        self._stamps = self._postmark._clock
+        self._stamps = cast(SimStamps, self._postmark._clock)
+        self._fired: SimTimer | None = None
+        """The timer that has fired last. A periodic timer reuses it, which is faster than creating one."""
         self._host.direct = self
 
     def _do(self, actions: list[Action], is_stamped: bool = False) -> None:  # noqa: PLR0912, PLR0915  # inlined for speed
@@ -111,7 +116,14 @@ class DirectDriver(Driver):
                 if name in self._timers:
                     self._cancel(name)
                 when = scheduler.now + seconds
-                self._timers[name] = timer = PlainTimer(when, (_expire_later, self, name), self._context, scheduler)
+                timer = self._fired
+                if timer is not None and timer.call[2] is name:
+                    self._fired = None
+                    timer._when = when
+                    timer._scheduler = scheduler
+                else:
+                    timer = PlainTimer(when, (_expire_later, self, name), self._context, scheduler)
+                self._timers[name] = timer
                 scheduler.seq = seq = scheduler.seq + 1
                 heappush(scheduler.heap, (when, seq, _fire, timer))
             else:
@@ -134,7 +146,11 @@ class DirectDriver(Driver):
         row = self.figures.messages[label]
         row.received += 1
         row.delay_s += now - sent_s
-        stamp = self._stamps.received(stamp)
+        stamps = self._stamps  # SimStamps.received, inlined
+        clock = stamps._clock
+        physical = floor((clock._base + (now - clock._since) * clock._rate) * 1000.0) << LOGICAL_BITS
+        last = stamp if stamps.last < stamp < physical + _AHEAD else stamps.last
+        stamps.last = stamp = physical if physical > last else last + 1
         bus = self._postmark
         bus._seq = event = bus._seq + 1
         record = self._journal.append_message
@@ -151,11 +167,13 @@ class DirectDriver(Driver):
         else:
             self.figures.callbacks += 1
 
-    def _expire_now(self, name: Hashable) -> None:
+    def _expire_now(self, timer: SimTimer) -> None:
+        _, _, name = timer.call
+        if self._timers.pop(name, None) is timer:
+            self._fired = timer
         now = self._scheduler.now
         if (buffer := self._trace.buffer) is not None:
             buffer += mark(now, self._loop.index)
-        self._timers.pop(name, None)
         if (log := self._program.inline) is None or type(name) is not str:
             self._do(self.core.timer(name))
         else:
@@ -167,8 +185,8 @@ class DirectDriver(Driver):
 def _fire(timer: SimTimer) -> None:
     if not timer._cancelled:
         timer._scheduler = None
-        _, driver, name = timer.call
-        if not driver._loop.run_if_idle(timer._context, _expire_now, driver, name):
+        driver = timer.call[1]
+        if not driver._loop.run_if_idle(timer._context, _expire_now, driver, timer):
             driver._loop.post(timer)
     elif timer._scheduler is not None:
         timer._scheduler.cancelled -= 1
