@@ -46,7 +46,10 @@ class _Average:
     """Push-pull averaging: in each cycle of a second, a node evens out its value with that of a random peer."""
 
     def __init__(self, me: Any) -> None:
-        self.me, self.value, self.received, self.cycles = me, me.random.random(), 0, 0
+        self.me = me
+        self.value = me.random.random()
+        self.received = 0
+        self.cycles = 0
 
     def on_start(self) -> None:
         self.me.timer("cycle", self.me.random.random())
@@ -121,11 +124,14 @@ def _start_simpy(count: int) -> Started:
     """Give each node a process and a store. Unlike GoStore, this passes messages by reference and records nothing."""
     import simpy
 
-    env, names = simpy.Environment(), tuple(f"n{number}" for number in range(1, count + 1))
+    env = simpy.Environment()
+    names = tuple(f"n{number}" for number in range(1, count + 1))
 
     class Handle:
         def __init__(self, name: str) -> None:
-            self.name, self.peers, self.random = name, names, random.Random(name)
+            self.name = name
+            self.peers = names
+            self.random = random.Random(name)
 
         def send(self, to: str, message: object) -> None:
             arrival = env.timeout(0.0002 + 0.0006 * self.random.random())
@@ -152,7 +158,8 @@ def _measure_messages(start: Callable[[int], Started], count: int) -> dict[str, 
     before_bytes = _resident_bytes()
     run, nodes = start(count)
     grown_bytes = _resident_bytes() - before_bytes
-    cycles, began_s = max(MESSAGES // (2 * count), 2), time.process_time()
+    cycles = max(MESSAGES // (2 * count), 2)
+    began_s = time.process_time()
     run(cycles)
     spent_s = time.process_time() - began_s
     received = sum(node.received for node in nodes.values())
@@ -207,7 +214,8 @@ def _measure_rounds(count: int) -> dict[str, float]:
 
     _run_simulated_rounds(nx.path_graph(2))  # imports and caches do not count
     graph = nx.random_regular_graph(DEGREE, count, seed=1)
-    figures, values = {}, []
+    figures = {}
+    values = []
     for name, run in (("plain_s", _run_plain_rounds), ("simulated_s", _run_simulated_rounds)):
         gc.collect()
         began_s = time.process_time()

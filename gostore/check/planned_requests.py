@@ -63,7 +63,8 @@ def parse_client_requests(
 
 
 def _ask(client: str, node: int, request: Any) -> PlannedRequest:
-    kind, *args = (request,) if isinstance(request, str) else request if isinstance(request, list | tuple) else (None,)
+    is_sequence = isinstance(request, list | tuple) and len(request) > 0
+    kind, *args = request if is_sequence else (request,)
     if not isinstance(kind, str):
         raise ConfigError(
             f"ask[{client!r}]: {request!r:.100} is not a request; write 'enter', or ('add', 5) with arguments"

@@ -6,6 +6,7 @@ An attribute reaches its node as a message would. One that cannot be sent stays 
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import warnings
 from collections.abc import Iterable, Mapping
@@ -95,11 +96,21 @@ def _select(attributes: Attributes) -> _Selection:
     return _Selection(pack(kept), left_out)
 
 
-def are_equal(one: Any, other: Any) -> bool:
-    """Compare attributes, or dictionaries of them. Unlike ``==``, this accepts arrays."""
+def are_equal(one: Attributes, other: Attributes) -> bool:
+    """Return whether a node would read the same from both. Unlike ``==``, this tells 1 from True and from 1.0."""
+    if one is other:
+        return True
+    if {(type(key), key) for key in one} != {(type(key), key) for key in other}:
+        return False
+    return all(_is_same_value(value, other[key]) for key, value in one.items())
+
+
+def _is_same_value(one: Any, other: Any) -> bool:
+    if one is other:
+        return True
+    with contextlib.suppress(TypeError, ValueError):  # a value that cannot be sent is compared below
+        return pack(one) == pack(other)
     try:
-        return bool(one is other or one == other)
-    except (ValueError, TypeError):  # NumPy compares element by element, and pandas's NA has no truth value
-        if isinstance(one, dict) and isinstance(other, dict):
-            return one.keys() == other.keys() and all(are_equal(one[key], other[key]) for key in one)
-        return is_sendable(one) and is_sendable(other) and pack(one) == pack(other)
+        return bool(one == other)
+    except (TypeError, ValueError):  # NumPy compares element by element, and pandas's NA has no truth value
+        return False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.errors import ConfigError
@@ -80,19 +80,24 @@ def plain_label(label: Any) -> Hashable:
     return plain
 
 
-def names_for(labels: Sequence[Hashable], used: Iterable[str] = ()) -> dict[Hashable, str]:
-    """Map each label to a name that differs from the others, and from those ``used``, in more than case.
+def names_for(labels: Sequence[Hashable], is_used: Callable[[str], bool] = lambda name: False) -> dict[Hashable, str]:
+    """Map each label to a name that differs from the others in more than case, and for which ``is_used`` is false.
 
     Names are also those of folders, which some systems compare without case.
     """
     names = {label: _name_for(label) for label in labels}
     # No node may get the label of another as its name, since arguments can give either.
     wanted = {label.lower() for label in labels if isinstance(label, str)}
-    taken = set(map(str.lower, used))
+    taken: set[str] = set()
+
+    def is_free(name: str, label: Hashable) -> bool:
+        is_label_of_other = name != label and name.lower() in wanted
+        return not (name.lower() in taken or is_label_of_other or _RESERVED.fullmatch(name.lower()) or is_used(name))
+
     repeats: Counter[str] = Counter()
     for label, stem in names.items():
         name = stem
-        while name.lower() in taken or _RESERVED.fullmatch(name.lower()) or (name != label and name.lower() in wanted):
+        while not is_free(name, label):
             repeats[stem] += 1
             name = f"{stem}_{repeats[stem] + 1}"
         taken.add(name.lower())

@@ -85,6 +85,14 @@ def destinations(peers: Sequence[str]) -> tuple[str, ...]:
 
 def peers_to_wire(peers: Sequence[str]) -> list[str] | dict[str, Any]:
     """Convert a node's peers to plain values. Earlier releases know only the list."""
+    wire = peers_to_log(peers)
+    if isinstance(wire, dict):
+        wire["edges"][_LABELS] = dict(wire["edges"][_LABELS])
+    return wire
+
+
+def peers_to_log(peers: Sequence[str]) -> list[str] | dict[str, Any]:
+    """Like :func:`peers_to_wire`, but the labels of all nodes are not copied, and may be any mapping."""
     if type(peers) is not Neighbourhood:
         return list(peers)
     values = {one.name: getattr(peers, one.name) for one in fields(peers)}

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
 from gostore.protocol.by_node import ByNode
 from gostore.protocol.graph_attributes import EDGE_ATTRIBUTES, NODE_ATTRIBUTES, Attributes, are_equal, pack_sendable
+from gostore.protocol.growing_map import extended
 from gostore.protocol.neighbourhood import Neighbourhood
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.values import pack, unpack_foreign
@@ -27,6 +28,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 Edge = tuple[str, str, Attributes]
+
+_AttributeTable = Mapping[Any, Attributes]
+"""The attributes of some nodes or links."""
 
 
 class NetworkxGraph(Protocol):
@@ -93,9 +97,14 @@ class Topology(tuple[str, ...]):
 
     def __eq__(self, other: object) -> bool:
         if isinstance(other, Topology) and other is not self:
-            parts = ("is_directed", "labels", "data", "successors", "failed")
-            has_same_parts = all(are_equal(getattr(self, part), getattr(other, part)) for part in parts)
-            return has_same_parts and tuple(self) == tuple(other)
+            if tuple(self) != tuple(other) or self.is_directed != other.is_directed or self.labels != other.labels:
+                return False
+            tables: list[tuple[_AttributeTable, _AttributeTable]] = [
+                (self.data, other.data),
+                (self.failed, other.failed),
+            ]
+            tables += [(self.successors[name], other.successors[name]) for name in self]
+            return all(_have_equal_attributes(own, others) for own, others in tables)
         return super().__eq__(other)
 
     def __ne__(self, other: object) -> bool:
@@ -129,12 +138,20 @@ class Topology(tuple[str, ...]):
         return tuple(self)
 
     @cached_property
-    def _names_by_label(self) -> dict[Hashable, str]:
+    def _names_by_label(self) -> Mapping[Hashable, str]:
         return {label: name for name, label in {**self.departed, **self.labels}.items()}
 
     @cached_property
-    def _packed_labels(self) -> dict[str, bytes]:
+    def _packed_labels(self) -> Mapping[str, bytes]:
         return {name: pack(label) for name, label in {**self.departed, **self.labels}.items()}
+
+    @cached_property
+    def _names_by_lower_case(self) -> Mapping[str, str]:
+        return {name.lower(): name for name in (*self.departed, *self)}
+
+    def has_had_name(self, name: str) -> bool:
+        """Return whether a present or departed node has this name, regardless of case."""
+        return name.lower() in self._names_by_lower_case
 
     def name_of(self, node: Any) -> Any:
         """Return the name of the node with this name or label. Any other value is returned unchanged."""
@@ -224,28 +241,32 @@ class Topology(tuple[str, ...]):
         """Complete the tables of a copy of ``before``, whose rows of the affected nodes are its own already."""
         self.labels = before.labels.copy()
         self.data = before.data.copy()
-        self.departed = departed = dict(before.departed)
         self._places = before._places.copy()
-        self._names_by_label = before._names_by_label.copy()
-        self._packed_labels = before._packed_labels.copy()
+        self._extend_history(before, {name: node.label for name, node in nodes.items()}, left)
         for name in left:
             links = [(name, peer) for peer in self.successors[name]]
             links += [(peer, name) for peer in self.predecessors[name]]
             for link in (*links, *self._failed_at.get(name, ())):
                 self._remove_link(*link)
-            departed[name] = self.labels.pop(name)
-            del self.data[name], self._places[name], self.successors[name]
+            del self.labels[name], self.data[name], self._places[name], self.successors[name]
             self.predecessors.pop(name, None)
         for place, (name, (label, attributes)) in enumerate(nodes.items(), before._places[before[-1]] + 1):
             self.labels[name] = label
             self.data[name] = attributes
-            self._names_by_label[label] = name
-            self._packed_labels[name] = pack(label)
             if name not in before:
-                departed.pop(name, None)
                 self._places[name] = place
                 self.successors[name] = {}
                 self.predecessors[name] = {}
+
+    def _extend_history(self, before: Topology, labels: Mapping[str, Hashable], left: Sequence[str]) -> None:
+        """Update the tables that include departed nodes. They grow with each join, so they are not copied."""
+        departed = before.departed
+        if any(name in departed for name in labels):  # only a node that returns costs a copy
+            departed = {name: label for name, label in departed.items() if name not in labels}
+        self.departed = extended(departed, {name: before.labels[name] for name in left})
+        self._names_by_label = extended(before._names_by_label, {label: name for name, label in labels.items()})
+        self._packed_labels = extended(before._packed_labels, {name: pack(label) for name, label in labels.items()})
+        self._names_by_lower_case = extended(before._names_by_lower_case, {name.lower(): name for name in labels})
 
     def _remove_link(self, source: str, target: str) -> None:
         if target in self.successors[source]:
@@ -296,6 +317,10 @@ class Topology(tuple[str, ...]):
             return cls.build(nodes, edges("edges"), edges("failed"), is_directed=bool(wire["directed"]))
         except KeyError as error:
             raise ValueError(f"the graph lacks {error}") from None
+
+
+def _have_equal_attributes(one: _AttributeTable, other: _AttributeTable) -> bool:
+    return one.keys() == other.keys() and all(are_equal(one[key], other[key]) for key in one)
 
 
 def is_graph(value: object) -> TypeGuard[NetworkxGraph]:

@@ -80,7 +80,7 @@ class MemoryInputLog:
         yield from _entries_for(actions)
 
     def file(self, node: str) -> InputLogFile:
-        pack = msgpack.Packer(autoreset=True, use_bin_type=True).pack
+        pack = msgpack.Packer(autoreset=True, use_bin_type=True, default=dict).pack  # labels may be any mapping
         return InputLogFile(node, self.life, 1, b"".join(map(pack, self.entries())))
 
 

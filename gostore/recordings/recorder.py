@@ -31,6 +31,7 @@ from gostore.core.policy_slots import PolicySource
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.neighbourhood import (
+    peers_to_log,
     peers_to_wire,
 )
 from gostore.protocol.node import Action, Core, Note, Send, SetTimer, Write
@@ -128,7 +129,7 @@ class RecordingProtocol:
             "python": sys.version.split()[0],
             "virtual": clocks.steady_s is not None, "begun_s": clocks.begun_s, TYPED: True,
         }  # fmt: skip
-        notes.add((BEGUN, self._now(), life, peers_to_wire(peers), saved, packed_state(rng), self._facts))
+        notes.add((BEGUN, self._now(), life, peers_to_log(peers), saved, packed_state(rng), self._facts))
         reads: list[Any] = []
         core = begin(clock=_read_through(clocks, reads, notes))
         if not all(hasattr(core, event) for event in EVENTS):
@@ -207,7 +208,7 @@ class RecordingProtocol:
             return did(written())
 
         def on_meet(peers: tuple[str, ...]) -> list[Action]:
-            event((MET, now(), peers_to_wire(peers)))
+            event((MET, now(), peers_to_log(peers)))
             return did(meet(peers))
 
         def on_refuse(why: str) -> None:

@@ -38,7 +38,6 @@ from gostore.protocol.neighbourhood import on_graph
 from gostore.protocol.node import Reply, Send
 from gostore.protocol.peer_names import SHARED_FROM, NodeTable
 from gostore.protocol.role_programs import RolePrograms
-from gostore.protocol.roles import role_of
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import GraphNodes
 from gostore.protocol.topology import NetworkxGraph, Topology, peers_for, topology_in
@@ -271,9 +270,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self.interventions.counters[name] = record.figures
         self.nodes.add(NodeHandle(self, self._runner, name))
         if self._roles is not None:
-            role = role_of(name, self._roles.roles)
-            highest = self._highest_of_role.get(role, name)
-            self._highest_of_role[role] = max(highest, name, key=lambda node: (len(node), node))
+            self._note_highest(name, self._highest_of_role)
         return record
 
     # start and stop
@@ -415,8 +412,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             return SendPosition(self.sim.now, 0)
         return cast(ProtocolMachine, self.sim.nodes[name]).mark_send_position()
 
-    def _new_names(self, nodes: Sequence[GraphNode], used: list[str]) -> dict[Hashable, str]:
-        return super()._new_names(nodes, [*used, self.sim.net.client])
+    def _is_name_used(self, name: str) -> bool:
+        return name.lower() == self.sim.net.client.lower() or super()._is_name_used(name)
+
+    def _role_names_so_far(self) -> Iterable[str]:
+        return self._highest_of_role.values()
 
     def _note_graph(self, graph: Topology | Callable[[int], NetworkxGraph | None]) -> None:
         if isinstance(graph, Topology):
@@ -496,6 +496,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """Kill a node, and end its membership."""
         if self._places[name].life.alive:
             self._kill_node(name)
+        self._crash_watchers.pop(name, None)
         self._removed_counters[name] = self._places[name].figures
         self._removed[name] = self._places.pop(name).program
         self.nodes.remove(name)

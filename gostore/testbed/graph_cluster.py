@@ -170,12 +170,15 @@ class GraphCluster(Cluster):
         if len(set(names.values())) < len(names):
             raise BadRequest("the graph has a node twice, under its label and under its name; relabel one of them")
         if new:
-            names |= self._new_names(new, [*topology, *topology.departed])
+            names |= self._new_names(new)
         return [names[node.label] for node in nodes]
 
-    def _new_names(self, nodes: Sequence[GraphNode], used: list[str]) -> dict[Hashable, str]:
-        """Map the labels of joining nodes to names that differ from those ``used``."""
-        return names_for([node.label for node in nodes], used)
+    def _new_names(self, nodes: Sequence[GraphNode]) -> dict[Hashable, str]:
+        """Map the labels of joining nodes to names that no node has had."""
+        return names_for([node.label for node in nodes], self._is_name_used)
+
+    def _is_name_used(self, name: str) -> bool:
+        return self._checked_topology(SET_GRAPH).has_had_name(name)
 
     def _announce(self, change: GraphChange) -> Announcement:
         joined = change.joined(self._checked_topology(SET_GRAPH))

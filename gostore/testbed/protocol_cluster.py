@@ -203,20 +203,33 @@ class ProtocolCluster(GraphCluster):
             raise ConfigError("role is not allowed: this cluster was started without roles, so all nodes are alike")
         return name
 
-    def _new_names(self, nodes: Sequence[GraphNode], used: list[str]) -> dict[Hashable, str]:
+    def _new_names(self, nodes: Sequence[GraphNode]) -> dict[Hashable, str]:
         if self._roles is None:
-            return super()._new_names(nodes, used)
+            return super()._new_names(nodes)
         # Every engine derives a node's class from its name, so the name follows the role, not the label.
         names: dict[Hashable, str] = {}
+        highest: dict[str | None, str] = {}
+        for name in self._role_names_so_far():
+            self._note_highest(name, highest)
         has_role_name = {node.label for node in nodes if isinstance(node.label, str) and self._role_of(node.label)}
         for label, attributes in sorted(nodes, key=lambda node: node.label not in has_role_name):
             role = attributes.get("role")
             if role is None and label not in has_role_name and len(self._roles.roles) > 1:
                 raise ConfigError(f"the new node {label!r} needs the attribute 'role': {', '.join(self._roles.roles)}")
-            name = self._roles.new_node(str(label) if label in has_role_name else None, role, used)
+            name = self._roles.new_node(str(label) if label in has_role_name else None, role, highest.values())
             names[label] = name
-            used.append(name)
+            self._note_highest(name, highest)
         return names
+
+    def _role_names_so_far(self) -> Iterable[str]:
+        """Return names of present and departed nodes of the graph, which include the highest of each role."""
+        topology = self._checked_topology("add_node")
+        return [*topology, *topology.departed]
+
+    def _note_highest(self, name: str, highest: dict[str | None, str]) -> None:
+        """Make ``name`` the entry of its role in ``highest``, unless that has a higher number."""
+        role = self._role_of(name)
+        highest[role] = max(highest.get(role, name), name, key=lambda node: (len(node), node))
 
     # requests
 

@@ -129,6 +129,39 @@ def test_an_ambiguous_file_names_the_option_that_decides(tmp_path, text, option,
     assert len(read(tmp_path, text, **options).edges) == edges
 
 
+@pytest.mark.parametrize("seed", range(12))
+def test_a_table_with_default_names_is_never_misread_silently(tmp_path, capsys, seed):
+    rng = random.Random(seed)
+    labels = rng.sample(range(seed % 3, 9), 5)
+    edges = [(labels[a], labels[b], rng.choice([1, 4] if seed % 2 else [0.5, 2.0])) for a, b, _ in NUMBERS]
+    for table in (pd.DataFrame(edges), pd.DataFrame(np.array(edges)), pd.DataFrame(edges).iloc[:, :2]):
+        text = table.to_csv(index=False, sep=rng.choice(",;\t "))
+        expected = set(weights(edges))
+        try:
+            is_right = set(map(frozenset, read(tmp_path, text).edges)) == expected
+            message = capsys.readouterr().err
+        except BadRequest as error:
+            is_right = False
+            message = error.message
+        assert is_right or "--header" in message
+        assert set(map(frozenset, read(tmp_path, text, has_header=True).edges)) == expected
+        capsys.readouterr()
+
+
+@pytest.mark.parametrize(
+    ("text", "option", "options"),
+    [
+        ("0,1\n1,2\n2,3\n", "--no-header", {"has_header": False}),
+        ("1,2,3\n2,3,4\n3,4,5\n4,5,6\n", "--ends 1,2", {"ends": ["1", "2"]}),
+    ],
+)
+def test_a_common_reading_that_may_be_wrong_warns_until_it_is_confirmed(tmp_path, capsys, text, option, options):
+    graph = read(tmp_path, text)
+    assert option in capsys.readouterr().err
+    assert read(tmp_path, text, **options).edges == graph.edges
+    assert "Warning" not in capsys.readouterr().err
+
+
 @pytest.mark.parametrize(
     ("name", "data", "cause"),
     [

@@ -2,6 +2,7 @@
 
 import cProfile
 import random
+import tracemalloc
 
 import networkx as nx
 import numpy as np
@@ -10,7 +11,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
-from gostore.sim import protocol_cluster
+from gostore.sim import intervention_log, protocol_cluster
 from gostore.sim.rerun import StepIndex
 
 ENGINES = ["simulate", pytest.param("launch", marks=pytest.mark.slow)]
@@ -162,6 +163,33 @@ def test_new_attributes_reach_the_network_and_invalid_ones_change_nothing():
         assert (data["vector"][1], cluster.sim.now) == (7, pytest.approx(3, abs=0.002))
 
 
+def test_an_attribute_that_only_changes_its_type_reaches_the_node():
+    values = [
+        1,
+        True,
+        1.0,
+        [1],
+        [True],
+        (1,),
+        {1: 0},
+        {True: 0},
+        0.0,
+        -0.0,
+        np.ones(1),
+        np.ones(1, int),
+        np.ones((1, 1)),
+    ]
+    with gs.simulate(Observer, nx.path_graph(2)) as cluster:
+        for value in values:
+            graph = nx.Graph([(0, 1, {"w": value})])
+            graph.nodes[0]["x"] = value
+            cluster.set_graph_sync(graph)
+            data, edges, _ = cluster.ask_sync(0, "look")
+            assert repr(data["x"]) == repr(edges[1]["w"]) == repr(value)
+            cluster.set_graph_sync(graph)
+        assert len(cluster.instances()[0].views) == len(values)
+
+
 def test_what_cannot_be_changed_is_refused():
     with gs.simulate(Observer, nx.path_graph(2)) as cluster:
         with pytest.raises(BadRequest, match="to_undirected"):
@@ -284,3 +312,32 @@ def test_churn_puts_successors_in_the_positions_of_the_graph(graph):
     assert not set(after) & set(graph)
     assert {type(label) for label in after} == {type(label) for label in graph}
     assert nx.is_isomorphic(graph, after, node_match=lambda one, other: one["position"] == other["position"])
+
+
+def cost_of_churn(protocol, seconds):
+    """Return the function calls, and the bytes that stay allocated, for each node that is replaced."""
+    graph = nx.cycle_graph(4)
+    nx.set_node_attributes(graph, "peer", "role")
+    with gs.simulate(protocol, graph) as cluster:
+        churn = cluster.churn_sync(session_s=1, downtime_s=0.01, fault="replace")
+        cluster.sleep_sync(seconds)
+        first = max(cluster.graph())
+        tracemalloc.start()
+        with cProfile.Profile() as profile:
+            cluster.sleep_sync(5)
+        size_bytes, _ = tracemalloc.get_traced_memory()
+        tracemalloc.stop()
+        churn.stop_sync()
+        count = max(cluster.graph()) - first
+        assert cluster.nodes.label_of(cluster.topology.name_of(0)) == 0
+    return sum(entry.callcount for entry in profile.getstats()) / count, size_bytes / count
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", [Observer, {"peer": Observer}], ids=["class", "role"])
+def test_a_replacement_costs_no_more_after_many_others(monkeypatch, protocol):
+    monkeypatch.setattr(intervention_log, "NODES_MAX", 0)  # up to this limit, each change visits all past nodes
+    early_calls, early_bytes = cost_of_churn(protocol, 5)
+    late_calls, late_bytes = cost_of_churn(protocol, 180)
+    assert late_calls < 1.3 * early_calls
+    assert late_bytes < 1.4 * early_bytes

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final
 
+import click
 import networkx as nx
 
 from gostore.cli.graph_formats.table_layout import MISSING, Layout, find_layout, is_numeric
@@ -26,6 +27,8 @@ def parse_edge_list(
     """Return the multigraph in an edge list, and add how it was read to ``notes``. Raises ``ValueError``."""
     table = split_table(text)
     layout = find_layout(table, has_header, ends)
+    for doubt in layout.doubts:
+        click.echo(f"Warning: {doubt}.", err=True)
     notes.append(f"separated by {SEPARATORS[table.separator]}")
     notes += [f"no edge in {row}" for row in layout.skipped]
     if layout.ends != (0, 1):

@@ -1,7 +1,8 @@
 """Decides which rows of an edge list are titles or a header, and which two columns hold the ends of the edges.
 
 Each rule decides only on evidence. A row or column that can be read in two ways is refused, with the option that
-decides.
+decides. Two readings are too common to refuse, and cause a warning instead: a first edge from 0 to 1, which looks like
+pandas's default header, and weighted edges from each node in turn, which look like rows with an index.
 """
 
 from __future__ import annotations
@@ -33,13 +34,17 @@ _HEADER_OPTIONS: Final = "pass --header to skip it, or --no-header to read it as
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """The rows that hold edges, the names of their columns, the two columns of the ends, and the skipped rows."""
+    """The rows that hold edges, the names of their columns, the two columns of the ends, and the skipped rows.
+
+    ``doubts`` describes other readings that the content allows, each with the option that selects it.
+    """
 
     rows: list[Row]
     names: list[str]
     ends: tuple[int, int]
     index_columns: list[int]
     skipped: list[Row]
+    doubts: list[str]
 
 
 def find_layout(table: Table, has_header: bool | None, ends: Sequence[str]) -> Layout:
@@ -66,7 +71,18 @@ def find_layout(table: Table, has_header: bool | None, ends: Sequence[str]) -> L
     else:
         columns = _ends_without_header(body, width, table.separator)
         indexes = list(range(columns[0]))
-    return Layout(body, names, columns, indexes, rows[:start])
+    doubts = []
+    if has_header is None and start == titles and _has_default_names(body[0]):
+        doubts.append(
+            f"{body[0]} was read as an edge, but pandas also names columns so; "
+            "pass --header to skip it, or --no-header to confirm it"
+        )
+    if not ends and not names and columns == (0, 1) and _may_begin_with_index(body, width):
+        doubts.append(
+            "the first column was read as nodes, but may number the rows; "
+            "pass --ends 2,3 to skip it, or --ends 1,2 to confirm it"
+        )
+    return Layout(body, names, columns, indexes, rows[:start], doubts)
 
 
 def _refuse_doubtful_rows(titles: list[Row], body: list[Row]) -> None:
@@ -163,7 +179,7 @@ def _is_header(first: Row, body: list[Row]) -> bool:
             return True
     nodes = _ends_of(body)
     if is_numeric(first.cells):
-        return _has_counts(first, body, nodes) or _numbers_the_columns(first, nodes)
+        return _has_counts(first, body, nodes) or _numbers_the_columns(first, body, nodes)
     if _counts_rows(_column([first, *body], 0)):
         return False
     unknown = [cell for cell in first.cells[:2] if cell not in nodes]
@@ -180,9 +196,30 @@ def _is_header(first: Row, body: list[Row]) -> bool:
     raise ValueError(f"{first} may be a header or an edge; {_HEADER_OPTIONS}")
 
 
-def _numbers_the_columns(first: Row, nodes: set[str]) -> bool:
-    """Return whether a row has pandas's default names 0, 1, ... above nodes that are no numbers."""
-    return first.cells == list(map(str, range(len(first.cells)))) and not any(map(NUMBER.fullmatch, nodes))
+def _has_default_names(row: Row) -> bool:
+    """Return whether a row is 0, 1, ..., as pandas names the columns of a table that was made from a list."""
+    return row.attributes is None and row.cells == list(map(str, range(len(row.cells))))
+
+
+def _numbers_the_columns(first: Row, body: list[Row], nodes: set[str]) -> bool:
+    """Return whether the rows below show that the first one has pandas's default names.
+
+    Raises ``ValueError`` if they only make it likely.
+    """
+    if not _has_default_names(first):
+        return False
+    # pandas writes every float with a point or a comma, so a bare integer does not belong to a column of floats.
+    are_floats = [_are_floats(_column(body, column)) for column in range(len(first.cells))]
+    if not any(map(NUMBER.fullmatch, nodes)) or any(are_floats[:2]):
+        return True
+    is_unconnected = nodes.isdisjoint(first.cells[:2]) and len(body) > 1
+    if is_unconnected or (any(are_floats) and len(body) > 2):
+        raise ValueError(f"{first} may be pandas's default header or an edge; {_HEADER_OPTIONS}")
+    return False
+
+
+def _are_floats(cells: Sequence[str]) -> bool:
+    return is_numeric(cells) and not any(cell.lstrip("+-").isdecimal() for cell in cells)
 
 
 def _has_counts(first: Row, body: list[Row], nodes: set[str]) -> bool:
@@ -229,6 +266,14 @@ def _is_path(body: list[Row]) -> bool:
 
 def _is_index(name: str, cells: Sequence[str], width: int) -> bool:
     return width > 2 and _key(name) in _INDEXES and len(set(cells)) == len(cells)
+
+
+def _may_begin_with_index(body: list[Row], width: int) -> bool:
+    """Return whether the first column counts the rows, and the third has integers, of which some are nodes."""
+    if width < 3 or len(body) < 2 or not _counts_rows(_column(body, 0)):
+        return False
+    third = _column(body, 2)
+    return all(cell.isdecimal() for cell in third) and not set(third).isdisjoint(_column(body, 1))
 
 
 def _refuse_matrix(names: list[str], body: list[Row]) -> None:

@@ -95,14 +95,16 @@ def compare(
         rows, omitted = runs_of(group, y, every)
         expected: float | None
         if callable(published):  # a group whose runs have all failed keeps its row, which then says so
-            expected, unit = _theory(published, rows if len(rows) else group), 0.0
+            expected = _theory(published, rows if len(rows) else group)
+            unit = 0.0
         else:
             expected, unit = keys.find(value)
         if expected is None:
             continue
         unit = max(unit, ROUNDING * abs(expected))
         others = (trials.get(value) if isinstance(trials, Mapping) else trials) or math.inf
-        values = values_of(rows[SAMPLES], median if statistic == "median" else fmean) if len(rows) else []
+        summarize = median if statistic == "median" else fmean
+        values = values_of(rows[SAMPLES], summarize) if len(rows) else []
         ours, low, high, needed = _range(values, others, statistic, trials_per_run, y)
         notes = ([f"too few runs: {needed}"] if needed else []) + omitted.words()
         results.append(

@@ -97,8 +97,13 @@ class InputRecorder:
 
     def take(self) -> Inputs:
         """Return the recorded inputs, and begin a new record."""
-        states, paths, outputs = self._states, self._paths, self._outputs
-        self._states, self._paths, self._written, self._outputs = {}, {}, set(), {}
+        states = self._states
+        paths = self._paths
+        outputs = self._outputs
+        self._states = {}
+        self._paths = {}
+        self._written = set()
+        self._outputs = {}
         self.has_set_variable = False
         for (kind, path), signature in paths.items():
             name = f"{kind}:{path}"

@@ -7,14 +7,13 @@ success to make or to a batch system.
 from __future__ import annotations
 
 import atexit
-import contextlib
 import gc
 import inspect
 import io
 import os
 import sys
 import traceback
-from typing import Final
+from typing import Final, TextIO
 
 from gostore.system.progress_line import is_notebook
 from gostore.usercode.module_origin import is_library
@@ -69,7 +68,19 @@ def _replace_exit_status() -> None:
     if os.getpid() not in _interrupted_process:
         return
     files = [thing for thing in gc.get_objects() if issubclass(type(thing), io.IOBase)]
-    for file in (*files, sys.stdout, sys.stderr):
-        with contextlib.suppress(Exception):  # it is closed, or cannot be written
-            file.flush()
-    os._exit(EXIT_STATUS)
+    try:
+        for file in (*files, sys.stdout, sys.stderr):
+            _flush(file)
+    finally:
+        os._exit(EXIT_STATUS)
+
+
+def _flush(file: io.IOBase | TextIO) -> None:
+    """Write out a file's buffer, or report that its end is lost. The other files must be flushed in either case."""
+    try:
+        file.flush()
+    except ValueError:  # it is closed or detached, so it has no buffer
+        pass
+    except Exception as error:  # a user's subclass may raise anything
+        if file is not sys.stderr:
+            print(f"The end of {getattr(file, 'name', file)!r} could not be written: {error}", file=sys.stderr)

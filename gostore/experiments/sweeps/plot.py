@@ -127,7 +127,7 @@ def plot(
     if log not in ("", "x", "y", "xy"):
         raise BadRequest(f"log = {log!r:.60}: expected 'x', 'y' or 'xy'")
     percentiles = check_percentiles(percentile, kind)
-    named = list(by) if isinstance(by, Iterable) and not isinstance(by, str) else [] if by is None else [by]
+    named = _columns_in(by)
     columns = [x, value, *named, *([] if along is None else [along])]
     table = flatten_table(table, columns)
     check_columns(table, columns)
@@ -142,7 +142,9 @@ def plot(
     grouping = list(dict.fromkeys([*named, *unnamed]))
     rows, x_errors = (rows, {}) if along is None else average_x(table, rows, x, along, grouping)
     earlier = [] if ax is None else layers_on(ax)
-    look = earlier[0].look if earlier else COLUMN if width == "column" else PAGE
+    look = COLUMN if width == "column" else PAGE
+    if earlier:
+        look = earlier[0].look
     trials = count_proportion_trials(value, rows) if kind in ("mean", "bar") and percentile is None else 0
     layer = _new_layer(rows, kind, x, y, label, look, trials)
     layer.x_errors = x_errors
@@ -210,16 +212,25 @@ def _new_axes(look: PlotDimensions) -> Axes:
     return figure.add_subplot(axes_class=SweepAxes)
 
 
+def _columns_in(by: Any) -> list[str]:
+    """Return the argument ``by``, which is None, one column or several, as a list."""
+    if by is None:
+        return []
+    return list(by) if isinstance(by, Iterable) and not isinstance(by, str) else [by]
+
+
 def _new_layer(
     rows: pd.DataFrame, kind: str, x: str, y: str | None, label: str | None, look: PlotDimensions, trials: int
 ) -> Layer:
     """Return a layer that describes the axes of a plot of ``rows``, and has no series yet."""
     ordered = y is not None and is_categorical(rows[x])
-    values = [] if y is None else list(dict.fromkeys(keys_of(rows[x].sort_values() if ordered else rows[x])))
+    column = rows[x].sort_values() if ordered else rows[x]
+    values = [] if y is None else list(dict.fromkeys(keys_of(column)))
     many = any(len(each) > 1 for each in rows[SAMPLES])
+    share_label = "share of samples" if many else "share of runs"
     return Layer(
         kind, x, y, label, look, [], values, numeric=y is None or is_number(rows[x]), ordered=ordered, trials=trials,
-        y_label=f"share of {'samples' if many else 'runs'}" if y is None else label_of(y),
+        y_label=share_label if y is None else label_of(y),
         integers=(rows[x].infer_objects().dtype.kind in "iu", y is not None and rows[y].dtype.kind in "iu"),
     )  # fmt: skip
 
@@ -290,8 +301,10 @@ def _to_float(value: Any) -> float | None:
 
 def _count_not_positive(layer: Layer, log: str) -> int:
     """Return the number of a layer's points that have no place on its logarithmic axes."""
+    if not log:
+        return 0
     count = 0
-    for series in layer.series if log else ():
+    for series in layer.series:
         for x, runs in series.runs.items():
             samples = [sample for run in runs for sample in drop_missing(run)]
             if layer.kind == "cdf":
