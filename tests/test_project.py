@@ -36,7 +36,7 @@ def test_import_stays_light() -> None:
     code = (
         "import sys, gostore; "
         "print([m for m in ('uvloop', 'aiohttp', 'networkx', 'matplotlib', 'IPython', 'ipywidgets', 'pandas', "
-        "'gostore.node', 'gostore.viz') if m in sys.modules])"
+        "'gostore.node', 'gostore.viz', 'gostore.algorithms', 'importlib.metadata') if m in sys.modules])"
     )
     answer = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, timeout=500)
     assert answer.stdout.strip() == "[]"

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import re
-from importlib.metadata import PackageNotFoundError, distributions, requires
 from typing import Final
 
-_REQUIREMENT: Final = re.compile(
-    r"""(?P<package>[\w.-]+)(?P<options>\[.*?\])?.*;.*\bextra == ['"](?P<extra>[\w-]+)['"]"""
-)
+_REQUIREMENT: Final = r"""(?P<package>[\w.-]+)(?P<options>\[.*?\])?.*;.*\bextra == ['"](?P<extra>[\w-]+)['"]"""
 
 _FOR_USERS: Final = ("notebook", "bench", "peers")
 """The extras that features need, smallest first. The others are for developers."""
@@ -30,6 +27,8 @@ def how_to_install(extra: str = "") -> str:
 
 def _is_colab() -> bool:
     """Return whether Colab's own package is installed, which pins the versions of many others."""
+    from importlib.metadata import distributions  # at the top, it would triple the time of ``import gostore``
+
     return any(True for _ in distributions(name="google-colab"))
 
 
@@ -44,11 +43,13 @@ def _packages_for_colab(extra: str) -> list[str]:
 
 def _optional_requirements() -> list[re.Match[str]]:
     """Return the requirements of all extras, as matches of ``_REQUIREMENT``."""
+    from importlib.metadata import PackageNotFoundError, requires
+
     try:
         requirements = requires("gostore") or []
     except PackageNotFoundError:  # a source tree that is on the path without being installed
         return []
-    return [match for requirement in requirements if (match := _REQUIREMENT.match(requirement))]
+    return [match for requirement in requirements if (match := re.match(_REQUIREMENT, requirement))]
 
 
 def missing_extra(error: BaseException) -> str:

@@ -27,5 +27,5 @@ def test_a_hint_in_colab_upgrades_no_installed_package(colab, extra, needed):
 
 
 def test_colab_gets_no_extra_if_the_requirements_are_unknown(colab, monkeypatch):
-    monkeypatch.setattr(extras, "requires", lambda name: None)
+    monkeypatch.setattr("importlib.metadata.requires", lambda name: None)
     assert how_to_install("notebook").endswith("pip install .")
