@@ -75,10 +75,11 @@ class Entry:
         """Run the trial in a simulation, under the faults that the class assumes."""
         rng = Random(f"{self.name} {seed}")
         nodes = self.draw_nodes(rng, rng.randint(5, 12) if callable(self.nodes) else self.nodes)
-        options = dict(self.options)
+        options = {"hashed": False, **self.options}
         if (longest_s := self.latency_s) is not None:
             options["latency"] = lambda rng: rng.uniform(0, longest_s)
         with gs.simulate(gs.role(cls or self.cls, **self.parameters), nodes, seed=seed, **options) as cluster:
+            cluster.disable_recording()  # no check reads the hash or the recording, and the seed repeats a run
             cluster.run(self.trial(Trial(cluster, rng, nodes, is_simulated=True)))
             assert cluster.failures == []
 

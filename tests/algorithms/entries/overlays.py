@@ -2,6 +2,7 @@
 
 import hashlib
 import math
+from functools import cache
 from itertools import chain
 from random import Random
 
@@ -169,6 +170,7 @@ class NeverGrafts(gs.algorithms.Plumtree):
         pass
 
 
+@cache
 def position_of(text):
     return int(hashlib.sha1(text.encode()).hexdigest(), 16)
 
