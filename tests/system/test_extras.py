@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from gostore.system import extras
 from gostore.system.extras import how_to_install, missing_extra
 
 
