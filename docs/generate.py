@@ -20,14 +20,17 @@ from typing import Any, Final
 
 import click
 
+import gostore as gs
 from gostore.cli import main as command_line
 from gostore.config import NodeConfig, Section
 from gostore.core.events import CATEGORIES, ON_REQUEST, SCHEMA
 from gostore.core.glossary import GLOSSARY
 from gostore.faults import Faults
 from gostore.launch.faults import ProcessFaults
+from gostore.protocol.callback_names import LAYER_CALLBACK, NETWORK_CALLBACKS
 from gostore.sim.faults import ProtocolFaults, SimFaults
 from gostore.testbed.attached import AttachedFaults
+from gostore.usercode.protocol_code import CALLBACKS
 
 DOCS: Final = Path(__file__).parent
 ROOT: Final = DOCS.parent
@@ -122,6 +125,26 @@ FAULTS: Final = {
     "full_disk": "fills the disk",
     "corrupt": "flips a bit in a file",
     "copy_disks": "starts a copy of the cluster",
+}
+
+CALLBACK_TEXTS: Final = {
+    "on_start(self)": "the node starts, also after a crash",
+    "on_message(self, sender, message)": "a message from `me.send` arrives",
+    "on_timer(self, name)": "a timer from `me.timer` expires",
+    "on_request(self, request)": "a client's request arrives, with `request.kind` and `request.args`",
+    "on_call(self, sender, message)": (
+        "a [call](../protocols/calls.md) from `me.call` or `me.quorum` arrives; the return value is the reply"
+    ),
+    "on_round(self, inbox)": (
+        'a [round](../protocols/graphs.md#rounds) ends, with `channels="synchronous"`; `inbox` lists its messages as '
+        "`(sender, message)`. Return `True` to ask for another round"
+    ),
+    "on_link(self, peer, is_up)": (
+        "a link of the [graph](../protocols/graphs.md#changing-the-graph) to `peer` appears or disappears"
+    ),
+    "on_unknown_layer(self, name)": (
+        "a message arrives for a named [layer](../protocols/layers.md) that this node has not created yet"
+    ),
 }
 
 GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
@@ -324,7 +347,12 @@ def source_map() -> str:
 
 def _with_table(page: str, rows: Iterable[Iterable[str]]) -> str:
     """Return a page with these rows, of which the first is the header, between its two marks."""
-    before, mark, rest = (DOCS / page).read_text(encoding="utf-8").partition(TABLE_BEGIN)
+    return _with_rows((DOCS / page).read_text(encoding="utf-8"), TABLE_BEGIN, rows)
+
+
+def _with_rows(text: str, begin: str, rows: Iterable[Iterable[str]]) -> str:
+    """Return ``text`` with a table of these rows between the mark ``begin`` and the next end mark."""
+    before, mark, rest = text.partition(begin)
     header, *lines = ("|" + "".join(f" {cell} |" if cell else " |" for cell in row) for row in rows)
     rule = "|---" * (header.count("|") - 1) + "|"
     return "\n".join([before + mark, "", header, rule, *lines, "", TABLE_END + rest.partition(TABLE_END)[2]])
@@ -368,6 +396,66 @@ def faults() -> str:
         for kind, effect in FAULTS.items()
     ]
     return _with_table("protocols/faults.md", [("fault", "effect", *FAULT_INJECTORS), *rows])
+
+
+def _callback_rows() -> list[tuple[str, str]]:
+    """Return the table of the callbacks that nodes know. One without a description is an error."""
+    described = {signature.partition("(")[0]: (f"`{signature}`", when) for signature, when in CALLBACK_TEXTS.items()}
+    return [
+        ("callback", "called when"),
+        *(described[name] for name in (*CALLBACKS, *NETWORK_CALLBACKS, LAYER_CALLBACK)),
+    ]
+
+
+def _summary(member: object) -> str:
+    """Return the first sentence of a docstring, as the cell of a table."""
+    paragraph = _text((inspect.getdoc(member) or "").partition("\n\n")[0])
+    return _cell(re.split(r"(?<=\.) (?=[A-Z`])", paragraph)[0])
+
+
+def _member_rows(variable: str, cls: type) -> list[tuple[str, str]]:
+    """Return a table of the public methods and properties of a class, in the order of its source."""
+    rows = [("member", "summary")]
+    for name, member in vars(cls).items():
+        if name.startswith("_"):
+            continue
+        if isinstance(member, property):
+            rows.append((f"`{variable}.{name}`", _summary(member)))
+        elif inspect.isfunction(member):
+            parameters = list(inspect.signature(member).parameters.values())[1:]
+            required = [one.name for one in parameters if one.default is one.empty and one.kind is not one.VAR_KEYWORD]
+            optional = ["..."] if len(required) < len(parameters) else []
+            rows.append((f"`{variable}.{name}({', '.join(required + optional)})`", _summary(member)))
+    return rows
+
+
+def protocols_guide() -> str:
+    """Return the guide to protocols, with the table of callbacks."""
+    return _with_table("protocols/protocols.md", _callback_rows())
+
+
+def protocols_reference() -> str:
+    """Return the reference of protocols, with the tables of callbacks and of the members of ``me``."""
+    text = _with_table("reference/api-protocols.md", _callback_rows())
+    return _with_rows(text, "<!-- me: written by docs/generate.py -->", _member_rows("me", gs.Me))
+
+
+def api_index() -> str:
+    """Return the first page of the API reference, with each name of ``gs`` and the page that has its entry."""
+    pages = {}
+    for page in sorted(DOCS.glob("reference/api*.md")):
+        for entry in re.findall(
+            r"^\.\. auto(?:function|class|module):: ([\w.]+)", page.read_text(encoding="utf-8"), re.M
+        ):
+            pages[pkgutil.resolve_name(entry)] = page.name
+    rows = [("name", "summary")]
+    for name in sorted(gs.__all__, key=str.lower):
+        member = getattr(gs, name)
+        if inspect.ismodule(member) and callable(member):
+            member = member.__call__
+        page = pages.get(member) or pages[sys.modules[member.__module__]]  # an entry may cover a whole module
+        rows.append((f"[`gs.{name}`]({page})", _summary(member)))
+    return _with_table("reference/api.md", rows)
 
 
 def _package_row(folder: str, counted: list[str]) -> str:
@@ -431,6 +519,9 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "reference/limits.md": limits,
     "protocols/faults.md": faults,
     "protocols/algorithms.md": algorithms,
+    "protocols/protocols.md": protocols_guide,
+    "reference/api-protocols.md": protocols_reference,
+    "reference/api.md": api_index,
 }
 
 

@@ -178,6 +178,9 @@ def generate() -> Any:
         "reference/limits.md",
         "protocols/faults.md",
         "reference/command-line.md",
+        "reference/api.md",
+        "reference/api-protocols.md",
+        "protocols/protocols.md",
     ],
 )
 def test_generated_pages_are_current(generate: Any, name: str, request: pytest.FixtureRequest) -> None:

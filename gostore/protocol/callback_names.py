@@ -17,6 +17,9 @@ from gostore.usercode.syntax_trees import parse
 NETWORK_CALLBACKS: Final = {"on_round": "self, inbox", "on_link": "self, peer, is_up"}
 """The callbacks for synchronous channels and for graphs, with their parameters. Elsewhere, they may be helpers."""
 
+LAYER_CALLBACK: Final = "on_unknown_layer"
+"""The callback for a message to a layer that does not exist yet. In a class without layers, it may be a helper."""
+
 _PREFIX: Final = "on_"
 
 _BY_TEXT: Final = ("getattr", "vars", "dir", "eval", "attrgetter", "methodcaller", "getmembers", "__getattribute__")
@@ -30,7 +33,7 @@ def checked_callbacks(texts: tuple[str, ...]) -> list[str]:
     """
     makes_calls = any(re.search(r"\bme\.(call|quorum)\b", text) for text in texts)
     names = [name for name in CALLBACKS if makes_calls or name != "on_call"]
-    return [*names, "on_unknown_layer"] if uses_layers(texts) else names
+    return [*names, LAYER_CALLBACK] if uses_layers(texts) else names
 
 
 def uses_layers(texts: tuple[str, ...]) -> bool:

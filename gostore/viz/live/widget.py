@@ -57,16 +57,20 @@ class ClusterView(PictureView, LiveViewController):
     Args:
         source: A cluster, or any object that implements :class:`gostore.viz.live.cluster_interface.ViewSource`. Errors
             from the first call of its ``snapshot_sync()`` propagate.
-        color: The value that colours each node. Numbers get a colour scale, and other values a colour each.
-        label: The value that is written beside each node, or a list of up to eight.
-        edges: A value that names or contains other nodes, such as ``"parent"``, to which arrows are drawn; or a list of
-            up to three.
+        color: The value that colours each node. Numbers get a colour scale; other values, and integers named ``color``,
+            get a colour each. The default is the node's role, which is an enumeration, a ``leader`` that names the node
+            itself, a granted lock, or a flag.
+        label: The value that is written beside each node, a list of up to eight, or a dictionary that names them, such
+            as ``{"votes": lambda node: len(node.votes)}``. By default, up to four attributes are shown.
+        edges: A value that names or contains other nodes, to which arrows are drawn; or a list of up to three. The
+            default is an attribute such as ``parent``.
         log: A list, or a dictionary with integer keys, that is drawn aligned with those of the other nodes; or two of
-            them.
+            them. Its cells are filled up to a counter such as ``commit_index``, and a mark shows disagreement in the
+            last 24 entries. The default is a list such as ``log``, which is not compared.
         chart: A number that is plotted over time. The default is the number of the colour scale.
         layout: The positions of the nodes. It is ``"ring"``, ``"grid"``, ``"spring"``, ``"tree"`` (of the arrows), a
             layout function of networkx, or its result. A value of the nodes orders them on a ring, or places them if it
-            is a pair of numbers.
+            is a pair of numbers. The default is the graph's ``pos``, or ``"spring"``.
         show: The attributes from which the view chooses whatever you do not specify; by default all. It is a list of
             names, or a function of a node's object that returns a dictionary of values or a role.
         hide: The class of a layer whose messages, timers and attributes are left out, or a list of such classes.
