@@ -11,6 +11,7 @@ import random
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Sized
 from dataclasses import dataclass
+from operator import attrgetter
 from typing import Any, Final, Protocol
 
 from gostore.core.errors import NotSupported
@@ -145,9 +146,12 @@ class NodeCounters:
             label: {"sent": row.sent, "received": row.received, "bytes": row.sent_bytes, "delay_s": row.delay_s}
             for label, row in sorted(self.messages.items())
         }
+        rows = self.messages.values()
         return {
             "messages": messages,
-            **{name: sum(row[name] for row in messages.values()) for name in ("sent", "received", "bytes")},
+            "sent": sum(map(attrgetter("sent"), rows)),
+            "received": sum(map(attrgetter("received"), rows)),
+            "bytes": sum(map(attrgetter("sent_bytes"), rows)),
             "bytes_max": self.bytes_max,
             "saves": self.saves,
             "saved_bytes": self.saved_bytes,

@@ -69,6 +69,8 @@ class Link:
     """Whether the link has a random latency, and does nothing else to a datagram than lose it by chance."""
     is_plain: bool = field(init=False, repr=False, compare=False)
     """Whether the link has a random latency, and also no loss, jitter or bandwidth."""
+    transit_s_max: float = field(init=False, repr=False, compare=False)
+    """The longest that a packet takes, or infinity if it may be lost or the link has no simple bound."""
 
     def __post_init__(self) -> None:
         for name in ("latency_s", "sigma", "delay_s", "jitter_s"):
@@ -81,6 +83,8 @@ class Link:
         interferes = self.duplicate or self.reorder or self.cut or self.latency or self.fault.alter
         self.only_loses = self.sigma > 0 and not interferes
         self.is_plain = self.only_loses and not self.loss and not self.jitter_s and self.bandwidth is None
+        is_unbounded = self.loss or self.cut or self.jitter_s or self.latency is not None or self.bandwidth is not None
+        self.transit_s_max = math.inf if is_unbounded else self.latency_s * self.quantiles[-1] + self.delay_s
 
     def under(self, fault: LinkFault) -> Link:
         """Return a copy of this network link with ``fault`` applied. Only this method maps faults to its fields."""

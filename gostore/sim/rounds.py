@@ -91,15 +91,12 @@ class SynchronousChannels:
         """Return whether ``count`` small messages that leave ``source`` now all arrive before the round can end."""
         net = self._net
         now = net.scheduler.now
-        link = net.links.default
-        if not net.links.is_uniform or net.latency is not None or link.loss or link.jitter_s or link.cut:
-            return False
-        if link.bandwidth is not None or link.latency is not None or source.bandwidth != DEFAULT_BANDWIDTH:
+        if not net.links.is_uniform or net.latency is not None or source.bandwidth != DEFAULT_BANDWIDTH:
             return False
         if source.nic_free_at > now or len(self._outboxes.get(source, ())) + count > BATCH_MAX:
             return False
         end_s = self._earliest_end_s if self._is_scheduled else now + ROUND_S
-        return now + BATCH_S_MAX + link.latency_s * link.quantiles[-1] + link.delay_s <= end_s
+        return now + BATCH_S_MAX + net.links.default.transit_s_max <= end_s
 
     def send_in_time(self, source: Host, letters: list[RoundMessage]) -> None:
         """Send messages for which :meth:`arrives_in_time` is true."""
@@ -200,16 +197,16 @@ class SynchronousChannels:
             outbox = self._outboxes.pop(source)
             self._trace(source, outbox)
             for letter in outbox:
-                inbox = inboxes.get(letter[1])
-                if inbox is None:
-                    if not self._is_running(hosts[letter[1]]):
+                receiver = letter[1]
+                if receiver not in inboxes:
+                    if not self._is_running(hosts[receiver]):
                         self._drop("down", letter)
                         continue
-                    inbox = inboxes[letter[1]] = []
-                if history is not None and history.is_lost(letter[0], letter[1], letter[4], letter[3]):
+                    inboxes[receiver] = []
+                if history is not None and history.is_lost(letter[0], receiver, letter[4], letter[3]):
                     self._drop("cut", letter)
                 else:
-                    inbox.append(letter)
+                    inboxes[receiver].append(letter)
         return {hosts[name]: inbox for name, inbox in inboxes.items()}
 
     def _trace(self, source: Host, outbox: list[RoundMessage]) -> None:
@@ -234,7 +231,8 @@ class SynchronousChannels:
             await asyncio.sleep(0)
 
     def _post_turns(self, hosts: Iterable[Host]) -> None:
-        machines, take_turn = self._cluster.sim.nodes, self._take_turn
+        machines = self._cluster.sim.nodes
+        take_turn = self._take_turn
         for host in sorted(hosts, key=_index_of):
             machines[host.name].loop.post(PlainHandle((take_turn, host), Context()))
 
