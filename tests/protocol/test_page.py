@@ -14,6 +14,6 @@ PAGES = [PAGE, *map(PAGE.with_name, ["graphs.md", "layers.md", "assumptions.md"]
 def test_every_name_of_me_has_an_example() -> None:
     code = "".join(re.findall(r"```python\n(.*?)```", "".join(page.read_text() for page in PAGES), re.DOTALL))
     names = [name for name in vars(Me) if not name.startswith("_")]
-    assert len(names) == 24
+    assert len(names) == 25
     names = [name for name in names if name not in ("call", "quorum", "sleep")]  # they have a page of their own
     assert [name for name in names if f"me.{name}" not in code] == []
