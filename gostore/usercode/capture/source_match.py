@@ -157,6 +157,22 @@ def closed_over(function: Any) -> dict[str, Any]:
     return variables
 
 
+def resolve_lazy_imports(function: types.FunctionType) -> None:
+    """Perform the lazy imports (PEP 810) of the globals that ``function`` names, as its first call would.
+
+    Until then, such a global is a placeholder that cannot be sent. It stays one if its module is missing, and the
+    caller then reports it like any other value that cannot be sent.
+    """
+    placeholder = getattr(types, "LazyImportType", None)  # since Python 3.15
+    if placeholder is None:
+        return
+    scope = function.__globals__
+    for name in names_in(function.__code__):
+        if type(scope.get(name)) is placeholder:
+            with contextlib.suppress(ImportError):
+                scope[name] = scope[name].resolve()
+
+
 def scope_of(thing: Any, variables: Collection[str] = ()) -> dict[str, Any]:
     """Return the names and values that a definition can see: its module's globals and its closure variables.
 
@@ -166,6 +182,7 @@ def scope_of(thing: Any, variables: Collection[str] = ()) -> dict[str, Any]:
     scope: dict[str, Any] = dict(vars(sys.modules[thing.__module__])) if thing.__module__ in sys.modules else {}
     functions = [function for function in functions_of(thing) if is_part(function, thing)]
     for function in functions:
+        resolve_lazy_imports(function)
         scope.update(function.__globals__)
     for name in variables:
         scope.pop(name, None)

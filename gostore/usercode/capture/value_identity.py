@@ -29,7 +29,7 @@ from gostore.usercode.capture.fingerprint import is_written, without_comments
 from gostore.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
 from gostore.usercode.capture.pickled_function import reduce_value, values_in_definition
 from gostore.usercode.capture.source_lookup import module_text
-from gostore.usercode.capture.source_match import CACHED, assignments_in
+from gostore.usercode.capture.source_match import CACHED, assignments_in, resolve_lazy_imports
 from gostore.usercode.free_names import codes_in
 from gostore.usercode.imported_code import imported_in
 from gostore.usercode.literals import is_plain
@@ -146,6 +146,7 @@ class ValueIdentity:
         state = (function.__defaults__, function.__kwdefaults__, *vars(function).items(), *_closure_of(function))
         if not is_user_code(function):
             return ("library closure", *name, function.__code__.co_qualname, state)
+        resolve_lazy_imports(function)
         scope = function.__globals__
         names, _ = globals_and_imports(function.__code__)
         variables = tuple((each, scope[each]) for each in names if each in scope)
