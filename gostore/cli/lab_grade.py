@@ -334,12 +334,11 @@ def _check_one(files: tuple[Path, ...], reference: bool, program: str | None) ->
 def _grade_program(entry: Lab, command: str, seed: int, seeds: int | None) -> NoReturn:
     """Grade an external program instead of a class, print the result, and exit with the usual status."""
     from gostore.lab import reports
+    from gostore.lab.gradebook.student_records import Row
     from gostore.lab.grading.grader import grade
     from gostore.programs.program import program
 
-    row = reports.Row(
-        command, grade(entry, program(split_command(command)), seed=seed, seeds=seeds, told=_print_first_failure)
-    )
+    row = Row(command, grade(entry, program(split_command(command)), seed=seed, seeds=seeds, told=_print_first_failure))
     _show(row)
     print_json(reports.as_figures(row))
     sys.exit(int(row.grade.points < row.grade.points_max))
