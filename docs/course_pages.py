@@ -21,7 +21,7 @@ GoStore teaches distributed systems with clusters that really run. A *notebook* 
 it and run it again. In a *lab*, you implement an algorithm yourself, and an autograder tests it under faults.
 
 Choose a short path to begin, or follow the whole course below. The numbers of the notebooks and labs are only names; \
-this page gives their order."""
+this page gives their order. A notebook's time does not include its exercises."""
 
 
 def course_files() -> dict[Path, str]:

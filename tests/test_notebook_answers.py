@@ -98,7 +98,7 @@ def test_the_code_in_the_solutions_runs_when_it_is_pasted_into_the_notebook(numb
     execute(book, str(tmp_path))
 
 
-def test_01_three_neighbours_on_the_ring_hold_all_replicas_of_some_chunks():
+def test_09_three_neighbours_on_the_ring_hold_all_replicas_of_some_chunks():
     ring = gs.HashRing(dict.fromkeys(["n1", "n2", "n3", "n4", "n5"], 1.0), replicas=3, tokens_per_node=1)
     order = list(dict.fromkeys(arc.owners[0] for arc in ring.arcs()))
     assert {arc.owners for arc in ring.arcs()} == {tuple((order * 2)[first : first + 3]) for first in range(5)}
@@ -211,11 +211,14 @@ def test_03_a_lease_breaks_if_its_holders_clock_is_slow_or_set_back(offset_s, dr
 
 
 def test_06_the_given_histories_are_linearizable_until_a_bar_moves():
-    first, second = map(ast.literal_eval, re.findall(r"`(\[.*?\])`", solutions("06")))
+    first, second, third = map(ast.literal_eval, re.findall(r"`(\[.*?\])`", solutions("06")))
     assert gs.lab.bars(first).answer
     assert gs.lab.bars(second).answer
     client, kind, value, begin, end = first[0]
     assert not gs.lab.bars([(client, kind, value, begin - 1, end - 1), *first[1:]]).answer
+    write, *reads = third
+    assert not gs.lab.bars(third).answer
+    assert all(gs.lab.bars([write, read]).answer for read in reads)
 
 
 def test_10_the_given_schedule_exposes_the_third_class():
