@@ -19,6 +19,7 @@ from gostore.compat.renames import renamed_keywords
 from gostore.explore.interrupts import Interrupts
 from gostore.lazy import callable_package
 from gostore.protocol.assumptions import ASSUMED
+from gostore.system.gc_tuning import collection_paused
 
 if TYPE_CHECKING:
     from gostore.explore.result import Exploration
@@ -177,7 +178,8 @@ def explore(
     interrupts = Interrupts()
 
     def run() -> Exploration:
-        from gostore.explore.run import search
+        with collection_paused():  # The first import creates many objects, and none of them is garbage.
+            from gostore.explore.run import search
 
         return search(
             protocol, nodes, others=others, byzantine=byzantine,

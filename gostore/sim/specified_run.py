@@ -101,7 +101,7 @@ class SpecifiedRun(WatchedRun, ABC):
     def check_predicates(self, nodes: Mapping[str, Any]) -> None:
         """Also evaluate the awaited goals, and end the run in a state that ``prune`` accepts."""
         super().check_predicates(nodes)
-        if self.is_over:
+        if self.is_over or not (self._awaited_goals or self.spec.prune):
             return
         is_pruned = False
         with self._evaluating():

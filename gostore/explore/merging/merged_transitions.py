@@ -138,10 +138,13 @@ class StateMerger:
         return unknown, (self._projections[state.object_id, unknown], *self.exact.surroundings(number))
 
     def _dead_in(self, instance: NodeInstance, held: _Attributes) -> set[str]:
+        guesses = self._guesses.get(instance.node, ())
+        guards = {guess.guard for guess in guesses}.intersection(held.values)
+        keys = {guard: held.key_of(guard) for guard in guards}  # Several guesses share a guard.
         return {
             name
-            for name, guard, values in self._guesses.get(instance.node, ())
-            if name in held.values and guard in held.values and held.key_of(guard) in values
+            for name, guard, values in guesses
+            if name in held.values and guard in keys and keys[guard] in values
             if not (instance.has_recipes and _has_frames(held.values[name]))  # dropping a generator runs its code
         }
 
@@ -187,7 +190,7 @@ class _Attributes:
         values = self.values[name]
         if name in self._uses:
             values = [canonical(value, self._uses[name], []) for value in values]
-        return tuple(key_of(value, self._objects) for value in values)
+        return tuple([key_of(value, self._objects) for value in values])
 
 
 def _has_frames(value: Any) -> bool:

@@ -57,7 +57,8 @@ class AttributeWatcher:
         get, assign = object.__getattribute__, object.__setattr__
 
         def read(node_object: Any, name: str) -> Any:
-            if name not in self._assigned.get(id(node_object), ()):
+            # Most reads repeat a name, so the first test saves the slower second one.
+            if name not in self._read and name not in self._assigned.get(id(node_object), ()):
                 self._read.add(name)
             return get(node_object, name)
 

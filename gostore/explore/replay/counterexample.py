@@ -23,7 +23,6 @@ from gostore.explore.replay.result import ReplayResult
 from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import describe_missing
 from gostore.lazy_views import load_view
-from gostore.viz.spacetime.violation import events_of
 
 if TYPE_CHECKING:
     from gostore.public_types import DiagramOptions, FilmPlayer, SpaceTime, ViewOptions
@@ -168,6 +167,8 @@ class CounterexampleReplay(ReplayResult):
         Returns:
             The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
+        from gostore.viz.spacetime.violation import events_of  # A search without a diagram loads no drawing code.
+
         options.setdefault("title", self.violation or (self.token.what if self._is_failure else ""))
         stall = None if self._run.stalled is None else self._run.stalled.stall
         if stall is not None and stall.cycle and self.step == stall.length:

@@ -9,7 +9,7 @@ nodes, of which clients observe at most one. Both orders lead to the same state.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, MutableSequence
+from collections.abc import Callable, Iterator, MutableSequence
 from typing import Any, Final
 
 from gostore.explore.model.global_state import GlobalState, Step, bits
@@ -31,6 +31,8 @@ class ExactlyOnceSearch(Search):
     """
 
     _nodes_recur = True
+    _kept_bits: Callable[[int], int] | None = None
+    """Maps node states to the bits of a whole state that :attr:`_reduce` keeps, if it only clears bits."""
 
     def __init__(self, *args: Any, consumed: frozenset[tuple[int, int]] = frozenset(), **options: Any) -> None:
         self.consumed = consumed
@@ -105,6 +107,7 @@ class ExactlyOnceSearch(Search):
         position, commutes, prunes = self._position, self._commutes, self._prunes
         width, has_faults = top + CLIENT_BITS, self._crashes | self._doubles
         key_bits = (1 << width) - 1
+        kept_bits = self._kept_bits
         while position < len(waiting) and len(parents) < end and self.failure is None:
             index = waiting[position]
             position += 1
@@ -145,7 +148,9 @@ class ExactlyOnceSearch(Search):
                                 if change is None:
                                     break
                             after += change
-                        if reduce is not None:
+                        if kept_bits is not None:
+                            after &= kept_bits(after & nodes_only)
+                        elif reduce is not None:
                             after, now, _ = reduce(after & key_bits, after >> width)
                             after |= now << width
                         if after in known:

@@ -13,11 +13,12 @@ has to find it again.
 from __future__ import annotations
 
 from collections import defaultdict
+from functools import cache
 
 from gostore.explore.model.global_state import Rules, bits
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.search.deadlock import messages_ahead
-from gostore.explore.search.exactly_once_search import ExactlyOnceSearch
+from gostore.explore.search.exactly_once_search import CLIENT_BITS, ExactlyOnceSearch
 from gostore.explore.search.packed_transitions import is_externally_visible
 from gostore.explore.search.state_checker import StateChecker
 from gostore.explore.search.subsumption_search import Failure
@@ -40,20 +41,21 @@ class LiveMessageSearch(ExactlyOnceSearch):
             if event.kind == "message" and not _is_moving(state, outcome):
                 for sent in outcome.sent:
                     self._responses[event.what] |= 1 << sent
-        self._kept: dict[int, int] = {}
-        """Maps node states, as a key without the clients' part, to the bits of a mask that are not dropped."""
+        self._kept = cache(self._live_bits)
         self._copies: list[tuple[int, int]] = []
         """The number of each further copy of a message, and that of its original."""
         super().__init__(rules, checker=checker)
         self._representative, self._reduce = self._reduce, self._without_dead_messages
+        if self._representative is None:
+            self._kept_bits = self._kept
         self.stop_at_deadlock()
 
     def _without_dead_messages(self, key: int, mask: int) -> tuple[int, int, Renaming]:
-        kept = self._kept.get(key & self._nodes_only)
-        mask &= self._live_bits(key & self._nodes_only) if kept is None else kept
+        mask &= self._kept(key & self._nodes_only) >> self._top + CLIENT_BITS
         return (key, mask, ()) if self._representative is None else self._representative(key, mask)
 
     def _live_bits(self, key: int) -> int:
+        """Return the bits of a whole state that are not dropped, given its node states ``key``."""
         live = effective = 0
         for state in self._nodes_in(key):
             live |= self._moving.get(state, 0)
@@ -63,15 +65,14 @@ class LiveMessageSearch(ExactlyOnceSearch):
             before = live
             live |= sum(1 << message for message in echoing if self._responses[message] & live)
         live |= sum(1 << copy for copy, original in self._copies if live >> original & 1)
-        kept = self._kept[key] = (live + 1 << self._head) - 1
-        return kept
+        return (live + 1 << self._head + self._top + CLIENT_BITS) - 1
 
     def _number_messages(self) -> None:
         nodes = self.rules.nodes
         for number in range(self._numbered, len(nodes.messages)):
             if nodes.messages[number].copy:
                 self._copies.append((number, nodes.original(number)))
-                self._kept.clear()
+                self._kept.cache_clear()
         super()._number_messages()
 
     def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:

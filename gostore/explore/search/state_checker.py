@@ -101,16 +101,18 @@ class StateChecker:
     def _violation_uncached(self, invariants: Invariants, key: int) -> str:
         rules = self._rules
         numbers = nodes_in(key, rules.count)
-        violation = violation_of_nodes(rules, invariants, numbers)
-        # A node has no lasting view while it is down, or if its state includes global variables.
+        # A node has no lasting view before its first use, while it is down, or if its state includes global variables.
         views = [rules.nodes.states[number].view for number in numbers]
-        if not rules.peeks and not rules.is_transient(numbers) and all(view is not None for view in views):
-            named, middle = list(zip(rules.nodes.names, views, strict=True)), rules.count // 2
-            for cache in (self._low, self._high):
-                if len(cache) >= HALVES_MAX:
-                    cache.clear()
-            self._low[key & self._low_bits], self._high[key >> self._split] = dict(named[:middle]), dict(named[middle:])
-        return violation
+        if rules.peeks or any(view is None for view in views) or rules.is_transient(numbers):
+            return violation_of_nodes(rules, invariants, numbers)
+        for cache in (self._low, self._high):
+            if len(cache) >= HALVES_MAX:
+                cache.clear()
+        named = list(zip(rules.nodes.names, views, strict=True))
+        middle = rules.count // 2
+        self._low[key & self._low_bits] = dict(named[:middle])
+        self._high[key >> self._split] = dict(named[middle:])
+        return invariants.violation(dict(named))
 
 
 def violation_in(rules: Rules, invariants: Invariants, state: GlobalState) -> str:

@@ -322,6 +322,8 @@ def key_of(value: Any, opaque: Iterable[object] = ()) -> Any:
 
     The key has only the position of each of the objects ``opaque``, and not its content.
     """
+    if type(value) in EXACT_ATOMS:  # the common case needs no table of objects
+        return value
     return _Keys(Frames(), opaque).of(value, 0)
 
 
@@ -357,7 +359,11 @@ class Frames:
 
 
 class _Keys:
-    """Builds the key of one value. ``_seen`` numbers mutable objects by identity, to capture aliasing and cycles."""
+    """Builds the key of one value. ``_seen`` numbers mutable objects by identity, to capture aliasing and cycles.
+
+    The methods test ``issubclass(kind, ...)``, because each failing ``isinstance`` also reads ``value.__class__``.
+    That read is a call of Python code while a search watches the attributes of a protocol object.
+    """
 
     def __init__(self, frames: Frames, opaque: Iterable[object] = ()) -> None:
         self._frames = frames
@@ -402,13 +408,13 @@ class _Keys:
             return "frozenset", *self._members(value, depth)
         if kind is types.BuiltinMethodType and _is_bound_builtin(value):
             return "method", value.__name__, self.of(value.__self__, depth)
-        if isinstance(value, LayerMe):
+        if issubclass(kind, LayerMe):
             address, on_deliver = arguments_of(value)
             return "layer", address, self.of(on_deliver, depth)
-        if isinstance(value, _SHARED):
+        if issubclass(kind, _SHARED):
             return "same", self._frames.name_of(value)
-        if isinstance(value, enum.Enum):
-            return self._frames.name_of(kind), value._value_ if isinstance(value, enum.Flag) else value._name_
+        if issubclass(kind, enum.Enum):
+            return self._frames.name_of(kind), value._value_ if issubclass(kind, enum.Flag) else value._name_
         return ("sentinel", name) if kind is object and (name := sentinel_name(value)) else None
 
     def _members(self, members: Any, depth: int) -> list[Any]:
@@ -434,34 +440,34 @@ class _Keys:
         return keys
 
     def _inside(self, value: Any, depth: int) -> Iterator[Any]:
-        if isinstance(value, Request):
+        kind: Any = type(value)
+        if issubclass(kind, Request):
             yield from (value.number, value.answered, self.of((value.kind, value.args), depth))
             return
-        if isinstance(value, types.FunctionType):
+        if issubclass(kind, types.FunctionType):
             code = value.__code__  # Two lambdas on one line differ in their columns.
             yield from (code.co_qualname, code.co_firstlineno, code.co_linetable)
             own = tuple(item for item in vars(value).items() if not item[0].startswith("__"))
             for part in (value.__defaults__, value.__kwdefaults__, own, *(value.__closure__ or ())):
                 yield self.of(part, depth)
             return
-        if isinstance(value, types.CellType):
+        if issubclass(kind, types.CellType):
             try:
                 yield self.of(value.cell_contents, depth)
             except ValueError:
                 return
             return
-        if isinstance(value, types.MethodType):
+        if issubclass(kind, types.MethodType):
             function = value.__func__
             yield function.__name__ if _is_found_by_name(value) else self.of(function, depth)
             yield self.of(value.__self__, depth)
             return
-        kind: Any = type(value)
         if (parts := self._suspended(value, kind, depth)) is not None:
             yield from parts
             return
         if uses_default_pickling(kind):
             attributes = getattr(value, "__dict__", None)
-            if attributes is not None and not defines_slots(kind) and not isinstance(value, _CONTAINERS):
+            if attributes is not None and not defines_slots(kind) and not issubclass(kind, _CONTAINERS):
                 for name in sorted(attributes):
                     yield name
                     yield self.of(attributes[name], depth)
@@ -474,9 +480,9 @@ class _Keys:
             return (self._frame(value, depth),)
         if kind is Wait:
             return self._wait(value, depth)
-        if isinstance(value, BaseException):  # its pickled form leaves out the chain
+        if issubclass(kind, BaseException):  # its pickled form leaves out the chain
             return self.of((value.__cause__, value.__context__), depth), *self._reduced(value, depth)
-        if isinstance(value, _ITERTOOLS):
+        if issubclass(kind, _ITERTOOLS):
             return self._itertool(value, depth)
         if kind in _HASHED_ITERATORS:
             containers = [part for part in gc.get_referents(value) if type(part) is not tuple]  # not its reused item
