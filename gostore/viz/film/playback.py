@@ -153,16 +153,25 @@ def _appearance(picture: Picture) -> list[Any]:
 
 
 def _novelty(frames: Sequence[Frame]) -> list[int]:
-    """Rank the first frame with each caption and each state of a node, such as "down", above the others."""
+    """Rank the first frame with each caption and each state of a node, such as "down", above the others.
+
+    Next come the first frames in which one node, and in which several nodes, have each colour, as two leaders do.
+    """
     seen: set[str] = set()
+    seen_colors: set[tuple[str, bool]] = set()
     ranks = []
     for frame in frames:
         picture = frame.picture
         words = {picture.get("caption", ""), *(node["state"] for node in picture["nodes"])}
         if picture["mark"]:
             words.add(picture["mark"].get("name", ""))
-        ranks.append(int(not words <= seen))
+        colors = {(text, count > 1) for text, _, count in picture.get("key", {}).get("swatches", ())}
+        if not words <= seen:
+            ranks.append(2)
+        else:
+            ranks.append(int(not colors <= seen_colors))
         seen |= words
+        seen_colors |= colors
     return ranks
 
 

@@ -307,6 +307,16 @@ def test_the_stored_picture_keeps_a_crash_among_many_later_changes():
         assert "n3: down" in view._moving() or "n3 is down" in view._moving()
 
 
+def test_the_stored_picture_keeps_the_moment_at_which_two_nodes_share_a_colour():
+    def role(node):
+        return "chosen" if node.passes == 5 and node.me.name != "n3" else f"{node.me.name} {node.passes % 2}"
+
+    with gs.simulate(Relay, 3, latency=0.1) as cluster, closing(cluster.view(color=role)) as view:
+        for _ in range(60):
+            view.step(0.1)
+        assert "chosen (2)" in view._moving()
+
+
 def test_the_store_is_filmed_also_if_its_view_opens_after_the_crash():
     with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
         cluster.faults.kill_sync("n2")
