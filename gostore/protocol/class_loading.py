@@ -42,7 +42,7 @@ from gostore.usercode.runtime.error_reports import describe_failure
 from gostore.usercode.runtime.loader import ROLE, Code
 from gostore.usercode.runtime.module_isolation import IsolatedModules
 from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_copies
-from gostore.usercode.runtime.output_capture import ROUTING, NodeOutput
+from gostore.usercode.runtime.output_capture import ROUTING, NodeOutput, attributed_to
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 from gostore.usercode.runtime.virtual_time import Clock
 
@@ -211,7 +211,7 @@ class Program:
         try:
             around = outside.builtins()
             around[ORIGINALS] = self._originals
-            with NodeOutput(outside.note).captured():
+            with ROUTING, attributed_to(NodeOutput(outside.note)):
                 cls = self._code.load(_KIND, around)
                 # If methods loaded these on first use, nodes could disagree on which class names need their module.
                 for module in self._libraries:

@@ -255,6 +255,7 @@ class SynchronousChannels:
     def _end_round_if_done(self) -> None:
         if self._is_ending and not self._turns and not self._is_changing_graph:
             self._is_ending = False
+            self._cluster.events.trim()  # the scheduler does so by its count of callbacks, but a turn is only one
             self._cluster.note_round(has_ended=True)
             if self._cluster.has_invariants:
                 self._cluster.check_invariants()

@@ -51,12 +51,23 @@ EPOCH_S = virtual_time.EPOCH_S
 COLLECT_YOUNG_EVERY = 50_000
 COLLECT_ALL_EVERY = 2_000_000
 
+# The number of new objects from which both young generations are collected when a simulation pauses.
+COLLECT_NEW_FROM = 20_000
+
 # Cancelled timers stay in the heap until they are due. When there are more than this many, and they make up more than
 # half of the heap, it is rebuilt without them. (A call's timeout is cancelled after a millisecond, but would stay for
 # seconds.)
 CANCELLED_MAX = 1_000
 
 Entry = tuple[float, int, Callable[[Any], None], Any]
+
+
+def _resume_collection() -> None:
+    """Enable the garbage collector, which would at once scan many new objects, and scan them again soon afterwards."""
+    new_objects, _, _ = gc.get_count()
+    gc.enable()
+    if new_objects > COLLECT_NEW_FROM:
+        gc.collect(1)  # scans them once, and moves the survivors to the oldest generation
 
 
 class Scheduler:
@@ -298,7 +309,7 @@ class Scheduler:
                 asyncio.tasks._enter_task(outer, outer_task)
             sys.set_asyncgen_hooks(*hooks)
             if collecting:
-                gc.enable()
+                _resume_collection()
 
     def wall_s(self) -> float:
         """Return the wall-clock time of the running node, or the true simulated time if no node is running."""

@@ -7,6 +7,7 @@ import gostore as gs
 from gostore.sim.links import Link
 from gostore.sim.net import NetConfig
 from gostore.sim.round_driver import RoundDriver
+from gostore.trace import event_buffer
 
 
 class Mixed:
@@ -76,6 +77,15 @@ def test_batches_occupy_the_senders_interface():
     times, sha256 = ends_of_rounds()
     assert times[0] > 0.0105
     assert (times, sha256) == ends_of_rounds(trace_sink=len)
+
+
+def test_the_journal_frees_the_messages_of_earlier_rounds():
+    with gs.simulate(Mixed, nx.wheel_graph(5), channels="synchronous") as cluster:
+        buffer = cluster.events._kept
+        buffer.size_max = 50
+        cluster.wait_rounds_sync(10)
+        assert buffer.arrived > 600
+        assert len(buffer._unread) < 100 * event_buffer._WIDTH
 
 
 @pytest.mark.parametrize(("cls", "is_recorded"), [(Mixed, False), (Mixed, True), (Eager, False)])
