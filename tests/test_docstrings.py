@@ -22,9 +22,12 @@ from tests.test_api_reference import ENTRIES, ROOT, resolve
 def listed_methods(cls, options):
     """Return the names of the methods that the entry of a class in the API reference shows."""
     members = re.search(r":members:(.*)", options)
-    if members is None:
+    if ":inherited-members:" in options:
+        names = [name for name in dir(cls) if not name.startswith("_")]
+    elif members is not None:
+        names = re.findall(r"\w+", members[1]) or [name for name in vars(cls) if not name.startswith("_")]
+    else:
         return []
-    names = re.findall(r"\w+", members[1]) or [name for name in vars(cls) if not name.startswith("_")]
     excluded = re.findall(r"\w+", " ".join(re.findall(r":exclude-members: (.*)", options)))
     shown = [name for name in names if name not in excluded and not name.endswith("_sync")]
     return [name for name in shown if inspect.isfunction(getattr(cls, name, None))]
@@ -68,6 +71,13 @@ EXAMPLES = [name for name, function in CALLABLES.items() if example_of(function)
 def test_every_public_parameter_has_an_entry():
     assert {"gs.explore", "Cluster.view", "Me.send", "FsHandle.write", "DbHandle.set"} <= CALLABLES.keys()
     assert {name: wrong for name, function in CALLABLES.items() if (wrong := mismatches(function))} == {}
+
+
+def test_the_reference_has_every_method_of_a_view_that_the_manual_calls():
+    manual = "".join(page.read_text("utf-8") for page in ROOT.glob("docs/*/*.md"))
+    called = set(re.findall(r"\bview\.(\w+)\(", manual))
+    assert {"encode", "caption", "save"} <= called
+    assert [name for name in called if f"ClusterView.{name}" not in CALLABLES] == []
 
 
 def test_no_public_signature_says_any():

@@ -187,7 +187,9 @@ class _Contender(SyncTwins):
     async def check(self, transaction: TransactionHandle | None = None) -> None:
         """Raise :class:`Fenced` unless this object is still the holder.
 
-        With ``transaction``, that transaction commits only if this is still true then, which fences its writes.
+        Args:
+            transaction: A transaction that is to commit only if this object is still the holder then, which fences its
+                writes.
         """
         is_lost = self._token_lease is not None and self._token_lease._is_lost
         if is_lost or not await (transaction or self._db).exists(CONTAINER, self._key(self.token)):
@@ -221,8 +223,12 @@ class DistributedLock(_Contender):
     async def acquire(self, timeout_s: float | None = None) -> int:
         """Wait for the lock, and return its fencing token.
 
-        Raises :class:`Timeout` if the call takes longer than ``timeout_s``, also during an outage. Its requests get at
-        least a second, and leaving the queue may take one more. With 0, it takes a free lock and waits for no holder.
+        Args:
+            timeout_s: How long to wait, also during an outage, or None for no limit. The requests get at least a
+                second, and leaving the queue may take one more. With 0, the call does not wait for another holder.
+
+        Raises:
+            Timeout: The time is over.
         """
         return await self._acquire(None, timeout_s)
 
@@ -267,16 +273,29 @@ class LeaderElection(_Contender):
         super().__init__(db, "election", name, ttl_s)
 
     async def campaign(self, value: Value, timeout_s: float | None = None) -> int:
-        """Wait until this candidate leads, and return its fencing token. Observers see ``value``, such as its name.
+        """Wait until this candidate leads, and return its fencing token.
 
-        Raises :class:`Timeout`, and withdraws, after ``timeout_s``, as :meth:`DistributedLock.acquire` does.
+        Args:
+            value: What observers see while this candidate leads, such as its name.
+            timeout_s: How long to wait, also during an outage, or None for no limit. The requests get at least a
+                second, and leaving the queue may take one more. With 0, the call does not wait for another holder.
+
+        Raises:
+            Timeout: The time is over. The candidate has withdrawn.
         """
         return await self._acquire(value, timeout_s)
 
     campaign_sync = sync_twin(campaign)
 
     async def proclaim(self, value: Value) -> None:
-        """Publish a new value without a new election. Raises :class:`Fenced` if this candidate does not lead."""
+        """Publish a new value without a new election.
+
+        Args:
+            value: What observers see from now on.
+
+        Raises:
+            Fenced: This candidate does not lead.
+        """
 
         async def replace(t: TransactionHandle) -> None:
             await self.check(t)

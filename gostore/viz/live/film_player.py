@@ -52,7 +52,18 @@ class FilmPlayer(PictureView):
         step: int | None = None,
         time_s: float | None = None,
     ) -> None:
-        """Add a caption at a step or a time, by default at the start. See :meth:`gostore.ClusterView.caption`."""
+        """Add a caption at a step or a time, by default at the start.
+
+        Args:
+            text: Up to 200 characters. "" ends the previous caption.
+            pause_s: The time for which the film holds this moment.
+            wait: Whether a saved page stops here until its reader presses Play.
+            step: The step at which the caption begins.
+            time_s: The time at which it begins instead.
+
+        Raises:
+            BadRequest: An argument is invalid, or both ``step`` and ``time_s`` are given.
+        """
         frames = self._film.frames
         position = frames[0].position
         if step is not None and time_s is not None:
@@ -77,9 +88,14 @@ class FilmPlayer(PictureView):
         return next(frame.position for frame in frames if frame.picture["step"] >= step)
 
     def save(self, path: str | Path) -> Path:
-        """Write the film to an ``.html`` or ``.gif`` file, or its last frame to a ``.pdf``, ``.svg`` or ``.png`` file.
+        """Write the film to a file, and return its path.
 
-        Raises ``ValueError`` for another file type, and ``OSError``.
+        Args:
+            path: An ``.html`` or ``.gif`` file gets the film, and a ``.pdf``, ``.svg`` or ``.png`` file its last frame.
+
+        Raises:
+            ValueError: The file has another type.
+            OSError: The file cannot be written.
         """
         if is_film_path(path):
             return save_film(self._film, path)

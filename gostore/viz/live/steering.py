@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
+from gostore.core.view_arguments import Encoding, Layout
 from gostore.sim.protocol_control import ProtocolControl
 from gostore.sim.rerun import StepIndex
 from gostore.viz.cluster.view_model import Picture
@@ -56,8 +57,16 @@ class Steering:
         self._check_open()
         return self._source
 
-    def encode(self, **encodings: Any) -> None:
-        """Change ``color``, ``label``, ``edges``, ``log``, ``chart`` or ``layout``. Raises :class:`BadRequest`."""
+    def encode(self, **encodings: Encoding | Layout) -> None:
+        """Change what the open view draws, as in ``view.encode(color="term")``.
+
+        Args:
+            **encodings: New values for ``color``, ``label``, ``edges``, ``log``, ``chart`` or ``layout``, as for
+                ``cluster.view``.
+
+        Raises:
+            BadRequest: An argument is invalid.
+        """
         with self._exclusive():
             watch = self._watch()
             before = watch.encodings
@@ -74,14 +83,23 @@ class Steering:
     def back(self, steps: int = 1) -> None:
         """Show an earlier step of a simulated protocol. The cluster that opened the view stays as it is.
 
-        A fault, a request or a dropped message then starts a new run from there, which is :attr:`cluster`. Raises
-        :class:`NotSupported` for real processes, and for a run that is too long or does not repeat.
+        A fault, a request or a dropped message then starts a new run from there, which is :attr:`cluster`.
+
+        Args:
+            steps: The number of steps to go back.
+
+        Raises:
+            NotSupported: The nodes are real processes, or the run is too long or does not repeat.
         """
         _check_count("steps", steps)
         self._navigate(lambda runs: runs.move(-steps))
 
     def go_to(self, step: int | None = None) -> None:
-        """Show the state after a step, as the debugger numbers them, or the present for None. See :meth:`back`."""
+        """Show the state of a simulated protocol after a step, like :meth:`back`.
+
+        Args:
+            step: The number of the step, as in the debugger, or None for the present.
+        """
         if step is not None:
             _check_count("step", step)
         self._navigate(lambda runs: runs.go_to(step))

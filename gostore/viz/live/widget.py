@@ -163,7 +163,12 @@ class ClusterView(PictureView, LiveViewController):
             super().send_state(key)
 
     def film(self, *, since_s: float | None = None, until_s: float | None = None) -> FilmPlayer:
-        """Return a player of the run so far, which no longer changes. :meth:`save` describes the arguments."""
+        """Return a player of the run so far, which no longer changes.
+
+        Args:
+            since_s: The cluster's time at which the film begins.
+            until_s: The time at which it ends.
+        """
         return FilmPlayer(self._final_film(since_s, until_s))
 
     def save(self, path: str | Path, *, since_s: float | None = None, until_s: float | None = None) -> Path:
