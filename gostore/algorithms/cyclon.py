@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Final
 
 import gostore as gs
 from gostore.algorithms.overlays import check_size, contact_of
 from gostore.algorithms.parameters import check_seconds
+
+RETRY_SHARE: Final = 0.1
+"""The share of the shuffles that go to a silent node. More of them merge a split overlay sooner, but mix it less."""
 
 
 @dataclass(frozen=True)
@@ -34,7 +38,9 @@ class Cyclon:
 
     Assumptions: any node can send to any node that it knows; the contact runs until the others have shuffled once.
 
-    Guarantee: with high probability, the running nodes stay connected, and their views forget the crashed ones.
+    Guarantee: with high probability, the running nodes stay connected, and their views forget the crashed ones. In the
+    paper, they also forget the other side of a partition for ever. Here, a node remembers the last nodes that did not
+    answer, and now and then shuffles with one of them, so that the sides merge again.
 
     Cost: 2 messages for each node and period.
 
@@ -60,6 +66,7 @@ class Cyclon:
         self.contact = contact_of(me, contact)
         self.view: dict[str, int] = {}
         self.offered: list[str] = []  # in this node's latest shuffle
+        self.silent: list[str] = []  # the partners that have not answered, oldest first
 
     def on_start(self) -> None:
         self.me.timer("shuffle", self.period_s)
@@ -73,11 +80,18 @@ class Cyclon:
 
     def shuffle(self) -> None:
         self.view = {node: age + 1 for node, age in self.view.items()}
-        oldest = max(self.view, key=self.view.__getitem__)
-        del self.view[oldest]
+        partner = self.choose_partner()
+        self.view.pop(partner, None)
+        earlier = [node for node in self.silent if node != partner]
+        self.silent = [*earlier[-self.view_size :], partner]
         entries = self.random_entries(self.shuffle_length - 1)
         self.offered = list(entries)
-        self.me.send(oldest, Shuffle(entries | {self.me.name: 0}))
+        self.me.send(partner, Shuffle(entries | {self.me.name: 0}))
+
+    def choose_partner(self) -> str:
+        if self.silent and self.me.random.random() < RETRY_SHARE:
+            return self.silent[0]
+        return max(self.view, key=self.view.__getitem__)
 
     def random_entries(self, count: int) -> dict[str, int]:
         nodes = self.me.random.sample(list(self.view), min(count, len(self.view)))
@@ -89,6 +103,7 @@ class Cyclon:
             self.me.send(sender, ShuffleReply(entries))
             self.merge(message.entries, replaceable=list(entries))
         else:
+            self.silent = [node for node in self.silent if node != sender]
             self.merge(message.entries, replaceable=self.offered)
             # The sender has answered, so its entry may return if there is room. In a small group, the views would
             # otherwise run empty.

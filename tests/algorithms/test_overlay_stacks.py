@@ -31,3 +31,15 @@ def test_swim_elects_an_eventual_leader():
         cluster.sleep_sync(30)
         (second,) = {node.leader for node in cluster.instances().values()}
         assert second != first
+
+
+def test_the_sides_of_a_long_partition_of_cyclon_merge_again():
+    with gs.simulate(gs.algorithms.Cyclon, 8, seed=1) as cluster:
+        side = {"n5", "n6", "n7", "n8"}
+        cluster.eventually_sync(lambda nodes: all(len(node.view) >= 5 for node in nodes.values()))
+        cluster.faults.partition_sync(sorted(side))
+        cluster.eventually_sync(
+            lambda nodes: all((name in side) == (peer in side) for name, node in nodes.items() for peer in node.view)
+        )
+        cluster.faults.heal_sync()
+        cluster.eventually_sync(lambda nodes: "n8" in nodes["n1"].view)
