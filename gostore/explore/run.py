@@ -302,8 +302,13 @@ class _SearchSession:
 
     @property
     def _reductions(self) -> dict[str, Any]:
-        """The options of a search for safety. It is large if an earlier one has led to merged states."""
-        return {"may_reduce": True, "is_large": self._merging.nodes is not self._merging.exact}
+        """The options of a search for safety."""
+        return {"may_reduce": True, "is_large": self._is_large}
+
+    @property
+    def _is_large(self) -> bool:
+        """Whether an earlier search has led to merged states."""
+        return self._merging.nodes is not self._merging.exact
 
     def _begin(self, rules: Rules) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
@@ -330,7 +335,7 @@ class _SearchSession:
     def _advance(self) -> AnySearch:
         """Advance the searches in turn, and return the first to finish."""
         max_states = self.limits.max_states
-        for index, most in turns(self.searches, max_states):
+        for index, most in turns(self.searches, max_states, is_large=self._is_large):
             search = self.searches[index]
             self._take_turn(search, search.states + min(most, max_states - self._searched()))
             if search.failure is not None or (search.complete and self._is_enough(search)):

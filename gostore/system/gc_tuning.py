@@ -8,10 +8,10 @@ import sys
 from collections.abc import Iterator
 from typing import Final
 
-COLLECTED_AFTER: Final = 50_000
+COLLECTED_AFTER: Final = 200_000
 """The number of new objects that triggers a garbage collection within :func:`fewer_collections`."""
 
-SURVIVORS_AFTER: Final = 100
+SURVIVORS_AFTER: Final = 25
 """The number of these collections after which the objects that have survived them are scanned again."""
 
 

@@ -41,9 +41,15 @@ GLANCE_STATES: Final = 10_000
 _AnySearch = Search | ReferenceSearch
 
 
-def turns(searches: Sequence[_AnySearch], max_states: int) -> Iterator[tuple[int, int]]:
-    """Yield (index of a search, states to visit) for ever. The caller may replace a search between two turns."""
-    last, race = len(searches) - 1, Race(SLICE_STATES)
+def turns(searches: Sequence[_AnySearch], max_states: int, *, is_large: bool = False) -> Iterator[tuple[int, int]]:
+    """Yield (index of a search, states to visit) for ever. The caller may replace a search between two turns.
+
+    ``is_large`` says that the searches have begun again, with merged states.
+    """
+    last = len(searches) - 1
+    # The first states of a search say little, and each new beginning would pay for them again.
+    has_head_start = is_large and searches[0].rules.network is Network.GROWING
+    race = Race(SLICE_STATES, FIRST_STATES if has_head_start else 0)
     if max_states < SMALL_LIMIT and searches[0].checker.symmetry is None:
         # Crashes multiply the states of the first search, whereas the one with unlimited duplicates may end at once.
         if isinstance(searches[last], DuplicatingSearch) and searches[0].rules.budget.crashes:
@@ -69,11 +75,12 @@ class Race:
 
     As long as no duplicate changes a node's state, the search with one copy of each message and the one with unlimited
     duplicates must reach the same combinations of node states. The first is behind if it needs more global states for
-    each of them.
+    each of them, or as long as the other has fewer states than ``head_start``.
     """
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int, head_start: int = 0) -> None:
         self._size = size
+        self._head_start = head_start
         self._acts_twice = False
         self._callbacks = 0
         """The number of callbacks that had run when the transitions were examined last."""
@@ -89,7 +96,8 @@ class Race:
             return False
         if isinstance(search, ExactlyOnceSearch) and search.rules.checks_end and search.states < EXACT_STATES:
             return False
-        if other.states == 1 or search.states * other.distinct_states <= other.states * search.distinct_states:
+        needs_more_states = search.states * other.distinct_states > other.states * search.distinct_states
+        if other.states == 1 or not (needs_more_states or other.states < self._head_start):
             return False
         if (callbacks := search.rules.nodes.callbacks) > 1.5 * self._callbacks:
             self._callbacks, self._acts_twice = callbacks, may_act_twice(search.rules)
