@@ -17,6 +17,7 @@ WAITS = "nothing wrong happens; something right does not, after a loss or a cut,
 CLOCKS = "clocks have to differ"
 LARGER = "it needs more nodes or requests than can be searched"
 RESTARTS = "a node must restart between two requests for its vote, and these searches allow no crash"
+ELECTIONS = "one node must stand twice and another once, and the search allows only two timeouts"
 UNFAIR = "each order is right by itself; some nodes only have their turn more often"
 
 ALLOWED = "a leader that works is replaced, which the promise of the search allows"
@@ -186,6 +187,7 @@ REASONS = {
         "nodes that are silent for a minute no longer count": LASTS,
         "one pre-vote is enough": ALLOWED,
         "a restarted leader starts an election at once": ALLOWED,
+        "ignores the term of a vote": ELECTIONS,
     },
     "13": {
         "never decides what an old leader left": WAITS,
@@ -203,6 +205,9 @@ REASONS = {
         "recognizes only the commands since its start": LARGER,
         "the election timeout grows without a limit": LASTS,
         "saves its term but not its vote": RESTARTS,
+        "commits to the end of its log": LARGER,
+        "commits a batch of old entries before its no-op": LARGER,
+        "ignores the term of a vote": LARGER,
     },
     "14": {
         "f + 1 echoes are enough": WAITS,
