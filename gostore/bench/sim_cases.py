@@ -74,7 +74,8 @@ class _Echo:
     """The echo algorithm, which builds a spanning tree with two messages on each edge."""
 
     def __init__(self, me: Any) -> None:
-        self.me, self.heard = me, 0
+        self.me = me
+        self.heard = 0
         self.parent: str | None = None
 
     def on_start(self) -> None:
