@@ -1,10 +1,15 @@
-"""The website (``make docs``): every page under docs/, the notebooks, the labs, and the API from the docstrings."""
+"""The website (``make docs``): the pages under docs/, the gallery, the notebooks and labs, and the API reference."""
 
+import gc
 import sys
 from pathlib import Path
 
 HERE = Path(__file__).parent
 sys.path.insert(0, str(HERE.parent))
+
+# The gallery's simulations and each page's navigation create millions of objects. At the default threshold of 700
+# allocations, the garbage collector would scan the whole environment again and again.
+gc.set_threshold(100_000)
 
 project = "GoStore"
 author = "The GoStore founders"
@@ -22,7 +27,16 @@ html_search_scorer = str(HERE / "website" / "scorer.js")
 html_copy_source = False
 html_show_copyright = False
 
-extensions = ["myst_nb", "sphinx.ext.autodoc", *(f"docs.website.{name}" for name in ("sources", "api", "search"))]
+extensions = [
+    "myst_nb",
+    "sphinx.ext.autodoc",
+    "sphinx_copybutton",
+    "sphinx_design",
+    "docs.website.sources",
+    "docs.website.api",
+    "docs.website.search",
+]
+copybutton_selector = "div.highlight pre:not(.cell_output pre, .highlight-text pre)"  # code, but not its output
 source_suffix = {".md": "myst-nb", ".ipynb": "myst-nb"}
 exclude_patterns = ["container/**", "tab/**", "README.md"]
 myst_enable_extensions = ["colon_fence", "deflist"]

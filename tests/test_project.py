@@ -10,6 +10,7 @@ import tomllib
 from pathlib import Path
 
 import gostore
+from gostore import materials
 
 ROOT = Path(__file__).parent.parent
 PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
@@ -114,3 +115,10 @@ def test_the_container_file_copies_what_the_package_is_built_of() -> None:
     needed = {"pyproject.toml", PYPROJECT["project"]["readme"], *PYPROJECT["project"]["license-files"]}
     folders = {path.partition("/")[0] for path in (*wheel["packages"], *wheel["force-include"])}
     assert {name for line in copied for name in line.split()} == needed | folders
+
+
+def test_the_wheel_has_the_whole_manual_and_nothing_else_of_the_docs() -> None:
+    included = PYPROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
+    manual = {f"docs/{file.relative_to(materials.folder('docs')).parts[0]}" for file in materials.manual_files()}
+    shipped = {source: target for source, target in included.items() if source.startswith("docs")}
+    assert shipped == {path: f"gostore/_materials/{path}" for path in manual}

@@ -1,4 +1,4 @@
-"""Prepares the website's sources: copies of notebooks and labs, overview pages, and the landing page's debugger.
+"""Prepares the website's sources: copies of notebooks and labs, the gallery, overviews, and the landing page's parts.
 
 Sphinx reads only files below ``docs/``, so the rest is written to ``docs/copies/``, which git ignores. A file is only
 written if it has changed, so that Sphinx can skip it in the next build.
@@ -14,9 +14,14 @@ import tomllib
 from pathlib import Path
 from typing import Any, Final
 
+from docs.course import read_course
 from docs.links import LINK, target_of
 from docs.pictures.readme_example import counterexample
+from docs.website.gallery import pages as gallery
+from docs.website.gallery.cards import SCRIPTS, read_cards
+from docs.website.gallery.products import products_of
 from docs.website.navigation import FOLDER, overview_pages
+from docs.website.previews import Preview, card_grid, preview_of_notebook
 from docs.website.redirects import redirect_pages
 from gostore.materials import OF_TEACHER, manual_pages
 from gostore.viz.debugger.widget import Debugger
@@ -28,6 +33,9 @@ COPIES: Final = DOCS / "copies"
 COURSE: Final = ROOT / "build" / "tab"
 """The browser course, if ``make tab`` has built it. ``make docs`` copies it into the website as ``tab/``."""
 
+FEATURED: Final = ("raft", "ghs", "chord", "plumtree")
+"""The cards of the gallery that the landing page shows."""
+
 SUBSTITUTES: Final = {
     ROOT / "README.md": DOCS / "index.md",
     DOCS / "README.md": DOCS / "index.md",
@@ -36,6 +44,7 @@ SUBSTITUTES: Final = {
     ROOT / "gostore" / "README.md": DOCS / "development" / "recipes.md",
     ROOT / "notebooks": DOCS / FOLDER / "tutorials.md",
     ROOT / "labs": DOCS / FOLDER / "labs.md",
+    SCRIPTS: DOCS / FOLDER / "gallery.md",
 }
 """Files and folders that are not on the website, and the pages that stand for them there."""
 
@@ -71,7 +80,8 @@ def relink(text: str, original: Path, page: Path) -> str:
 
 def copy_of(file: Path) -> str:
     """Return a notebook or a lab's text for the website, with a link to it in the browser course if it is there."""
-    copy, is_lab = MATERIALS[file], file.is_relative_to(ROOT / "labs")
+    copy = MATERIALS[file]
+    is_lab = file.is_relative_to(ROOT / "labs")
     path = f"{file.parent.name}/{file.parent.name}.ipynb" if is_lab else file.name
     button = ""
     if (COURSE / "files" / path).is_file():
@@ -105,41 +115,76 @@ def listed_pages() -> dict[str, str]:
     }
     pages = {page: page for page in PAGES if page.stem not in nested}
     pages |= {file: copy for file, copy in MATERIALS.items() if file.parent.name == "notebooks" or file.suffix == ".md"}
-    return {
-        file.relative_to(ROOT).as_posix(): source.relative_to(DOCS).with_suffix("").as_posix()
-        for file, source in pages.items()
-    }
+    pages |= {card.script: gallery.source_of(card) for card in read_cards()}
+    return {file.relative_to(ROOT).as_posix(): document_name(source) for file, source in pages.items()}
+
+
+def document_name(source: Path) -> str:
+    return source.relative_to(DOCS).with_suffix("").as_posix()
+
+
+def gallery_files() -> dict[Path, str]:
+    """Return the pages of the gallery's cards, with their films and scripts."""
+    files = {}
+    for card in read_cards():
+        products = products_of(card)
+        files[gallery.source_of(card)] = gallery.page_of(card, products)
+        for address, text in gallery.attachments_of(card, products).items():
+            files[COPIES / "extra" / address] = text
+    return files
+
+
+def page_previews() -> dict[str, Preview]:
+    """Return the cards of the gallery's pages and of the tutorials, by document name."""
+    previews = {gallery.source_of(card): gallery.preview_of(card, products_of(card)) for card in read_cards()}
+    for unit in read_course().units.values():
+        if not unit.is_lab:
+            previews[MATERIALS[unit.file]] = preview_of_notebook(unit)
+    return {document_name(source): preview for source, preview in previews.items()}
 
 
 def write_sources(_app: Any, config: Any) -> None:
-    sections, overviews = overview_pages(listed_pages())
+    previews = page_previews()
+    sections, overviews = overview_pages(listed_pages(), previews)
     diagram = counterexample().space_time()
     first_step = len(diagram.nodes)  # the rows before it are the nodes' starts
     start = "tab/index.html" if COURSE.is_dir() else "start/tab.html"
     files = {copy: copy_of(file) for file, copy in MATERIALS.items()}
+    files |= gallery_files()
     files |= {DOCS / f"{name}.md": text for name, text in overviews.items()}
     files[COPIES / "extra" / "counterexample.html"] = Debugger(diagram, start=first_step).html()
     addresses = [page.relative_to(DOCS).with_suffix(".html").as_posix() for page in (*MATERIALS.values(), *PAGES)]
     files |= {COPIES / "extra" / address: page for address, page in redirect_pages(addresses).items()}
     files[COPIES / "buttons.inc"] = (
         f'<p class="buttons"><a class="button primary" href="{start}">Start the course in your browser</a>\n'
-        '<a class="button" href="start/quickstart.html">Install GoStore</a></p>\n'
+        '<a class="button" href="start/quickstart.html">Install GoStore</a>\n'
+        f'<a class="button" href="{FOLDER}/gallery.html">See the gallery</a></p>\n'
     )
+    featured = [f"{gallery.FOLDER}/{name}" for name in FEATURED]
+    files[COPIES / "featured.inc"] = card_grid({page: previews[page] for page in featured})
     entries = "".join(f"/{section}\n" for section in sections)
     files[COPIES / "contents.inc"] = f"```{{toctree}}\n:hidden:\n\n/start/quickstart\n{entries}```\n"
+    thumbnails = {DOCS / preview.image_path(page): preview.image for page, preview in previews.items() if preview.image}
+    replace_copies({file: text.encode() for file, text in files.items()} | thumbnails)
+    config.html_extra_path.append("copies/extra")
+
+
+def replace_copies(files: dict[Path, bytes]) -> None:
+    """Make these files the content of ``docs/copies/``."""
     for file in COPIES.rglob("*"):
         if file.is_file() and file not in files:
             file.unlink()
-    for file, text in files.items():
-        if not file.is_file() or file.read_text(encoding="utf-8") != text:
+    for file, content in files.items():
+        if not file.is_file() or file.read_bytes() != content:
             file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_text(text, encoding="utf-8")
-    config.html_extra_path.append("copies/extra")
+            file.write_bytes(content)
 
 
 def relink_page(_app: Any, docname: str, source: list[str]) -> None:
     if not docname.startswith("copies/"):
         source[0] = relink(source[0], DOCS / f"{docname}.md", DOCS / f"{docname}.md")
+    if docname == "protocols/algorithms":
+        source[0] = gallery.link_table_to_cards(source[0], read_cards())
 
 
 def relink_included(app: Any, path: Path, _docname: str, source: list[str]) -> None:

@@ -1,4 +1,4 @@
-"""The built website: links, foreign hosts, search and landing page. ``make try-site`` builds it and runs this."""
+"""The built website: links, hosts, search, landing page and gallery. ``make try-site`` builds it and runs this."""
 
 from __future__ import annotations
 
@@ -12,10 +12,14 @@ from urllib.parse import parse_qs, quote, unquote, urlsplit
 
 import pytest
 
+from docs.website.gallery.cards import read_cards
 from tests.browser.debugger_page import DebuggerPage
+from tests.support.saved_films import frames_in_html
 
 ROOT = Path(__file__).parents[2]
 SITE = ROOT / "build" / "site"
+GALLERY = SITE / "copies" / "gallery"
+OVERVIEWS = SITE / "copies" / "contents"
 
 TOPICS = {
     "lab 01": "sharding; consistent hashing",
@@ -75,6 +79,8 @@ LOOKUPS = {
     "node in Go": "protocols/languages",
     "troubleshooting": "start/troubleshooting",
     "cite": "reference/citing",
+    "PBFT": "copies/gallery/pbft",
+    "Kademlia": "copies/gallery/kademlia",
 }
 """Queries for the manual, and the page that each must find."""
 
@@ -82,6 +88,15 @@ SEARCH = """
 history.replaceState(null, "", `?q=${encodeURIComponent(arguments[0])}`);
 const [query, terms, excluded, highlighted, objects] = Search._parseQuery(arguments[0]);
 return Search._performSearch(query, terms, excluded, highlighted, objects).reverse().slice(0, 3).map(([page]) => page);
+"""
+
+CARDS = """
+return [...document.querySelectorAll(".previews .sd-card")].map(
+  (card) => [card.querySelector("a").href, card.querySelector("img")?.naturalWidth > 0]);
+"""
+
+WATCH_COPY = """
+document.addEventListener("copy", () => { window.copied = document.activeElement.value; });
 """
 
 
@@ -141,6 +156,7 @@ def test_the_navigation_is_short_and_has_every_page(pages: dict[Path, Page]) -> 
     wanted = {f"{page.parent.name}/{page.stem}.html" for page in ROOT.glob("docs/*/*.md")}
     for source in (*ROOT.glob("notebooks/*.ipynb"), *ROOT.glob("labs/*/README.md")):
         wanted.add(f"copies/{source.relative_to(ROOT).with_suffix('.html').as_posix()}")
+    wanted |= {f"copies/gallery/{card.name}.html" for card in read_cards()}
     assert wanted - pages[SITE / "index.html"].links == set()
     assert 4 <= (SITE / "index.html").read_text(encoding="utf-8").count("toctree-l1") <= 8
 
@@ -173,6 +189,73 @@ def test_a_visitor_steps_through_the_counterexample(tools: ModuleType, chromium:
     assert debugger.text(".gd-says") == "n2: read() → 1"
     assert tools.errors_of(chromium) == []
     assert [url for url in tools.foreign(tools.requests_of(chromium)) if not url.startswith("file:")] == []
+
+
+def test_every_film_shows_messages_and_tells_its_steps() -> None:
+    still = []
+    for card in read_cards():
+        frames = frames_in_html((GALLERY / "films" / f"{card.name}.html").read_text(encoding="utf-8"))
+        pictures = [frame["picture"] for frame in frames]
+        has_flights = any(picture["motion"]["flights"] for picture in pictures if "motion" in picture)
+        has_hops = any(frame["walkthrough"] or frame["pulses"] for frame in frames)
+        headlines = {(picture["caption"], picture["story"]["head"]) for picture in pictures}
+        if not (has_flights or has_hops) or len(headlines) < 4:
+            still.append(card.name)
+    assert still == []
+
+
+def test_every_card_has_its_assumptions_costs_source_and_downloads(pages: dict[Path, Page]) -> None:
+    table = pages[SITE / "protocols" / "algorithms.html"]
+    for card in read_cards():
+        file = GALLERY / f"{card.name}.html"
+        html = file.read_text(encoding="utf-8")
+        assert f"films/{card.name}.html" in pages[file].resources & pages[file].links
+        assert f"scripts/{card.name}.py" in pages[file].links
+        assert (GALLERY / "scripts" / card.script.name).read_bytes() == card.script.read_bytes()
+        assert {"Assumption", "Guarantee", "Cost", "Source"} <= set(re.findall(r"<dt>(\w+?)s?</dt>", html)), card.name
+        assert re.search(r'<td class="text-right"><p>\d', html), card.name
+        assert f'<span class="nc">{card.subject.class_name}' in html
+        assert not card.subject.class_name or f"../copies/gallery/{file.name}" in table.links
+
+
+@pytest.mark.parametrize(
+    ("overview", "pattern"), [("gallery", "docs/gallery/*.py"), ("tutorials", "notebooks/*.ipynb")]
+)
+def test_an_overview_has_a_card_for_each_page(tools: ModuleType, chromium: Any, overview: str, pattern: str) -> None:
+    chromium.get((OVERVIEWS / f"{overview}.html").as_uri())
+    cards = chromium.execute_script(CARDS)
+    sources = {source.stem for source in ROOT.glob(pattern)} - {"00_contents"}
+    assert sorted(Path(address).stem for address, _ in cards) == sorted(sources)
+    assert [address for address, has_picture in cards if not has_picture] == []
+    assert tools.errors_of(chromium) == []
+
+
+def test_a_visitor_plays_a_film_and_copies_its_code(tools: ModuleType, chromium: Any) -> None:
+    chromium.get((SITE / "index.html").as_uri())
+    chromium.find_element("link text", "See the gallery").click()
+    tools.wait_for("the card", lambda: chromium.find_elements("css selector", ".previews a[href$='/raft.html']"))
+    chromium.execute_script("document.querySelector(`.previews a[href$='/raft.html']`).click()")
+    [button] = tools.wait_for("the button", lambda: chromium.find_elements("css selector", ".film-script .copybtn"))
+    chromium.execute_script(WATCH_COPY)
+    button.send_keys(tools.Keys.ENTER)
+    copied = tools.wait_for("the copy", lambda: chromium.execute_script("return window.copied"))
+    script = (ROOT / "docs" / "gallery" / "raft.py").read_text(encoding="utf-8")
+    assert copied.strip() == script.split('"""')[2].strip()
+
+    chromium.switch_to.frame(chromium.find_element("css selector", "iframe.film"))
+    [next_frame] = tools.wait_for("the player", lambda: chromium.find_elements("css selector", ".gs-film-next"))
+    next_frame.send_keys(tools.Keys.ENTER)
+    tools.wait_for("the second frame", lambda: "2 / " in chromium.find_element("css selector", ".gs-clock").text)
+    assert tools.errors_of(chromium) == []
+    assert [url for url in tools.foreign(tools.requests_of(chromium)) if not url.startswith("file:")] == []
+
+
+@pytest.mark.parametrize("page", ["copies/contents/gallery", "copies/gallery/raft", "reference/api-explore"])
+def test_a_page_fits_a_phone(chromium: Any, page: str) -> None:
+    phone = {"width": 390, "height": 844, "deviceScaleFactor": 1, "mobile": False}
+    chromium.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", phone)
+    chromium.get((SITE / f"{page}.html").as_uri())
+    assert chromium.execute_script("return document.documentElement.scrollWidth") <= phone["width"]
 
 
 @pytest.mark.parametrize(

@@ -1,9 +1,6 @@
 """Films of runs: their frames, captions, pages and animations."""
 
-import base64
 import json
-import re
-import zlib
 from contextlib import closing
 from itertools import groupby
 
@@ -19,32 +16,11 @@ from gostore.sim.errors import BrokenInvariant
 from gostore.viz.film import frames, gif
 from gostore.viz.film.deltas import deltas_of, share_parts
 from tests.support.film_gallery import Relay, Wave, lost_update
-
-
-def applied(value, delta):
-    if isinstance(delta, list):
-        return delta[0]
-    parts = dict(value) if isinstance(value, dict) else {str(index): item for index, item in enumerate(value)}
-    for key, change in delta.items():
-        if change == []:
-            del parts[key]
-        else:
-            parts[key] = applied(parts.get(key), change)
-    if isinstance(value, dict):
-        return parts
-    return [parts[str(index)] for index in range(parts.get("length", len(value)))]
-
-
-def frames_in(deltas):
-    found = [{}]
-    for delta in deltas:
-        found.append(applied(found[-1], delta))
-    return found[1:]
+from tests.support.saved_films import frames_in, frames_in_html
 
 
 def frames_of_page(path):
-    data = re.search(r'^showFilmPage\("([^"]*)"', path.read_text("utf-8"), re.MULTILINE)[1]
-    return frames_in(json.loads(zlib.decompress(base64.b64decode(data)))["playback"])
+    return frames_in_html(path.read_text("utf-8"))
 
 
 VALUES = st.recursive(

@@ -1,0 +1,33 @@
+"""Chain replication
+
+Writes pass from the head to the tail, and the chain closes the gap that a crash leaves. The failure detector is an
+oracle here, so the film has no heartbeats.
+"""
+
+import gostore as gs
+
+
+def log(node):
+    return [command and command.kind for command in node.log]
+
+
+def place(node):
+    if node.predecessor is None:
+        return "head"
+    return "tail" if node.successor is None else None
+
+
+chain = gs.role(gs.algorithms.ChainReplication, detector=gs.algorithms.PerfectDetector)
+
+with gs.simulate(chain, 5, latency=0.04) as cluster:
+    view = cluster.view(color=place, edges="successor", label="commit_index", log=log)
+    view.caption("A write passes down the chain, and its acknowledgement passes back.")
+    cluster.ask_sync("n1", "write", 1)
+    cluster.wait_settled_sync()
+    cluster.faults.kill_sync("n3")
+    view.caption("n3 crashes, and n2 sends the next write directly to n4.")  # thumbnail
+    cluster.ask_sync("n1", "write", 2)
+    cluster.wait_settled_sync()
+    view.caption("The tail answers a read without any message.")
+    assert cluster.ask_sync("n5", "read") == 2
+    view.save("chain_replication.html")

@@ -1,0 +1,33 @@
+"""Chandy-Lamport snapshot
+
+n1 takes a snapshot while two messages are in flight. A node changes its colour when it records its state, and again
+when its part is complete.
+"""
+
+import gostore as gs
+
+
+def phase(node):
+    if node.recording:
+        return "recording"
+    return "complete" if node.latest else None
+
+
+def in_flight(node):
+    return node.latest and node.latest.channels.get("n3")
+
+
+with gs.simulate(gs.algorithms.ChandyLamport, 4, latency=1) as cluster:
+    view = cluster.view(color=phase, label=in_flight)
+    view.caption("n1 records its state, and sends a marker on every channel.")
+    cluster.ask_sync("n1", "snapshot")
+    view.step(0.5)
+    view.caption("n3 has not seen a marker yet, and sends two payments.")
+    cluster.ask_sync("n3", "send", "n1", 10)
+    cluster.ask_sync("n3", "send", "n2", 20)
+    view.caption("Its first marker makes a node record, and send markers too.")  # thumbnail
+    view.step(0.7)
+    view.caption("The payments arrive before the markers of n3, so they count as in flight.")
+    cluster.wait_settled_sync()
+    assert cluster.instances()["n2"].latest.channels["n3"] == [20]
+    view.save("chandy_lamport.html")

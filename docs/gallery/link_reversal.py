@@ -1,0 +1,20 @@
+"""Link reversal
+
+A link next to the destination n0 fails, and the routes turn round. The colour is a node's height, and its arrow is its
+next hop.
+"""
+
+import networkx as nx
+
+import gostore as gs
+
+with gs.simulate(gs.algorithms.LinkReversal, nx.cycle_graph(8), latency=1) as cluster:
+    view = cluster.view(color="height", edges="next_hop", label="height")
+    view.caption("The nodes exchange their heights, and route to their lowest neighbour.")
+    cluster.wait_settled_sync()
+    cluster.fail_link_sync(0, 1)
+    view.caption("The link to n0 fails. A node without a lower neighbour rises above them all.")
+    cluster.wait_settled_sync()
+    view.caption("Every route leads to n0 again.")  # thumbnail
+    assert nx.has_path(cluster.graph(edges="next_hop"), 1, 0)
+    view.save("link_reversal.html")

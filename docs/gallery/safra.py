@@ -1,0 +1,32 @@
+"""Safra's algorithm
+
+All nodes are passive, but a message is still in flight. The token's count and colour prevent a wrong announcement.
+"""
+
+import gostore as gs
+
+
+def state(node):
+    if node.has_detected:
+        return "detected"
+    if node.is_active:
+        return "active"
+    return "black" if node.is_black else "white"
+
+
+with gs.simulate(gs.algorithms.Safra, 5, latency=1) as cluster:
+    view = cluster.view(color=state, label="balance")
+    view.caption("n2 sends work to n4 over a slow link, and all nodes become passive.")
+    cluster.faults.delay_sync(5.5, source="n2", target="n4")
+    cluster.ask_sync("n2", "send", "n4", "job")
+    for node in cluster.nodes:
+        cluster.ask_sync(node, "idle")
+    view.caption("The token returns with a sum of 1, so a message is in flight.")
+    view.step(5.5)
+    view.caption("The work wakes n4, which holds the token until it is passive.")  # thumbnail
+    view.step(2)
+    cluster.ask_sync("n4", "idle")
+    view.caption("n4 has blackened the token. Only the next round proves termination.")
+    cluster.wait_settled_sync()
+    assert cluster.instances()["n1"].has_detected
+    view.save("safra.html")
