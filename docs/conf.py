@@ -49,7 +49,7 @@ nb_mime_priority_overrides = [
 ]
 suppress_warnings = ["mystnb.unknown_mime_type"]
 autodoc_member_order = "bysource"
-autodoc_typehints = "signature"
+autodoc_typehints = "description"  # beside each parameter; in the signature, they would fill the first screen
+autodoc_typehints_description_target = "documented_params"
 autodoc_preserve_defaults = True
-python_maximum_signature_line_length = 110
 toc_object_entries_show_parents = "hide"
