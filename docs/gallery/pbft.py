@@ -5,6 +5,7 @@ the broadcast that carries the ViewChange messages.
 """
 
 import gostore as gs
+from gostore.algorithms.pbft import ViewChangeBroadcast
 
 
 def log(node):
@@ -18,7 +19,7 @@ def state(node):
 
 
 with gs.simulate(gs.algorithms.PBFT, 4, latency=0.05) as cluster:
-    view = cluster.view(color=state, label="view", log=log, edges=False, hide=gs.algorithms.BrachaBroadcast)
+    view = cluster.view(color=state, label="view", log=log, edges=False, hide=ViewChangeBroadcast)
     view.caption("The primary n1 orders a write: pre-prepare, prepare, commit.")  # thumbnail
     cluster.ask_sync("n1", "write", 1)
     cluster.wait_settled_sync()
