@@ -1,6 +1,7 @@
 """Films of runs: their frames, captions, pages and animations."""
 
 import json
+import re
 from contextlib import closing
 from itertools import groupby
 
