@@ -38,7 +38,7 @@ class Raymond(MutualExclusion):
 
     Cost: without contention, 2d messages for an entry at the distance d from the token. The start takes n - 1.
 
-    Left out: the paper's recovery from a crash, and its greedy variant.
+    Left out: the paper's recovery from a crash, its greedy variant, and forgetting the ids of served requests.
 
     Source: Raymond, "A tree-based algorithm for distributed mutual exclusion", TOCS 7(1), 1989.
 

@@ -21,13 +21,16 @@ from typing import Any, Final, Generic, TypeVar
 import gostore as gs
 from gostore.algorithms.parameters import check_seconds
 from gostore.algorithms.state_machines import Command, Register, Result, run_command
-from gostore.algorithms.value_checks import flaw_of, is_hashable
+from gostore.algorithms.value_checks import DEPTH_MAX, flaw_of, is_hashable
 
 BATCH_ENTRIES_MAX: Final = 64
 """The most entries that one message carries, and that one callback executes."""
 
 BATCH_CHARACTERS_MAX: Final = 100_000
 """The size of a full batch, as the length of its ``repr``. This keeps a message below the limit of 1 MiB."""
+
+REQUEST_DEPTH_MAX: Final = DEPTH_MAX - 10
+"""The most levels of nesting in a command. A message that contains it, such as a ViewChange, is checked too."""
 
 T = TypeVar("T")
 
@@ -102,7 +105,7 @@ class Replica(ABC):
         """Return why ``command`` may not enter the log, where it would block all later ones, or None if it may."""
         match command:
             case Command(command_id, str(origin), str(kind), tuple(args)) if is_hashable(command_id):
-                flaw = flaw_of((command_id, origin, kind, args), self.request_characters_max)
+                flaw = flaw_of((command_id, origin, kind, args), self.request_characters_max, REQUEST_DEPTH_MAX)
                 return flaw and f"a request {flaw}"
         return "expected Command(id, origin, kind, args) with a hashable id, two strings and a tuple"
 

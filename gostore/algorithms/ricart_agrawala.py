@@ -33,7 +33,7 @@ class RicartAgrawala(MutualExclusion):
 
     Cost: 2(n - 1) messages for each entry.
 
-    Left out: bounded sequence numbers, and nodes that join or fail.
+    Left out: bounded sequence numbers, nodes that join or fail, and forgetting the ids of served requests.
 
     Source: Ricart and Agrawala, "An optimal algorithm for mutual exclusion in computer networks", CACM 24(1), 1981.
     """

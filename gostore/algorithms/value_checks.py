@@ -8,19 +8,19 @@ from dataclasses import fields, is_dataclass
 from enum import Enum
 from typing import Final
 
-DEPTH_MAX: Final = 50
+DEPTH_MAX: Final = 60
 """The most levels of nesting in a value. It leaves room for the messages around it, and for copying it by recursion."""
 
 _SCALARS: Final = frozenset({type(None), bool, int, str, bytes})
 
 
-def flaw_of(value: object, characters_max: int) -> str | None:
+def flaw_of(value: object, characters_max: int, levels_max: int = DEPTH_MAX) -> str | None:
     """Return why nodes cannot relay and compare ``value``, as a phrase that begins with "may", or None if they can."""
     if printed_length(value) > characters_max:
         return f"may have at most {characters_max:,} characters when printed; split the value"
-    if not is_comparable(value):
+    if not is_comparable(value, levels_max):
         return (
-            f"may have at most {DEPTH_MAX} levels of nesting, and must equal its copy, which NaN and NumPy arrays "
+            f"may have at most {levels_max} levels of nesting, and must equal its copy, which NaN and NumPy arrays "
             "do not; use None, a flat list or bytes"
         )
     return None

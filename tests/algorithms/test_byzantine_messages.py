@@ -149,6 +149,18 @@ def test_a_replica_has_one_view_change_message_per_view():
         assert nodes[name].view_changes[1]["n1"].prepared == ()
 
 
+def test_the_deepest_request_fits_into_a_view_change():
+    value = 0
+    for _ in range(48):
+        value = [value]
+    with gs.simulate(PBFT, 4) as cluster:
+        with pytest.raises(gs.GoStoreError, match="50 levels"):
+            cluster.ask_sync("n1", "write", [value])
+        cluster.ask_sync("n1", "write", value)
+        cluster.faults.kill_sync("n1")
+        assert cluster.ask_sync("n2", "read") == value
+
+
 class SubmitsWithoutId(Vandal):
     def on_start(self):
         self.send(replace(forged_write(), id=None))
