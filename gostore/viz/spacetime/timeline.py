@@ -93,9 +93,11 @@ def _put_crashes_last(rows: Sequence[Row]) -> None:
     }
     for row in rows if crashes else ():
         crash = crashes.get((row.node, row.time_s))
-        if crash is not None and row.kind == "node_started":
+        if crash is None:
+            continue
+        if row.kind == "node_started" and row.events[0].data["incarnation"] > 1:
             del crashes[row.node, row.time_s]  # the node's later steps are those of its next incarnation
-        elif crash is not None and row.kind in ("recv", "timer"):
+        elif row.kind in ("node_started", "recv", "timer"):
             crash.order = max(crash.order, row.order + 0.5)
 
 

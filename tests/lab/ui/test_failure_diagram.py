@@ -6,6 +6,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import Timeout
 from gostore.lab import Wrong
+from gostore.lab.adversary import crash_in_round
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.submissions import extract_class_source
 from gostore.lab.ui import failure_diagram
@@ -176,3 +177,14 @@ def test_the_steps_after_an_unanswered_request_are_drawn():
     assert row == len(diagram.rows) - 1
     assert "retry" in label
     assert label in diagram.text()
+
+
+def test_a_node_that_crashes_in_the_first_round_starts_and_sends_before_its_crash():
+    graph = nx.complete_graph(3)
+    nx.set_node_attributes(graph, {0: 5, 1: 6, 2: 7}, "input")
+    with gs.simulate(Minimum, graph, channels="synchronous") as cluster:
+        cluster.run(crash_in_round(cluster, "n0", reaches=["n1"]))
+        cluster.wait_settled_sync()
+        diagram = draw_failure(cluster, Wrong("they disagree", about=list(cluster.deliveries)))
+    kinds = [row.event.kind for row in diagram.rows if row.event.node == "n0" or row.event.kind == "fault"]
+    assert kinds[:4] == ["node_started", "send", "send", "fault"]
