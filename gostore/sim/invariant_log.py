@@ -7,6 +7,7 @@ such as the highest term so far, and would then misjudge both the earlier step a
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 from typing import Any, Final, Literal, NamedTuple
 
 from gostore.check.messages_in_flight import MessageInFlight
@@ -37,13 +38,23 @@ class InvariantOutcome(NamedTuple):
         return cls.of(name, f"{type(error).__name__}: {error}", is_evaluated=False)
 
 
+class _Added(NamedTuple):
+    """The name of an invariant, and the step at which it was added."""
+
+    name: str
+    step: int
+
+
 class InvariantLog:
-    """The step at which each invariant was added, and the steps after which one did not hold."""
+    """The step at which each invariant was added, and the steps after which one did not hold.
+
+    Invariants are identified by ``id()``, because all lambdas have the same name. The cluster keeps them alive.
+    """
 
     def __init__(self, interventions: InterventionLog) -> None:
         self._interventions = interventions
-        self._added_at: dict[str, int] = {}
-        self._skips: dict[int, list[InvariantOutcome]] = {}
+        self._added: dict[int, _Added] = {}
+        self._skips: dict[int, dict[int, InvariantOutcome]] = {}
         self._failures: dict[int, InvariantOutcome] = {}
 
     def watch(
@@ -51,11 +62,11 @@ class InvariantLog:
     ) -> Invariants:
         """Return an evaluator of ``functions`` that writes to this log."""
         for function in functions:
-            self._added_at.setdefault(InvariantOutcome.of(name_of(function)).name, self._interventions.count_steps())
+            self._added.setdefault(id(function), _Added(name_of(function), self._interventions.count_steps()))
 
-        def note_skip(skipped: SkippedState) -> None:
+        def note_skip(function: Invariant, skipped: SkippedState) -> None:
             if (step := self._step()) is not None:
-                self._skips.setdefault(step, []).append(InvariantOutcome.of_skip(skipped))
+                self._skips.setdefault(step, {})[id(function)] = InvariantOutcome.of_skip(skipped)
             on_skip(skipped)
 
         return _LoggedInvariants(functions, names, note_skip, self._note_failure)
@@ -75,43 +86,46 @@ class InvariantLog:
         """Return the outcomes after a step. A failure stands alone, because it has ended the evaluation."""
         if step in self._failures:
             return [self._failures[step]]
-        skipped = {outcome.name: outcome for outcome in self._skips.get(step, ())}
+        skipped = self._skips.get(step, {})
         outcomes = []
-        for name, added_at in self._added_at.items():
+        for key, (name, added_at) in self._added.items():
             if added_at < step:
-                outcomes.append(skipped.get(name, InvariantOutcome.of(name)))
+                outcomes.append(skipped.get(key, InvariantOutcome.of(name)))
             elif added_at == step:
                 outcomes.append(InvariantOutcome.of(name, "it is evaluated from the next step on", is_evaluated=False))
         return outcomes
 
     def adopt_past(self, other: InvariantLog, last_step: int) -> None:
         """Take the entries up to a step from the log of the run from which this one branches off."""
-        self._added_at = {name: step for name, step in other._added_at.items() if step <= last_step}
+        self._added = {key: added for key, added in other._added.items() if added.step <= last_step}
         self._skips = {step: skips for step, skips in other._skips.items() if step <= last_step}
         self._failures = {step: failure for step, failure in other._failures.items() if step <= last_step}
 
 
 class _LoggedInvariants(Invariants):
-    """Reports each violation and exception to ``on_failure``."""
+    """Evaluates its functions one by one, and reports which is skipped, is violated or raises an exception."""
 
     def __init__(
         self,
         functions: Sequence[Invariant],
         names: Collection[str],
-        on_skip: Callable[[SkippedState], object],
+        on_skip: Callable[[Invariant, SkippedState], object],
         on_failure: Callable[[InvariantOutcome], None],
     ) -> None:
-        super().__init__(functions, names, on_skip)
+        super().__init__(functions, names, lambda skipped: None)
+        self._each = [Invariants([function], names, partial(on_skip, function)) for function in functions]
         self._on_failure = on_failure
 
     def violation(
         self, nodes: Mapping[str, Any], messages: Sequence[MessageInFlight] | None = None
     ) -> Violation | Literal[""]:
-        try:
-            violation = super().violation(nodes, messages)
-        except Exception as error:
-            self._on_failure(InvariantOutcome.of_error(_UNNAMED, error))
-            raise
-        if violation:
-            self._on_failure(InvariantOutcome.of(violation.invariant, str(violation)))
-        return violation
+        for single in self._each:
+            try:
+                violation = single.violation(nodes, messages)
+            except Exception as error:
+                self._on_failure(InvariantOutcome.of_error(_UNNAMED, error))
+                raise
+            if violation:
+                self._on_failure(InvariantOutcome.of(violation.invariant, str(violation)))
+                return violation
+        return ""
