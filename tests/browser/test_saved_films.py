@@ -28,7 +28,7 @@ def gossip(path):
     with gs.simulate(PushSum, 12, seed=1) as cluster, closing(cluster.view(color="estimate")) as view:
         view.step(0.5)
         view.save(path)
-    return "sends"
+    return "receives share from"
 
 
 def raft(path):
