@@ -45,7 +45,7 @@ class HiddenLayers:
         for given in _as_list(hide):
             layer = given.protocol if isinstance(given, Role) else given
             if isinstance(layer, type):
-                names.add(layer.__name__)
+                names.update(_names_with_subclasses(layer))
             elif isinstance(layer, str) and layer in known():
                 names.add(layer)
             else:
@@ -71,6 +71,11 @@ class HiddenLayers:
 
 
 NOTHING_HIDDEN: Final = HiddenLayers()
+
+
+def _names_with_subclasses(cls: type) -> set[str]:
+    """Return the names of a class and of its subclasses. A message names only the exact class of its layer."""
+    return {cls.__name__}.union(*map(_names_with_subclasses, type.__subclasses__(cls)))
 
 
 def _as_list(hide: Any) -> Iterable[Any]:

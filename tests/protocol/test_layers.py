@@ -18,6 +18,7 @@ from gostore.lab.submissions import extract_class_source
 from gostore.protocol import layers, prepare
 from gostore.protocol.assumptions import AssumptionWarning
 from gostore.protocol.durable_state import readable_form
+from gostore.protocol.layer_views import HiddenLayers
 from gostore.protocol.node import Failed, Send
 from gostore.recordings.checkpoints import ModuleVariables, checkpoint_app, restore_app
 from gostore.viz.cluster.networkx_graph import ClusterGraph
@@ -572,3 +573,14 @@ def test_the_edges_of_a_graph_can_come_from_a_layer():
         assert cluster.graph().nodes[0]["by_slot"] == {7: {"active": {1}}}
         with pytest.raises(BadRequest, match=r"those of n\d are overlay\.active, by_slot"):
             cluster.graph(edges="overlay.passive")
+
+
+def test_hiding_a_class_hides_the_layers_of_its_subclasses():
+    class Base:
+        pass
+
+    class Derived(Base):
+        pass
+
+    assert HiddenLayers.of(Base, set).classes == {"Base", "Derived"}
+    assert HiddenLayers.of(Derived, set).classes == {"Derived"}
