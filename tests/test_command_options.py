@@ -18,7 +18,7 @@ from gostore.cli import main
 from gostore.experiments.simulation import run_seed
 from gostore.explore.model.object_states import NODES_MAX
 from gostore.explore.remedies import MODES
-from gostore.faults.generators import ALTERNATING_KINDS, PROFILES
+from gostore.faults.generators import PROFILES, WORKLOAD_KINDS
 from gostore.protocol import CHANNELS
 from gostore.workloads.topology import TOPOLOGIES
 
@@ -102,7 +102,7 @@ def test_the_choices_and_ranges_are_those_of_the_engines():
         ("explore", "timers", {str(inspect.signature(gs.explore).parameters["timers"].default)}),
         ("explore", "max_states", {f"{inspect.signature(gs.explore).parameters['max_states'].default:,}"}),
         ("check", "consistency", CONSISTENCY_MODELS),
-        ("test", "faults", ALTERNATING_KINDS),
+        ("test", "faults", WORKLOAD_KINDS),
         ("test", "topology", TOPOLOGIES),
         ("sim", "profile", PROFILES),
     ],

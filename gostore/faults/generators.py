@@ -57,7 +57,10 @@ GAP_S: Final = (0.5, 4.0)
 LASTING_S: Final = (0.5, 6.0)
 """The range from which the duration of a scheduled fault is sampled uniformly."""
 
-ALTERNATING_KINDS: Final = (*NETWORK, *PROCESSES, *MACHINES, "members")
+ALTERNATING_KINDS: Final = ("partition", "kill", "pause", "power_cut", "loss", "delay", "duplicate", "members")
+"""The basic kinds of fault of a workload. Their order is fixed, because it determines the faults of a seed."""
+
+WORKLOAD_KINDS: Final = tuple(dict.fromkeys((*ALTERNATING_KINDS, *NETWORK, *MACHINES)))
 """The kinds of fault that :class:`AlternatingFaults` can inject. With ``members``, a node joins and leaves again."""
 
 ACTS_S_MAX: Final = 0.3
@@ -182,16 +185,16 @@ def check_alternating_kinds(words: Iterable[str]) -> tuple[str, ...]:
     """
     if isinstance(words, str):
         words = [word.strip() for word in words.split(",")]
-    profiles = [name for name, kinds in PROFILES.items() if set(kinds) <= set(ALTERNATING_KINDS)]
+    profiles = [name for name, kinds in PROFILES.items() if set(kinds) <= set(WORKLOAD_KINDS)]
     chosen: list[str] = []
     for word in words:
-        if word in ALTERNATING_KINDS:
+        if word in WORKLOAD_KINDS:
             chosen.append(word)
         elif word in profiles:
             chosen += [kind for kind in PROFILES[word] if kind not in chosen]
         else:
             raise BadRequest(
-                f"faults: {word!r} does not exist for a workload; existing faults: {', '.join(ALTERNATING_KINDS)}; "
+                f"faults: {word!r} does not exist for a workload; existing faults: {', '.join(WORKLOAD_KINDS)}; "
                 f"existing profiles: {', '.join(profiles)}"
             )
     return tuple(chosen)
