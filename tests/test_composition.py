@@ -348,7 +348,6 @@ REFUSALS["clock drift", "fault search"] = "clock_drift"
 REFUSALS["maximum delay", "fault search"] = "max_delay_s"
 REFUSALS["invariant", "lab"] = "needs peek"
 REFUSALS["rounds", "situations"] = "no example"  # of a restart, since crashed nodes stay down
-REFUSALS["final crashes", "fault search"] = "restarts="  # Its default faults restart nodes.
 REFUSALS["final crashes", "situations"] = "no example"
 REFUSALS["rounds", "turning point of a run"] = "within a round"
 """The only combinations that an engine may refuse, with a word that the error must contain."""
