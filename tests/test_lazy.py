@@ -28,7 +28,7 @@ def test_functions_keep_their_signature(before: str) -> None:
     code = f"""{before}
 import inspect, gostore as gs
 assert "protocol" in inspect.signature(gs.launch).parameters
-assert "model" in inspect.signature(gs.check).parameters
+assert "check" in inspect.signature(gs.check).parameters
 import gostore.launch.process_cluster as processes
 assert gs.check.History and gs.launch.processes is processes
 """

@@ -50,6 +50,6 @@ def extended(table: Mapping[K, V], additions: Mapping[K, V]) -> Mapping[K, V]:
         entries = table._entries
     else:
         changed = {**table, **changed}
-    for key, value in changed.items():
-        entries[key] = len(entries), value
+    for position, (key, value) in enumerate(changed.items(), start=len(entries)):
+        entries[key] = position, value
     return GrowingMap(entries)

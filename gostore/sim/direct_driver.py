@@ -10,6 +10,7 @@ turns it off, and ``tests/sim/test_direct_driver.py`` compares the two.
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from heapq import heappush
 from math import floor
 from typing import TYPE_CHECKING, Any, cast
@@ -167,6 +168,10 @@ class DirectDriver(Driver):
         else:
             self.figures.callbacks += 1
 
+    def _expire_later(self, name: Hashable) -> None:
+        """Handle a timer that had to wait for a busy node, on the general path."""
+        self._expire(name)
+
     def _expire_now(self, timer: SimTimer) -> None:
         _, _, name = timer.call
         if self._timers.pop(name, None) is timer:
@@ -207,7 +212,7 @@ def _arrive(message: _InFlight) -> None:
 
 _receive = DirectDriver._receive
 _expire_now = DirectDriver._expire_now
-_expire_later = Driver._expire
+_expire_later = DirectDriver._expire_later
 
 
 def _datagram(message: _InFlight) -> Any:
