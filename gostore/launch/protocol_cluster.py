@@ -50,7 +50,7 @@ from gostore.protocol.values import pack, unpack, unpack_embedded
 from gostore.recordings.input_log import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording
 from gostore.system.process.signals import SIGVTALRM
-from gostore.testbed.base import STATUS_TIMEOUT_S, check_number
+from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, check_number
 from gostore.testbed.graph_cluster import SET_GRAPH, Announcement
 from gostore.testbed.protocol_cluster import ProtocolCluster, attributes_in, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
@@ -153,9 +153,9 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         own = self._program_of(name)
         return config if own is self._program else replace(config, policies={"protocol": own.source.to_wire()})
 
-    async def _node_objects(self) -> dict[str, Any] | None:
+    async def _node_objects(self, timeout_s: float = STATUS_TIMEOUT_S) -> dict[str, Any] | None:
         copies = {}
-        for name, reply in (await self._ask_all("attribute_values", STATUS_TIMEOUT_S)).items():
+        for name, reply in (await self._ask_all("attribute_values", timeout_s)).items():
             if isinstance(reply, UnknownFunction):
                 raise NotSupported(f"{name} runs a version of GoStore that cannot send its attributes: use peek=")
             if isinstance(reply, GoStoreError):
@@ -251,9 +251,10 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     def _graph_state(self) -> tuple[Mapping[str, Any], Mapping[str, Mapping[str, int]]]:
         self._check_running()
-        if (objects := self.run(self._node_objects())) is None:
+        # Unlike a condition that is polled, this call has no next attempt, so it waits for a busy node.
+        if (objects := self.run(self._node_objects(READY_TIMEOUT_S))) is None:
             raise Unavailable("graph: a node has not sent its attributes in time; try again")
-        return objects, successful_statuses(self.run(self._ask_all("sent_to", STATUS_TIMEOUT_S)))
+        return objects, successful_statuses(self.run(self._ask_all("sent_to", READY_TIMEOUT_S)))
 
     # recording
 
