@@ -5,9 +5,8 @@ from __future__ import annotations
 import inspect
 import math
 from collections.abc import Callable, Hashable
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
-from gostore.core.duration_log import DurationLog
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
@@ -24,13 +23,20 @@ LabelOf = Callable[[str], Hashable]
 _NODE_ARGUMENTS: Final = ("sender", "receiver", "node")
 
 
+class SampleLog(Protocol):
+    """Records the results of a user's function, so that a simulation can be repeated without calling it again."""
+
+    def sample(self, function: Callable[[Rng], float], rng: Rng) -> float:
+        """Return ``function(rng)``, or its recorded result."""
+
+
 def sampler_of(
     given: Any,
     where: str,
     arguments: tuple[str, ...],
     expected: str,
     label_of: LabelOf = str,
-    log: DurationLog | None = None,
+    log: SampleLog | None = None,
 ) -> Draw:
     """Convert a number, a list of measurements, a distribution or a function to a function that samples seconds.
 

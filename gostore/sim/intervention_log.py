@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
-from gostore.core.duration_log import DurationLog
 from gostore.protocol.driver import NodeCounters
+from gostore.sim.duration_log import DurationLog
 from gostore.sim.scheduler import Scheduler
 
 STEPS_MAX: Final = 100_000

@@ -10,10 +10,10 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
-from gostore.core.duration_log import DurationLog
 from gostore.core.durations import Draw, LabelOf, sampler_of
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import ConfigError
+from gostore.sim.duration_log import DurationLog
 from gostore.sim.placement import NodePlacement, region_name
 
 ARGUMENTS: Final = ("rng", "sender", "receiver", "message")

@@ -24,8 +24,8 @@ from heapq import heappush
 from random import Random
 from typing import TYPE_CHECKING, Any, cast
 
-from gostore.core.duration_log import DurationLog
 from gostore.core.errors import BadRequest, ConfigError
+from gostore.sim.duration_log import DurationLog
 from gostore.sim.handles import SimHandle
 from gostore.sim.links import Link, Links
 from gostore.sim.placement import NodePlacement, checked_bandwidth

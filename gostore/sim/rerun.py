@@ -19,10 +19,10 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
-from gostore.core.duration_log import ENTRIES_MAX, DurationLog
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.protocol.state_outline import fields_in
 from gostore.protocol.values import unpack
+from gostore.sim.duration_log import ENTRIES_MAX, DurationLog
 from gostore.sim.intervention_log import INTERVENTIONS_MAX, NODES_MAX, STEPS_MAX, Intervention
 from gostore.sim.invariant_log import InvariantOutcome
 from gostore.sim.protocol_cluster import SimProtocolCluster

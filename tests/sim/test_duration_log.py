@@ -6,8 +6,8 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.core import duration_log
-from gostore.core.duration_log import DurationLog
+from gostore.sim import duration_log
+from gostore.sim.duration_log import DurationLog
 
 FUNCTIONS = [
     lambda rng: 0.5,
