@@ -138,7 +138,8 @@ def _check(name: str, value: Any, hint: Any, allowed: Mapping[str, Any]) -> None
         raise ConfigError(f"{name} = {value!r}: expected {wanted}")
     if value is None:
         return
-    low, high = allowed.get("low"), allowed.get("high")
+    low = allowed.get("low")
+    high = allowed.get("high")
     # Written this way to reject NaN.
     if (low is not None and not value >= low) or (high is not None and not value <= high):
         raise ConfigError(f"{name} must be between {low} and {high}, got {value!r}")
@@ -500,12 +501,14 @@ def _from_environment(cls: type[Section], environ: Mapping[str, str]) -> dict[st
         if not variable.startswith("GOSTORE_"):
             continue
         *sections, name = variable.removeprefix("GOSTORE_").lower().split("__")
-        owner, target = cls, values
+        owner = cls
+        target = values
         for section in sections:
             below = _hints(owner).get(section)
             if not _is_section(below):
                 raise ConfigError(f"{variable}: there is no such setting")
-            owner, target = below, target.setdefault(section, {})
+            owner = below
+            target = target.setdefault(section, {})
         hint = _hints(owner).get(name)
         if hint is None and not sections and _SERVICE.fullmatch(f"{name}={environ[variable]}"):
             continue

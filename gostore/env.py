@@ -157,7 +157,8 @@ class Env:
         """Log a fatal error and notify the owner of the node, which must stop it."""
         self.log.critical("%s: %s", self.name, reason)
         if self.on_fatal is not None:
-            callback, self.on_fatal = self.on_fatal, None
+            callback = self.on_fatal
+            self.on_fatal = None
             callback(reason)
 
     def _task_failed(self, task: str, error: BaseException) -> None:
@@ -232,7 +233,8 @@ class RealFile:
         self._size = size
 
     async def write(self, parts: Sequence[bytes | memoryview], *, sync: bool) -> None:
-        descriptor, worker = self._open(), self._worker()
+        descriptor = self._open()
+        worker = self._worker()
 
         def write(_: None) -> None:
             for part in parts:
@@ -266,7 +268,8 @@ class RealFile:
     def close(self) -> None:
         if self._descriptor < 0:
             return
-        descriptor, self._descriptor = self._descriptor, -1
+        descriptor = self._descriptor
+        self._descriptor = -1
         self._disk.release(self, descriptor, busy=self._busy > 0)
 
     def _open(self) -> int:

@@ -74,7 +74,8 @@ class _LateBoundResolver:
 
 def _raft_tunables(config: NodeConfig) -> RaftTunables:
     """Return the Raft timing constants of the configured profile, overridden by any explicit ``raft`` settings."""
-    profile, chosen = PROFILES[config.cls.profile], config.raft
+    profile = PROFILES[config.cls.profile]
+    chosen = config.raft
     election_s = chosen.election_timeout_s or max(profile.election_timeout_s, 2 * chosen.heartbeat_s)
     return replace(
         profile,
@@ -112,7 +113,8 @@ class Node(StoppableNode):
             raise
 
     async def _start(self) -> None:
-        config, env = self.config, self.env
+        config = self.config
+        env = self.env
         recovered = await fence.pass_fence(env, config.secret)
         self.wal = await Wal.open(env, config.storage)
         self._stops.append(self.wal.close)

@@ -101,7 +101,8 @@ def measure(store: BenchStore, operation: str, clients: int) -> dict[str, float]
     before = store.syncs()
     with _loads(store, operation, clients, min(store.processes, clients)) as processes:
         results = _run_loads(processes)
-    after, operations = store.syncs(), sum(result["operations"] for result in results)
+    after = store.syncs()
+    operations = sum(result["operations"] for result in results)
     metrics = {
         "rate": sum(result["operations"] / result["seconds"] for result in results),
         "p50_ms": max(result["latency_ms"][0] for result in results),

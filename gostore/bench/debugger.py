@@ -91,7 +91,8 @@ def bench_debugger(*, rounds: int, progress: Callable[[str], None], events: int 
         actions = _measure_actions(browser, page, 3 * rounds)
         rows = browser.execute_script("return gostoreDebugger.trace.length")
         browser_s = statistics.median(_cpu_s(browser, _OPEN, opening_document) for _ in range(rounds))
-    size, open_s = f"{events:,} events", statistics.median(kernel_s) + browser_s
+    size = f"{events:,} events"
+    open_s = statistics.median(kernel_s) + browser_s
     return [
         case(f"open, {size}", "s", open_s, OPEN_S, "target", digits=3, less_is_better=True),
         case("of that in the browser", "s", browser_s, digits=3),
@@ -130,7 +131,8 @@ def _cpu_s(browser: Any, script: str, *arguments: Any) -> float:
 
 @contextmanager
 def _chromium() -> Iterator[Any]:
-    program, driver = shutil.which("chromium") or shutil.which("chromium-browser"), shutil.which("chromedriver")
+    program = shutil.which("chromium") or shutil.which("chromium-browser")
+    driver = shutil.which("chromedriver")
     advice = "this benchmark needs a browser: apt-get install chromium chromium-driver, and pip install selenium"
     try:
         from selenium import webdriver

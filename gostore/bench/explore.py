@@ -150,7 +150,8 @@ def bench_explore(peers: Sequence[str], *, rounds: int, full: bool, progress: Ca
     cases: list[Case] = []
     for instance in (*INSTANCES, *(FULL_INSTANCES if full else ())):
         has_peer = bool(peers) and instance.protocol == TWO_PHASE and instance.size <= SPIN_MANAGERS_MAX
-        ours, theirs = [], []
+        ours = []
+        theirs = []
         with tempfile.TemporaryDirectory(prefix="gostore-spin-") as directory:
             verifier = compile_verifier(instance.size, Path(directory)) if has_peer else None
             for number in range(rounds):
@@ -213,12 +214,15 @@ def compile_verifier(managers: int, directory: Path) -> Path:
 def measure_spin(verifier: Path, managers: int) -> Measurement:
     """Run Spin's verifier, with a hash table that fits the states. The memory is the figure that it reports."""
     slots = max(two_phase_states(managers).bit_length(), 16)
-    before, started_s = os.times(), time.monotonic()
+    before = os.times()
+    started_s = time.monotonic()
     output = _run([str(verifier), f"-w{slots}"], "Spin's verifier", verifier.parent)
-    after, wall_s = os.times(), time.monotonic() - started_s
+    after = os.times()
+    wall_s = time.monotonic() - started_s
     # Windows does not count the time of child processes, and other systems count it in steps of 10 ms.
     cpu_s = sum(after[2:4]) - sum(before[2:4]) or wall_s
-    states, memory = re.search(r"(\d+) states, stored", output), re.search(r"([\d.]+)\s+total actual memory", output)
+    states = re.search(r"(\d+) states, stored", output)
+    memory = re.search(r"([\d.]+)\s+total actual memory", output)
     if "errors: 0" not in output or states is None or memory is None:
         raise Unavailable(f"Spin did not verify two-phase commit:\n{output[-1_000:]}")
     measured = Measurement(cpu_s, float(memory[1]), int(states[1]), int(states[1]))

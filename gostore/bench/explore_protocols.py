@@ -71,7 +71,8 @@ class Participant:
     me: Any
 
     def on_start(self) -> None:
-        self.phase, self.has_voted = "working", False
+        self.phase = "working"
+        self.has_voted = False
         for choice in ("vote", "withdraw"):
             self.me.send(self.me.name, choice)
 
@@ -81,7 +82,8 @@ class Participant:
         elif self.has_voted or self.phase == "abort":
             return
         elif message == "vote":
-            self.phase, self.has_voted = "prepared", True
+            self.phase = "prepared"
+            self.has_voted = True
             self.me.send("n1", "yes")
         else:
             self.phase = "abort"
@@ -124,14 +126,17 @@ class Synod:
             self.promised = ballot
             self.me.send(sender, ("prepare done", ballot, self.accepted))
         elif kind == "accept" and ballot >= self.promised:
-            self.promised, self.accepted = ballot, (ballot, value)
+            self.promised = ballot
+            self.accepted = (ballot, value)
             self.me.send(sender, ("accept done", ballot, ()))
         elif kind == f"{self.phase} done" and ballot == self.ballot == self.promised:
             self.replies[sender] = value
             if 2 * len(self.replies) <= len(self.me.peers) + 1:
                 return
             if self.phase == "accept":
-                self.chosen, self.phase, self.replies = self.proposal, None, {}
+                self.chosen = self.proposal
+                self.phase = None
+                self.replies = {}
                 return
             latest = max(self.replies.values())
             self.proposal = latest[1] if latest else self.proposal
@@ -180,7 +185,9 @@ class AbdRegister:
             return
         if self.round % 2 == 0:
             self.request.reply(self.answer)
-            self.request, self.answer, self.acknowledged = None, None, set()
+            self.request = None
+            self.answer = None
+            self.acknowledged = set()
             return
         if self.request.kind == "write":
             self.latest = (self.latest[0] + 1, self.me.name, self.request.args[0])

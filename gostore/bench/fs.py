@@ -73,7 +73,8 @@ def bench_fs(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
 def _cases(rates: dict[str, float]) -> list[Case]:
     cases: list[Case] = []
     for operation, target in TARGETS.items():
-        ours, peer = rates[operation], rates[f"plain {operation}"]
+        ours = rates[operation]
+        peer = rates[f"plain {operation}"]
         name = f"{operation} {LARGE_BYTES // 2**20} MiB"
         cases.append(case(name, "MB/s", ours, peer, "plain code", digits=1) | {"target": target})
     for operation in ("creates", "reads"):

@@ -144,7 +144,8 @@ def _memory_and_idle() -> tuple[float, float]:
     """Return a node's mean memory (PSS) in MB, and the CPU use of five idle nodes in percent of one core."""
     with _running(OURS.format(nodes=5)) as (_, report):
         nodes = [psutil.Process(pid) for pid in report["pids"]]
-        before, started_s = _cpu_s(nodes), time.perf_counter()
+        before = _cpu_s(nodes)
+        started_s = time.perf_counter()
         time.sleep(IDLE_S)
         idle = (_cpu_s(nodes) - before) / (time.perf_counter() - started_s)
         memory = statistics.mean(map(_own_bytes, nodes))

@@ -36,7 +36,9 @@ async def closed_loop(spec: Spec, say: Callable[[Any], None], hear: Callable[[],
     say({})
     await hear()
     latencies: list[float] = []
-    operation, keys, size = spec["operation"], spec["keys"], spec["value_size"]
+    operation = spec["operation"]
+    keys = spec["keys"]
+    size = spec["value_size"]
     started_s = time.perf_counter()
     end = started_s + spec["seconds"]
 

@@ -66,7 +66,8 @@ async def _recover(directory: Path, entries: int) -> float:
 
     This includes applying all entries.
     """
-    env, machine = real_env("n1", directory), BareShardMachine()
+    env = real_env("n1", directory)
+    machine = BareShardMachine()
     started_s = time.perf_counter()
     wal = await Wal.open(env, StorageConfig())
     endpoint = Endpoint(

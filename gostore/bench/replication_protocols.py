@@ -21,7 +21,8 @@ class Raft:
         self.me = me
         saved: tuple[int, str | None, tuple[Any, ...]] = me.saved or (0, None, ())
         self.term, self.voted, self.log = saved
-        self.role, self.committed = "follower", 0
+        self.role = "follower"
+        self.committed = 0
         self.votes: set[str] = set()
         self.matched: dict[str, int] = {}
 
@@ -59,7 +60,9 @@ class Raft:
     def on_message(self, sender: str, message: tuple[str, int, Any]) -> None:
         kind, term, value = message
         if term > self.term:
-            self.term, self.voted, self.role = term, None, "follower"
+            self.term = term
+            self.voted = None
+            self.role = "follower"
             self.save()
         if term < self.term:
             if kind in ("vote?", "entries"):
@@ -147,7 +150,9 @@ class ViewstampedReplica:
             return
         if kind == "prepare":
             if view > self.normal_view or len(value) > len(self.log):
-                self.view, self.normal_view, self.log = view, view, value
+                self.view = view
+                self.normal_view = view
+                self.log = value
                 self.me.send(sender, ("prepare ok", view, len(value)))
             return
         if view > self.view:

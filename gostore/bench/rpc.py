@@ -85,7 +85,8 @@ def _cases(load: Load, results: dict[str, Result]) -> Iterator[Case]:
 
     Only the row of the fastest library, not counting the ``raw`` baseline, has a target ratio.
     """
-    ours, detail = results["gostore"]["rate"], {"ours_detail": _rounded(results["gostore"])}
+    ours = results["gostore"]["rate"]
+    detail = {"ours_detail": _rounded(results["gostore"])}
     peers = [kind for kind in results if kind != "gostore"]
     if not peers:
         yield case(load.name, "1/s", ours) | detail

@@ -234,7 +234,8 @@ class RawAsyncio(asyncio.Protocol):
         self._transport = transport
 
     def data_received(self, data: bytes) -> None:
-        buffer, at = self._buffer, 0
+        buffer = self._buffer
+        at = 0
         buffer += data
         while len(buffer) - at >= 4:
             end = at + 4 + self._LENGTH.unpack_from(buffer, at)[0]
@@ -285,13 +286,15 @@ async def serve(kind: str) -> None:
 
 async def load(kind: str, spec: Spec) -> None:
     """Send echo calls to the benchmark server at ``port`` for ``seconds``, print the result, and wait to be killed."""
-    library, size = LIBRARIES[kind](), spec["size"]
+    library = LIBRARIES[kind]()
+    size = spec["size"]
     await library.connect(spec["port"])
     payload: Any = "x" * size if kind == "aiorpcx" else os.urandom(size)
     for _ in range(WARM_UP_CALLS):
         assert await library.call(payload) == payload
     latencies: list[float] = []
-    started_s, used_s = time.perf_counter(), time.process_time()
+    started_s = time.perf_counter()
+    used_s = time.process_time()
     end = started_s + spec["seconds"]
 
     async def caller() -> None:
@@ -301,7 +304,8 @@ async def load(kind: str, spec: Spec) -> None:
             assert len(answer) == size
 
     await asyncio.gather(*(caller() for _ in range(spec["calls"])))
-    seconds, used_s = time.perf_counter() - started_s, time.process_time() - used_s
+    seconds = time.perf_counter() - started_s
+    used_s = time.process_time() - used_s
     latencies.sort()
     percentiles_ms = [latencies[int(quantile * (len(latencies) - 1))] * 1000 for quantile in (0.5, 0.99)]
     result = {"operations": len(latencies), "seconds": seconds, "processor_s": used_s, "latency_ms": percentiles_ms}

@@ -91,7 +91,11 @@ def bench_sim(
     """
     check_peers(peers, ("simpy",))
     compared = simpy_cases(rounds, progress) if peers else []
-    rates, events, messages, worlds, graded = [], [], [], [], []
+    rates = []
+    events = []
+    messages = []
+    worlds = []
+    graded = []
     for number in range(rounds):
         rate, rate_events = run_rate()
         rates.append(rate)
@@ -149,7 +153,8 @@ def run_rate() -> tuple[float, float]:
     The seeds are fixed, so that results are comparable. Raises ``Timeout`` if a run stops early, because that would
     distort the result.
     """
-    virtual_s, events = 0.0, 0
+    virtual_s = 0.0
+    events = 0
     with _core_seconds() as spent:
         for seed in SEEDS:
             run = run_seed(seed, seconds=SECONDS, faults="swarm", hashed=False)
@@ -189,7 +194,8 @@ class _Prober(asyncio.DatagramProtocol):
             future.set_result(None)
 
     async def probe(self) -> None:
-        loop, number = asyncio.get_running_loop(), 0
+        loop = asyncio.get_running_loop()
+        number = 0
         while True:
             number += 1
             key = number.to_bytes(4, "big")

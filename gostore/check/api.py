@@ -223,7 +223,8 @@ def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Seque
 
 
 def _check_invariant(run: Any, function: Invariant) -> CheckResult:
-    name, skipped = name_of(function), list[SkippedState]()
+    name = name_of(function)
+    skipped = list[SkippedState]()
     apps = getattr(run, "running_instances", run.instances)()
     seen = {"nodes": len(apps)}
     if not apps:

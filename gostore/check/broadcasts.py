@@ -163,7 +163,8 @@ class BroadcastRun:
         pending: dict[str, dict[int, Delivery | None]] = defaultdict(dict)
         predecessors = {}
         for number, sent in enumerate(self.submissions):
-            own, later = pending[sent.node], received[sent.node]
+            own = pending[sent.node]
+            later = received[sent.node]
             while later and later[-1][0] < sent.position:
                 _, delivery, earlier = later.pop()
                 own.setdefault(earlier, delivery)
@@ -178,8 +179,10 @@ class BroadcastRun:
         for _, delivery, number in self._certain():
             for earlier, evidence in predecessors[number].items():
                 if earlier not in delivered[delivery.node]:
-                    first, second = self.submissions[earlier], self.submissions[number]
-                    one, other = show_value(first.args[-1]), show_value(second.args[-1])
+                    first = self.submissions[earlier]
+                    second = self.submissions[number]
+                    one = show_value(first.args[-1])
+                    other = show_value(second.args[-1])
                     cause = f"had {'broadcast' if evidence is None else 'delivered'} {one}"
                     text = f"{delivery.node} delivered {other} before {one}, although {second.node} {cause} first"
                     about = (*_operations(first), *filter(None, [evidence]), *_operations(second), delivery)

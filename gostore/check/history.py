@@ -258,7 +258,9 @@ class History:
     def _finish(self, operation: Operation, outcome: Outcome, result: Any, error: str, time_s: float | None) -> None:
         if operation.finished:
             raise BadRequest(f"operation {operation.id} of process {operation.process} has already returned")
-        operation.outcome, operation.result, operation.error = outcome, result, error
+        operation.outcome = outcome
+        operation.result = result
+        operation.error = error
         operation.returned, operation.returned_s = self._position, self._time_s(time_s)
         self.latest = operation
         self._position += 1
@@ -344,7 +346,8 @@ class History:
             case {"type": ("ok" | "fail" | "info") as outcome, "id": int(number)}:
                 if not 0 <= number < len(self) or self.operations[number].finished:
                     raise BadRequest("the return of an operation that was invoked above and has not returned")
-                error, time_s = str(line.get("error") or ""), _number(line.get("time_s"))
+                error = str(line.get("error") or "")
+                time_s = _number(line.get("time_s"))
                 self._finish(self.operations[number], Outcome(outcome), line.get("result"), error, time_s)
             case _:
                 raise BadRequest('{"type": "invoke", "id", "process", "kind"} or {"type": "ok|fail|info", "id"}')

@@ -152,12 +152,17 @@ def answer_for(history: History, result: HistoryResult, strict: bool, steps_max:
     A checker accepts a history in which nothing happened; the answer for such a history is inconclusive.
     """
     if isinstance(result, Consistency):
-        name, verdict, is_violated = result.name, result.name, result.outcome == VIOLATED
+        name = result.name
+        verdict = result.name
+        is_violated = result.outcome == VIOLATED
     elif isinstance(result, Serializability):
         name = result.level or (STRICT_SERIALIZABLE if strict else SERIALIZABLE)
-        verdict, is_violated = result.level or SERIALIZABLE, result.verdict.value == "not"
+        verdict = result.level or SERIALIZABLE
+        is_violated = result.verdict.value == "not"
     else:
-        name, verdict, is_violated = LINEARIZABLE, LINEARIZABLE, result.verdict.value == "not"
+        name = LINEARIZABLE
+        verdict = LINEARIZABLE
+        is_violated = result.verdict.value == "not"
     is_lock = isinstance(result, Linearizability) and result.model == "lock"
     term = "lock" if is_lock else consistency_term(name)
     common: dict[str, Any] = {

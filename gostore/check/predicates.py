@@ -69,7 +69,8 @@ class Invariants:
         self, functions: Iterable[Invariant], names: Collection[str], on_skip: Callable[[SkippedState], object]
     ) -> None:
         self._functions = tuple((function, reads_messages(function)) for function in functions)
-        self._names, self._on_skip = names, on_skip
+        self._names = names
+        self._on_skip = on_skip
         self._nodes_seen = 0
         self._is_on_graph = topology_in(names) is not None
         self.reads_messages = any(reads for _, reads in self._functions)
@@ -96,9 +97,11 @@ class Invariants:
                 result = function(nodes, list(_given(messages))) if reads else function(nodes)
                 if result is None or result is True:  # the model checker gets here for each of millions of states
                     continue
-                text, assertion = _describe_result(function, result), None
+                text = _describe_result(function, result)
+                assertion = None
             except AssertionError as error:
-                text, assertion = _describe_assertion(error), error
+                text = _describe_assertion(error)
+                assertion = error
             except KeyError as error:
                 if (node := _missing_node(error, nodes, self._names)) is None:
                     raise
@@ -106,7 +109,8 @@ class Invariants:
                 continue
             if text:
                 violation = Violation(text)
-                violation.invariant, violation.assertion = name_of(function), assertion
+                violation.invariant = name_of(function)
+                violation.assertion = assertion
                 return violation
         return ""
 

@@ -17,10 +17,13 @@ def minimal_subset(items: Sequence[T], fails: Callable[[list[T]], bool | None]) 
     ``fails`` returns None if it cannot tell, for example because its budget is exhausted; those items are kept. Later
     items are removed first, so that the subset shows the earliest failure.
     """
-    kept, size, is_minimal = list(items), len(items), True
+    kept = list(items)
+    size = len(items)
+    is_minimal = True
     while size > 1:
         size = min((size + 1) // 2, max(len(kept) // 2, 1))
-        end, is_minimal = len(kept), True
+        end = len(kept)
+        is_minimal = True
         while end > 0:
             start = max(end - size, 0)
             fewer = kept[:start] + kept[end:]

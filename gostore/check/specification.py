@@ -280,7 +280,9 @@ class Specification:
             )
 
     def _validate_time(self) -> None:
-        drift, resolution_s, ticks = self.clock_drift, self.clock_resolution_s, self.clock_ticks
+        drift = self.clock_drift
+        resolution_s = self.clock_resolution_s
+        ticks = self.clock_ticks
         if drift is not None and not (type(drift) in (int, float) and 0 <= drift < 1):
             raise ConfigError(f"clock_drift must be at least 0 and less than 1, as in 0.05 for 5 %, got {drift!r:.100}")
         least_s, most_s = RESOLUTIONS_S

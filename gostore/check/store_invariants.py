@@ -239,7 +239,8 @@ class _Agreement:
     _stated: dict[Hashable, tuple[Any, Event]] = field(default_factory=dict)
 
     def look(self, event: Event) -> str | None:
-        subject, now = tuple(event.data[name] for name in self.subject), self.states(event)
+        subject = tuple(event.data[name] for name in self.subject)
+        now = self.states(event)
         before, first = self._stated.setdefault(subject, (now, event))
         if before == now:
             return None
@@ -260,7 +261,8 @@ class EpochMonotonicity:
         if event.kind == "node_started":  # a restart may go back to an older epoch, if the latest was not saved
             self._latest.pop(event.node, None)
             return None
-        before, now = self._latest.get(event.node, 0), event.data["epoch"]
+        before = self._latest.get(event.node, 0)
+        now = event.data["epoch"]
         self._latest[event.node] = now
         return None if now >= before else f"{event.node} went back from epoch {before} to {now}"
 

@@ -132,7 +132,8 @@ def _expected_value(
 
     The clause is empty if no such value is found.
     """
-    shown, state = show_value(odd.result), counterexample.states[0]
+    shown = show_value(odd.result)
+    state = counterexample.states[0]
     ended = [o for o in history if o.known and o.key == odd.key and (o.returned or 0) < odd.invoked]
     ended.sort(key=lambda o: o.returned or 0, reverse=True)
     values = [(o, show_value(o.argument if o.kind == "write" else o.result)) for o in ended]

@@ -150,7 +150,8 @@ def add(name: str, at: str, data_dir: str | None, pairs: tuple[str, ...]) -> Non
     from gostore.config import NodeConfig, merged, read_settings
     from gostore.node import run
 
-    target, overrides = read_connection(at), read_settings(pairs)
+    target = read_connection(at)
+    overrides = read_settings(pairs)
     settings = client(at, _shared_settings)
     settings |= {"cluster": target.cluster, "secret": target.secret, "rest": {"token": target.chosen_token}}
     config = NodeConfig.load(None, None, **merged(settings, {**overrides, "name": name, "data_dir": data_dir or name}))

@@ -177,11 +177,13 @@ def _shown(value: Any) -> str:
 
 def shown_size(size_bytes: int) -> str:
     """Format a size with a decimal unit, such as ``30.0 MB``."""
-    size, unit = float(size_bytes), "B"
+    size = float(size_bytes)
+    unit = "B"
     for larger in ("kB", "MB", "GB", "TB"):
         if size < 1000:
             break
-        size, unit = size / 1000, larger
+        size = size / 1000
+        unit = larger
     return f"{size:.0f} B" if unit == "B" else f"{size:.1f} {unit}"
 
 

@@ -132,7 +132,8 @@ def _try_mutants(entry: Any) -> NoReturn:
     results = try_mutants(entry, say)
     for name in results.unexplained:
         click.echo(f"no check catches this mutant: {name}")
-    count, survivors = len(results.caught) + len(results.survivors), len(results.survivors)
+    count = len(results.caught) + len(results.survivors)
+    survivors = len(results.survivors)
     click.echo(f"{entry.name}: {count} mutants, {len(results.caught)} caught, {survivors} survive")
     if results.unexplained:
         click.echo(
@@ -227,7 +228,8 @@ def lab_export(
     if gradescope is not None:
         from gostore.lab.lms.gradescope import pack
 
-        written, size = gradescope, pack(entry, gradescope, secret)
+        written = gradescope
+        size = pack(entry, gradescope, secret)
         say("Upload it as the autograder of a programming assignment in Gradescope")
     else:
         from gostore.lab.lms.nbgrader_export import write_assignment

@@ -81,7 +81,8 @@ async def _look(c: Any) -> dict[str, Any]:
         silent = [node["name"] for node in snapshot["nodes"] if node["stale"]]
         answers = {name: status for name, status in cluster.statuses().items() if name not in silent}
         running = await cluster.find_running(silent) if silent else {}
-        problems, now_s = health.problems(answers, silent, running), loop.time()
+        problems = health.problems(answers, silent, running)
+        now_s = loop.time()
         since_s = {problem.kind: since_s.get(problem.kind, now_s) for problem in problems if problem.passing}
         if now_s >= min([start_s + TOTAL_S, *(when_s + PASSING_S for when_s in since_s.values())]) or not since_s:
             break

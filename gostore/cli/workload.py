@@ -139,7 +139,8 @@ def _clients(text: str | None, nodes: int) -> int | None:
     """Parse ``--concurrency`` into a number of clients. ``4n`` means four per node."""
     if text is None:
         return None
-    number, each = text.removesuffix("n"), text.endswith("n")
+    number = text.removesuffix("n")
+    each = text.endswith("n")
     if not number.isdigit() or not int(number):
         raise BadRequest(f"--concurrency {text}: expected a number of clients, such as 10 or 2n")
     return int(number) * (nodes if each else 1)

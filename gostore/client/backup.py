@@ -211,7 +211,8 @@ class _Backup:
 
     async def _write(self) -> dict[str, Any]:
         chosen = self._choose([row async for rows in self._rows(CONTAINERS) for row in rows])
-        rng, env = self._connection.env.rng, self._connection.env
+        rng = self._connection.env.rng
+        env = self._connection.env
         names = list(chosen)
         facts = {
             "id": f"{rng.getrandbits(64):016x}",
@@ -515,7 +516,8 @@ def _batches(rows: list[list[Any]], rows_max: int) -> Iterator[list[list[Any]]]:
         row_size = len(row[-2]) + len(row[-1])
         if batch and (size + row_size > BATCH_SIZE_BYTES_MAX or len(batch) >= rows_max):
             yield batch
-            batch, size = [], 0
+            batch = []
+            size = 0
         batch.append(row)
         size += row_size
     if batch:

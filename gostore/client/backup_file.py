@@ -31,7 +31,8 @@ class LeasedRows(NamedTuple):
 class Writer(RecordFileWriter):
     """Writes a backup to a binary file. The file is a valid backup only after :meth:`finish`."""
 
-    magic, version = MAGIC, FORMAT_VERSION
+    magic = MAGIC
+    version = FORMAT_VERSION
 
     def __init__(self, file: BinaryIO, facts: dict[str, Any], *, leases: bool = False) -> None:
         self.objects = 0
@@ -64,7 +65,9 @@ class Reader(RecordFileReader):
     version.
     """
 
-    magic, version, kind = MAGIC, LEASES_VERSION, "backup"
+    magic = MAGIC
+    version = LEASES_VERSION
+    kind = "backup"
     older_versions = (FORMAT_VERSION,)
     other_version = "restore it with the release that wrote it"
     damaged = "Do not restore any part of it; use another backup"

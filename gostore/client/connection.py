@@ -426,8 +426,10 @@ class Connection:
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + timeout_s
         # An unresponsive node must not use up the whole timeout, but the wait grows if every node is slow.
-        pause_s, silent = BACKOFF_S[0], 0
-        last, all_definite = after, after is None or after.definite
+        pause_s = BACKOFF_S[0]
+        silent = 0
+        last = after
+        all_definite = after is None or after.definite
         while True:
             for node in self._order(first) if via is None else [via]:
                 left_s = deadline_s - loop.time()
@@ -448,7 +450,8 @@ class Connection:
                         repeatable=repeatable,
                     )  # fmt: skip
                 except (Unreachable, Unavailable, Timeout, Forgotten) as error:
-                    last, all_definite = error, all_definite and error.definite
+                    last = error
+                    all_definite = all_definite and error.definite
                     silent += isinstance(error, Timeout)
                     if self._closed or not (error.definite or repeatable):
                         raise

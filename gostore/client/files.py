@@ -305,7 +305,8 @@ class FsHandle(SyncTwins):
             return (await self._read(path, start, size, 0, local, via))[1]
 
         async def read(wanted: ReadRange) -> bytes | memoryview:
-            start, wanted_size = wanted.start, wanted.size
+            start = wanted.start
+            wanted_size = wanted.size
             piece = None if local else await read_parts(self._connection(), wanted, via)
             if piece is None:
                 try:
@@ -806,7 +807,8 @@ class FsHandle(SyncTwins):
             Unavailable: Replicas are still missing after ``timeout_s``.
         """
         loop = asyncio.get_running_loop()
-        deadline_s, pause_s = loop.time() + timeout_s, FLUSH_PAUSE_S
+        deadline_s = loop.time() + timeout_s
+        pause_s = FLUSH_PAUSE_S
         while True:
             left_s = max(deadline_s - loop.time(), FLUSH_PAUSE_S)
             call = self._connection().call("fs", "flush", stored_path(path), repeatable=True, timeout_s=left_s)

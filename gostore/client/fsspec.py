@@ -234,7 +234,8 @@ class GoStoreFileSystem(CheckedMove, metaclass=_AbsoluteLocationMeta):
                 callback.absolute_update(header["size"])
 
     async def _cp_file(self, path1: str, path2: str, **_: Any) -> None:
-        source, target = self._strip_protocol(path1), self._strip_protocol(path2)
+        source = self._strip_protocol(path1)
+        target = self._strip_protocol(path2)
         with _as_os_errors(source):
             fs = await self._fs()
             if (await fs.header(source))["directory"]:
@@ -244,7 +245,8 @@ class GoStoreFileSystem(CheckedMove, metaclass=_AbsoluteLocationMeta):
 
     async def _mv_file(self, path1: str, path2: str) -> None:
         """Rename a file or directory atomically. An existing target file is replaced."""
-        source, target = self._strip_protocol(path1), self._strip_protocol(path2)
+        source = self._strip_protocol(path1)
+        target = self._strip_protocol(path2)
         with _as_os_errors(source):
             await (await self._fs()).move(source, target, overwrite=True)
 

@@ -43,7 +43,8 @@ class LazyConnection(SyncTwins):
         Raises the errors of :func:`~gostore.client.cluster_location.read_connection` and of :meth:`StoreClient.open`.
         """
         async with self._opening:
-            current, stamp = self._current, self._stamp()
+            current = self._current
+            stamp = self._stamp()
             if current is None or current[0] != stamp:
                 target = read_connection(self._at)
                 if current is None or current[1] != target:

@@ -26,7 +26,8 @@ class LiteralPaths(AsyncFileSystem):  # type: ignore[misc]
         self, path: Any, recursive: bool = False, maxdepth: int | None = None, assume_literal: bool = False
     ) -> list[str]:
         paths = [path] if isinstance(path, str | os.PathLike) else list(path)
-        literals, patterns = paths, []
+        literals = paths
+        patterns = []
         if not assume_literal:
             literals = [candidate for candidate in paths if await self._names_one(candidate)]
             patterns = [candidate for candidate in paths if candidate not in literals]

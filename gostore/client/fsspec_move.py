@@ -36,7 +36,8 @@ class CheckedMove(LiteralPaths):
         sync(self.loop, self._mv, path1, path2, recursive=recursive, maxdepth=maxdepth)
 
     async def _mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
-        path1, path2 = _as_text(path1), _as_text(path2)
+        path1 = _as_text(path1)
+        path2 = _as_text(path2)
         if path1 == path2:
             return
         if isinstance(path1, str) and not await self._is_pattern(path1):

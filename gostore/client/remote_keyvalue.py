@@ -105,7 +105,8 @@ class RemoteKeyValue:
         repeated: bool = False,
         timeout_s: float | None = None,
     ) -> CommitResult:
-        reads, loop = list(reads), asyncio.get_running_loop()
+        reads = list(reads)
+        loop = asyncio.get_running_loop()
         start_s = loop.time()
         try:
             return await self._commit(reads, writes, request_id, repeated, timeout_s)
@@ -115,7 +116,8 @@ class RemoteKeyValue:
             # Without reads, the only possible conflict is the short-lived lock of a cross-shard transaction.
             last = conflict.with_traceback(None)  # The traceback would keep the written values in memory.
         until_s = start_s + (self._connection().timeout_s if timeout_s is None else timeout_s)
-        rng, pause_s = self._connection().env.rng, LOCKED_PAUSE_S[0]
+        rng = self._connection().env.rng
+        pause_s = LOCKED_PAUSE_S[0]
         while loop.time() + pause_s < until_s:
             await asyncio.sleep(pause_s * rng.uniform(0.5, 1.0))
             pause_s = min(2 * pause_s, LOCKED_PAUSE_S[1])

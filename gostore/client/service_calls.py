@@ -107,7 +107,8 @@ class _WentOffline(Unavailable):
 
 async def unless_offline(directory: OwnerDirectory, name: str, request: Awaitable[T]) -> T:
     """Await a request to a node, but raise an indefinite :class:`Unavailable` once that node is declared offline."""
-    call, offline = asyncio.ensure_future(request), asyncio.ensure_future(directory.wait_offline(name))
+    call = asyncio.ensure_future(request)
+    offline = asyncio.ensure_future(directory.wait_offline(name))
     try:
         await asyncio.wait([call, offline], return_when=asyncio.FIRST_COMPLETED)
         if call.done():

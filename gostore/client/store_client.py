@@ -155,7 +155,8 @@ class StoreClient(SyncTwins):
     async def close(self) -> None:
         """Close the connection. The cluster keeps running. Calling it again has no effect."""
         if self._open is not None:
-            connection, self._open = self._open, None
+            connection = self._open
+            self._open = None
             await connection.close()
 
     close_sync = sync_twin(close)

@@ -83,7 +83,8 @@ class WriteWindow:
             self.size = min(self.size + (1.0 / self.size if self._was_cut else 1.0), MOST)
         elif begun_s > self._cut_s:  # Writes that started before the last decrease say nothing about the current size.
             self.size = max(min(self.size, self.under_way + 1) / 2, LEAST)
-            self._cut_s, self._was_cut = now_s, True
+            self._cut_s = now_s
+            self._was_cut = True
 
     def _admit(self) -> None:
         while self._waiting and self.under_way < self.size:

@@ -268,7 +268,8 @@ def _overlay(old: list[Arc], new: list[Arc]) -> Iterator[tuple[int, int, tuple[s
     (ranges of hash values with the same owners).
     """
     nowhere = [Arc(0, TOKENS, ())]
-    old, new = old or nowhere, new or nowhere
+    old = old or nowhere
+    new = new or nowhere
     start = i = j = 0
     while i < len(old) and j < len(new):
         end = min(old[i].end, new[j].end)

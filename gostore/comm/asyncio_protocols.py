@@ -130,7 +130,8 @@ class InboundConnection(asyncio.BufferedProtocol):
     def refuse(self, reason: str) -> None:
         """Tell an unauthenticated peer why its first packet was rejected, and close the connection."""
         if self._transport is not None and not self.proven:
-            transport, self._transport = self._transport, None
+            transport = self._transport
+            self._transport = None
             transport.write(refusal(reason))
             transport.close()
 
@@ -218,7 +219,8 @@ class Stream(asyncio.BufferedProtocol):
 
     def abort(self) -> None:
         """Close the connection immediately and discard the queued packets."""
-        transport, self._transport = self._transport, None
+        transport = self._transport
+        self._transport = None
         if transport is not None:
             transport.abort()
         self._close()
@@ -254,7 +256,9 @@ class Stream(asyncio.BufferedProtocol):
 
     def take_queue(self) -> list[Parts]:
         """Remove and return the unwritten packets, so that another TCP connection to the same peer can send them."""
-        queue, self._queue, self.queued_bytes = self._queue, deque(), 0
+        queue = self._queue
+        self._queue = deque()
+        self.queued_bytes = 0
         return [parts for parts, _ in queue]
 
     def take_over(self, packets: list[Parts]) -> None:

@@ -246,13 +246,15 @@ class Caller:
             )
         call = OutCall(self.new_id(), conversation, deadline_s, attempts or self._limits.attempts_max)
         if passive:
-            call.passive, call.size_bytes = True, size_bytes
+            call.passive = True
+            call.size_bytes = size_bytes
             self._passive += 1
             self._passive_bytes += size_bytes
         self._calls[call.id] = conversation.calls[call.id] = call
         call.start_s = now_s
         if patience_s is not None:
-            call.patience_s, call.repeatable = patience_s, repeatable
+            call.patience_s = patience_s
+            call.repeatable = repeatable
         self._arm(call, now_s, self._first_wait_s(conversation))
         return call, self._action(call, now_s)
 

@@ -41,7 +41,8 @@ async def probe(address: Address) -> ProbeOutcome:
 
 def explain(address: Address, finding: ProbeOutcome, *, udp: bool) -> str:
     """Return an error message with advice for a probe's outcome. ``udp`` means that a UDP reply was expected."""
-    host, port = address.shown_host, address.tcp_port
+    host = address.shown_host
+    port = address.tcp_port
     match finding:
         case ProbeOutcome.UNKNOWN_HOST:
             return f"the host name {host} is unknown: check its spelling, or give its IP address"

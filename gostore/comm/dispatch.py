@@ -294,7 +294,8 @@ class Dispatcher:
             return None
         if job.cause is not None:
             current_cause.set(job.cause)
-        origin, frame = job.origin, job.frame
+        origin = job.origin
+        frame = job.frame
         call = Call(origin.name, origin.address, bytes(frame.data), job.deadline_s, self._endpoint, frame.epoch)
         call.is_one_way = job.session is None
         current_call.set(call)

@@ -165,7 +165,8 @@ class Endpoint:
         await self._server.start_serving()
 
     def _assemble(self) -> None:
-        config, env = self.config, self.env
+        config = self.config
+        env = self.env
         self._outbox = Outbox(
             env, self._codec, self.links, config.udp_size_bytes_max, config.udp_remote_size_bytes_max,
             self._directory.address_of, self._on_local, self._on_opened, self.pace, client=self._client,
@@ -201,8 +202,12 @@ class Endpoint:
         )
 
     async def _listen(self) -> tuple[asyncio.DatagramTransport, Datagrams]:
-        loop, host, sockets, receiver = self._loop, self.address.host, self.env.sockets, self._receiver
-        setting, port = "tcp_port", self.address.tcp_port
+        loop = self._loop
+        host = self.address.host
+        sockets = self.env.sockets
+        receiver = self._receiver
+        setting = "tcp_port"
+        port = self.address.tcp_port
         try:
             ip = await look_up(host)  # a name may have several addresses, and both sockets must use the same one
             if "tcp" in sockets:
@@ -242,7 +247,8 @@ class Endpoint:
 
     def _open_local(self, identity: Identity) -> None:
         """Set up calls from this RPC endpoint to itself, with a session that never needs a handshake."""
-        me, callee = self._directory.me, self._answers.callee
+        me = self._directory.me
+        callee = self._answers.callee
         number = callee.hello(self.name, self.incarnation)
         me.address = self.address
         me.incarnation = me.conversation.incarnation = self.incarnation
@@ -358,7 +364,8 @@ class Endpoint:
         deadline_s = self._deadline(timeout_s)
         address: Address | None = None
         if isinstance(to, Address):
-            address, name = to, self._contacts.get(to)
+            address = to
+            name = self._contacts.get(to)
             to = name if name and self._directory.get(name) else await self._contact(address, deadline_s)
         route = self._routes.get((service, function)) or self._route(service, function)
         frame = Frame(REQUEST, 0, route, self._pack(service, function, args), data)

@@ -30,7 +30,9 @@ class HKDF:
     """Key derivation (RFC 5869), limited to keys as long as the hash."""
 
     def __init__(self, algorithm: SHA256, length: int, salt: bytes, info: bytes) -> None:
-        self._algorithm, self._salt, self._info = algorithm.name, salt, info
+        self._algorithm = algorithm.name
+        self._salt = salt
+        self._info = info
 
     def derive(self, secret: bytes) -> bytes:
         key = hmac.digest(self._salt, secret, self._algorithm)

@@ -129,7 +129,8 @@ class Codec:
         identity = sender.encoded
         nonce = _NONCE.pack(link, counter)
         address = _ADDRESS.pack(incarnation, session, len(receiver), len(identity))
-        head, plain = self._heads[dialect] + nonce, (address, receiver, identity, *parts)
+        head = self._heads[dialect] + nonce
+        plain = (address, receiver, identity, *parts)
         if self._in_parts and sum(map(len, parts)) >= IN_PARTS_FROM_BYTES:
             encryptor = Cipher(self._in_parts[dialect], GCM(nonce)).encryptor()
             encrypted = [encryptor.update(part) for part in plain if part]

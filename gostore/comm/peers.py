@@ -151,7 +151,8 @@ class Peer:
         """
         if not link:
             return True  # wire format 1 has no link numbers
-        greeted, key = self._greeted, (link, counter & STREAM_BIT)
+        greeted = self._greeted
+        key = (link, counter & STREAM_BIT)
         if counter <= greeted.get(key, -1):
             return False
         if key not in greeted and len(greeted) >= GREETING_LINKS_MAX:

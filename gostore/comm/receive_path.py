@@ -139,7 +139,8 @@ class Receiver:
         except ProtocolError as error:
             self._unreadable(error.reason, data, host, inbound)
             return False
-        sender, directory = packet.sender, self._directory
+        sender = packet.sender
+        directory = self._directory
         peer = directory.others.get(sender.name)
         if peer is not None and peer.incarnation == sender.incarnation and packet.receiver == directory.me.encoded:
             reason = "" if peer.accept(packet.counter) else "replayed"

@@ -82,7 +82,8 @@ class RpcClient:
 
         Raises :class:`Unavailable` if too many calls are in flight.
         """
-        now_s, size = self._loop.time(), 0 if origin is None else frame.size_bytes
+        now_s = self._loop.time()
+        size = 0 if origin is None else frame.size_bytes
         call, action = self.caller.start(
             peer.conversation, now_s, deadline_s, attempts, passive=origin is not None, size_bytes=size,
             patience_s=patience_s, repeatable=repeatable,
@@ -190,7 +191,8 @@ class RpcClient:
             future.set_exception(error_from_wire(value))
 
     def on_hello_ack(self, peer: Peer, frame: Frame) -> None:
-        now_s, conversation = self._loop.time(), peer.conversation
+        now_s = self._loop.time()
+        conversation = peer.conversation
         contact = self._greetings.pop(frame.id, None)
         if contact is not None:
             conversation.hello_id = frame.id
@@ -227,7 +229,8 @@ class RpcClient:
 
     def _send(self, call: OutCall) -> None:
         pending: PendingCall = call.payload
-        frame, peer = pending.frame, pending.peer
+        frame = pending.frame
+        peer = pending.peer
         frame.acknowledged = self.caller.acknowledged_below(call.conversation)
         # If the call will be retried at another node, this callee should stop working on it by then.
         ends_s = call.ends_s() if call.repeatable else call.deadline_s

@@ -135,7 +135,8 @@ class RpcServer:
 
         The id :attr:`Outbox.founding` tells such clusters apart.
         """
-        mine, theirs = self._outbox.founding, peer.founding
+        mine = self._outbox.founding
+        theirs = peer.founding
         return mine != theirs and bool(mine and theirs)
 
     def _is_foreign(self, peer: Peer, frame: Frame) -> bool:
@@ -175,7 +176,8 @@ class RpcServer:
                 self._send_answer(origin, kept)
 
     def _release(self) -> None:
-        released, self.callee.released = self.callee.released, []
+        released = self.callee.released
+        self.callee.released = []
         for answer in released:
             if isinstance(answer, _RedirectedRequest):
                 self._requests.end(answer.call)

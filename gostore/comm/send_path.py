@@ -88,7 +88,9 @@ class Outbox:
         self.counts = Counts()
 
     def open(self, transport: asyncio.DatagramTransport, datagrams: Datagrams, identity: Identity) -> None:
-        self._transport, self._datagrams, self.identity = transport, datagrams, identity
+        self._transport = transport
+        self._datagrams = datagrams
+        self.identity = identity
 
     def close(self) -> None:
         self.closed = True
@@ -230,20 +232,25 @@ class Outbox:
 
     def _flush(self) -> None:
         self._flushing = None
-        dirty, self._dirty = self._dirty, {}
+        dirty = self._dirty
+        self._dirty = {}
         for peer in dirty:
-            frames, peer.outbox = peer.outbox, []
+            frames = peer.outbox
+            peer.outbox = []
             if len(frames) == 1:  # it fits, or it would have gone over the stream
                 self._send_datagram(peer, frames)
                 continue
             if peer.measured is not peer.address:
                 self._measure(peer)
-            room, first, size = peer.room, 0, 0
+            room = peer.room
+            first = 0
+            size = 0
             for index, encoded in enumerate(frames):
                 size += len(encoded)
                 if size > room:
                     self._send_datagram(peer, frames[first:index])
-                    first, size = index, len(encoded)
+                    first = index
+                    size = len(encoded)
             if frames:
                 self._send_datagram(peer, frames[first:] if first else frames)
 

@@ -85,7 +85,8 @@ class StreamDecoder:
     def room(self) -> memoryview:
         if self._begun is not None:
             return self._begun[self._at : self._end]
-        common, size = self._buffers.common, len(self._prefix)
+        common = self._buffers.common
+        size = len(self._prefix)
         common[:size] = self._prefix
         return common[size:]
 
@@ -108,7 +109,8 @@ class StreamDecoder:
             return None if self.missing else self._complete(self._begun)
         data = self._data
         if len(data) < LENGTH_PREFIX_SIZE_BYTES:
-            self._prefix, self._data = bytes(data), _NOTHING
+            self._prefix = bytes(data)
+            self._data = _NOTHING
             return None
         (size,) = _LENGTH.unpack_from(data)
         if size > self.limit:
@@ -117,7 +119,8 @@ class StreamDecoder:
             raise ProtocolError("oversized")
         end = LENGTH_PREFIX_SIZE_BYTES + size
         if len(data) < end:
-            self._begun, self._end = self._buffers.take(size), size
+            self._begun = self._buffers.take(size)
+            self._end = size
             self._at = len(data) - LENGTH_PREFIX_SIZE_BYTES
             self._begun[: self._at] = data[LENGTH_PREFIX_SIZE_BYTES:]
             self._data = _NOTHING
@@ -126,6 +129,9 @@ class StreamDecoder:
         return data[LENGTH_PREFIX_SIZE_BYTES:end]
 
     def _complete(self, packet: memoryview) -> memoryview:
-        size, self._at, self._end, self._begun = self._end, 0, 0, None
+        size = self._end
+        self._at = 0
+        self._end = 0
+        self._begun = None
         self._buffers.give(packet)  # safe, because this packet is consumed before the next one takes a buffer
         return packet[:size]

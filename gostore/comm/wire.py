@@ -92,7 +92,8 @@ class Identity:
         self.name = name
         self.incarnation = incarnation
         self.address = address
-        raw, host = name.encode(), address.host.encode()
+        raw = name.encode()
+        host = address.host.encode()
         size = _IDENTITY.size + len(raw) + len(host)
         if not 0 < len(raw) <= NAME_SIZE_BYTES_MAX or size > 255:
             raise ValueError(f"name {name!r} or host {address.host!r} is empty or too long for a packet")
@@ -245,7 +246,8 @@ class Frame:
 def parse_frames(buffer: bytes | memoryview, start: int, end: int) -> list[Frame]:
     """Parse the RPC messages that exactly fill ``buffer[start:end]``. Raises :class:`ProtocolError` if malformed."""
     frames = []
-    unpack_from, header_size = _FRAME.unpack_from, _FRAME.size
+    unpack_from = _FRAME.unpack_from
+    header_size = _FRAME.size
     while start < end:
         at = start + header_size
         if at > end:

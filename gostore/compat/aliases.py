@@ -64,7 +64,8 @@ def _keep_attribute(package: ModuleType, name: str) -> None:
 
     def assign(self: ModuleType, key: str, value: Any) -> None:
         if key == name:
-            key, value = "__class__", original
+            key = "__class__"
+            value = original
         original.__setattr__(self, key, value)
 
     package.__class__ = type(original.__name__, (original,), {"__setattr__": assign})

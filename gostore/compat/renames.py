@@ -27,7 +27,9 @@ class OldMember:
     """A descriptor that forwards reads and writes of an old name to the present one."""
 
     def __init__(self, home: type, old: str, present: str) -> None:
-        self._home, self._old, self._present = home, old, present
+        self._home = home
+        self._old = old
+        self._present = present
 
     def __get__(self, instance: Any, owner: type) -> Any:
         if next(vars(cls)[self._old] for cls in owner.__mro__ if self._old in vars(cls)) is not self:

@@ -53,7 +53,8 @@ from gostore.consensus.ready import (
 )
 from gostore.consensus.tunables import CHUNK_SIZE_BYTES_MAX, PROFILES, AdaptiveTunables, RaftTunables
 
-Entry, Tunables = LogEntry, RaftTunables
+Entry = LogEntry
+Tunables = RaftTunables
 """Old names of :class:`LogEntry` and :class:`RaftTunables`, kept as aliases."""
 
 __all__ = [

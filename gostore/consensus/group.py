@@ -198,7 +198,8 @@ class Group:
         """The latest membership of the Raft group in this node's log, committed or not."""
         if self.raft is None:
             return NOBODY
-        configuration, version = self.raft.log.configuration, self._replicas.version
+        configuration = self.raft.log.configuration
+        version = self._replicas.version
         if self._shown[0] is not configuration or self._shown[1] != version:
             self._shown = (configuration, version, self._replicas.shown(configuration))
         return self._shown[2]
@@ -302,7 +303,8 @@ class Group:
             self.journal.found(Configuration(tuple(founders)) if self._replicas.me in founders else NOBODY)
             self._start()
             self._groups.mark(self)
-            early, self._early = self._early, {}
+            early = self._early
+            self._early = {}
             for source, vote in early.items():
                 self.receive(source, vote)
 
@@ -422,7 +424,8 @@ class Group:
         reply: after the read began, that replica knew of no newer term. This is enough if the replica and the leader
         together form a quorum.
         """
-        raft, replica = self.raft, self._replicas.at(node)
+        raft = self.raft
+        replica = self._replicas.at(node)
         return (
             raft is not None
             and self.serves
@@ -443,7 +446,8 @@ class Group:
         Raises the errors of :meth:`Raft.change`, and ``Timeout`` (indefinite) if the change is not committed in time or
         this node loses its leadership.
         """
-        raft, replicas = self._core(), self._replicas
+        raft = self._core()
+        replicas = self._replicas
         point = raft.change(replicas.all_at(voters), replicas.all_at(learners), self._now_s())
         self._groups.mark(self)
         while not (self.settled and self.applied >= point.index):
@@ -553,7 +557,8 @@ class Group:
                 self._answer(read)
 
     def _is_buried(self, raft: Raft) -> bool:
-        tomb, last = self.journal.tomb, raft.log.last
+        tomb = self.journal.tomb
+        last = raft.log.last
         return (last.term, last.index) < (tomb.term, tomb.index)
 
     def write(self, ready: Ready) -> None:
@@ -663,14 +668,17 @@ class Group:
                 fail_future(future, NotOwner(f"{self.name}: the lead has changed: ask again", owner=self.leader))
 
     def _notify(self) -> None:
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
         self.on_change()
 
     def fail(self, why: str) -> None:
         """Fail this Raft replica's pending proposals and reads with ``Unavailable``, giving ``why`` as the reason."""
         self._fail_waiters(why)
-        reads, self._reads, self._gathering = self._reads, {}, None
+        reads = self._reads
+        self._reads = {}
+        self._gathering = None
         for future in (future for futures in reads.values() for future in futures):
             if not future.done():
                 fail_future(future, Unavailable(f"{self.name}: {why}"))
@@ -694,8 +702,10 @@ class Group:
 
     def _is_due(self, times: int) -> bool:
         """Return whether a snapshot is due: the Raft log exceeds its compaction limits multiplied by ``times``."""
-        journal, compaction = self.journal, self._compaction
-        size, entries = journal.size_since_snapshot, journal.entries_since_snapshot
+        journal = self.journal
+        compaction = self._compaction
+        size = journal.size_since_snapshot
+        entries = journal.entries_since_snapshot
         if size <= times * compaction.size_bytes and entries <= times * compaction.entries:
             return False
         state = self.machine.size_bytes
@@ -715,7 +725,8 @@ class Group:
 
     async def _compact(self) -> None:
         """Write the applied state as a snapshot, and drop the Raft log entries that it covers, except a short tail."""
-        journal, wal = self.journal, self._groups.wal
+        journal = self.journal
+        wal = self._groups.wal
         try:
             if self.raft is None:
                 return

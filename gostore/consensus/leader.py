@@ -366,7 +366,8 @@ class Leadership:
         if self.over:
             return
         if not self.quiet:
-            append, last = None, self._log.last.index
+            append = None
+            last = self._log.last.index
             for name, progress in self.progress.items():
                 if progress.lacks(last):
                     append = self._replicate(name, progress, append, now_s)
@@ -381,7 +382,8 @@ class Leadership:
 
         Return False if there is no other voter to ask.
         """
-        configuration, number = self._log.configuration, self._round
+        configuration = self._log.configuration
+        number = self._round
         targets = [item for item in self.progress.items() if item[1].round < number and configuration.is_voter(item[0])]
         if self._ask_others_s == math.inf and not configuration.joint:
             # Sort by round first: during writes, a follower with a slow disk is heard often but replies late.
@@ -403,7 +405,8 @@ class Leadership:
         ``latest`` is the last append built for the previous follower, and is reused if it fits. Return the last append
         built, for the next follower.
         """
-        log, tunables = self._log, self._tunables
+        log = self._log
+        tunables = self._tunables
         while progress.next <= log.last.index and progress.may_send(tunables):
             if progress.next <= log.start.index:
                 self._begin_snapshot(progress, now_s)
@@ -421,7 +424,8 @@ class Leadership:
         return latest
 
     def _append_from(self, index: int) -> Append:
-        log, tunables = self._log, self._tunables
+        log = self._log
+        tunables = self._tunables
         term = log.term(index - 1)
         assert term is not None
         entries = log.slice(index, log.last.index, tunables.append_size_bytes_max, tunables.append_entries_max)
@@ -441,9 +445,11 @@ class Leadership:
             progress.send_snapshot(Transfer(self._snapshots, snapshot))
 
     def _send_chunk(self, name: str, transfer: Transfer, now_s: float) -> None:
-        data, snapshot = transfer.data, transfer.snapshot
+        data = transfer.data
+        snapshot = transfer.snapshot
         assert data is None or len(data) <= CHUNK_SIZE_BYTES_MAX, f"a chunk of {len(data)} bytes"
-        point, configuration = snapshot.point, snapshot.configuration
+        point = snapshot.point
+        configuration = snapshot.configuration
         done = data is None
         chunk = Chunk(
             self._term, transfer.identity, point, configuration, transfer.number, b"" if data is None else data, done
@@ -485,7 +491,8 @@ class Leadership:
 
     def take_confirmed(self) -> list[tuple[int, int]]:
         """Return and clear this node's reads for which a quorum has confirmed the leadership, as (id, read index)."""
-        confirmed, self.confirmed = self.confirmed, []
+        confirmed = self.confirmed
+        self.confirmed = []
         return confirmed
 
     def give_up(self) -> list[int]:

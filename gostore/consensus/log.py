@@ -60,13 +60,16 @@ class RaftLog:
 
     def _warm(self) -> None:
         """Load the latest entries from storage into the cache at startup."""
-        last, count_max = self.last.index, self._tunables.cache_entries_max
+        last = self.last.index
+        count_max = self._tunables.cache_entries_max
         wanted = max(self.start.index, last - count_max) + 1
         entries: list[LogEntry] = []
         while wanted + len(entries) <= last:
             entries += self._storage.entries(wanted + len(entries), last)
         size = size_of(entries)
-        self._cached, self._cached_from, self._cached_size = entries, wanted, size
+        self._cached = entries
+        self._cached_from = wanted
+        self._cached_size = size
         while self._cached_size > self._tunables.cache_size_bytes_max:
             self._drop_cached(1)
 
@@ -162,7 +165,8 @@ class RaftLog:
                 self._take_latest()
             self._cached.append(entry)
             self._cached_size += len(payload)
-            last_index, last_term = index, term
+            last_index = index
+            last_term = term
         self.last = Point(last_index, last_term)
 
     def truncate(self, index: int) -> None:
@@ -228,7 +232,8 @@ class RaftLog:
         if len(self._cached) <= 2 * count_max and self._cached_size <= 2 * self._tunables.cache_size_bytes_max:
             return
         allowed = min(self.applied, self.durable) + 1 - self._cached_from
-        count, size = 0, self._cached_size
+        count = 0
+        size = self._cached_size
         while count < allowed and (len(self._cached) - count > count_max or size > self._tunables.cache_size_bytes_max):
             size -= len(self._cached[count].payload)
             count += 1
@@ -255,7 +260,8 @@ class RaftLog:
 
         ``number`` identifies the batch of work (:class:`Ready`) that carries them, for :meth:`persisted`.
         """
-        truncated, entries = self._truncated, self._cached[self.handed + 1 - self._cached_from :]
+        truncated = self._truncated
+        entries = self._cached[self.handed + 1 - self._cached_from :]
         self._truncated = None
         self.handed = self.last.index
         self._outstanding.append((number, self.handed))
@@ -271,7 +277,8 @@ class RaftLog:
         if self.applied >= self.committed:
             return []
         tunables = self._tunables
-        size_max, count_max = tunables.committed_size_bytes_max, tunables.committed_entries_max
+        size_max = tunables.committed_size_bytes_max
+        count_max = tunables.committed_entries_max
         entries = self.slice(self.applied + 1, self.committed, size_max, count_max)
         self.applied = entries[-1].index
         return entries

@@ -136,7 +136,8 @@ class Append:
         point = _point(previous)
         if not isinstance(entries, list) or len(entries) > APPEND_ENTRIES_MAX:
             raise ValueError(f"the entries of a Raft message are not a list of at most {APPEND_ENTRIES_MAX} entries")
-        parsed, previous_term = [], point.term
+        parsed = []
+        previous_term = point.term
         _number(term)
         for index, (entry_term, kind, payload) in enumerate(entries, point.index + 1):
             if type(entry_term) is not int or not previous_term <= entry_term <= term or entry_term == 0:
@@ -260,7 +261,8 @@ class Chunk:
     def from_fields(
         cls, term: Any, snapshot: Any, point: Any, configuration: Any, number: Any, data: Any, done: Any
     ) -> Chunk:
-        members, snapshot_point = Configuration.from_wire(configuration), _point(point)
+        members = Configuration.from_wire(configuration)
+        snapshot_point = _point(point)
         if not members.voters or snapshot_point.index == 0 or not 0 < snapshot_point.term <= _number(term):
             raise ValueError(
                 f"a snapshot has an invalid index or term, or no voters: {snapshot_point}, term {term}, {members}"

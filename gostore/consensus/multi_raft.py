@@ -229,7 +229,8 @@ class Groups:
             return
         # Process them now instead of in the next turn: replies leave sooner and still share packets.
         current_call.set(None)  # work for all groups must not inherit this call's deadline
-        scheduled, self._scheduled = self._scheduled, True
+        scheduled = self._scheduled
+        self._scheduled = True
         try:
             self._receive(source, items)
         except Exception as error:  # any error stops the node
@@ -315,12 +316,15 @@ class Groups:
 
         Return the work that must be written or applied. Most work consists only of messages and is handled here.
         """
-        marked, work, now_s = self._marked, [], self._loop.time()
+        marked = self._marked
+        work = []
+        now_s = self._loop.time()
         while marked and self._taken < TURN_ENTRIES_MAX and self._unsynced_size <= UNSYNCED_SIZE_BYTES_MAX:
             group = next(iter(marked))
             del marked[group]
             self._busy = group.name
-            raft, ready = group.raft, group.ready(now_s)
+            raft = group.raft
+            ready = group.ready(now_s)
             if raft is not None and ready is not None:
                 if ready.messages:
                     self._gather(group, ready.messages)
@@ -372,7 +376,9 @@ class Groups:
         self.wal.when_synced(self._on_synced)
 
     def _on_synced(self, error: Unavailable | None) -> None:
-        now_s, started_s, self._syncing_s = self._loop.time(), self._syncing_s, None
+        now_s = self._loop.time()
+        started_s = self._syncing_s
+        self._syncing_s = None
         if not self._running:
             return
         if error is not None:
@@ -419,7 +425,8 @@ class Groups:
         for to, message in messages:
             if message is not before:  # a leader sends the same object to all followers in the same state
                 size = _size(message) if type(message) in _LARGE else MESSAGE_OVERHEAD_BYTES
-                item, before = (group.number, message.to_wire()), message
+                item = (group.number, message.to_wire())
+                before = message
             batch = self._batches.get(to)
             if batch is not None:
                 if batch.size + size <= self.tunables.batch_size_bytes_max:
@@ -430,7 +437,8 @@ class Groups:
             self._batches[to] = _Batch(current_cause.get(), [item], size)
 
     def _send(self) -> None:
-        batches, self._batches = self._batches, {}
+        batches = self._batches
+        self._batches = {}
         for to, batch in batches.items():
             self._cast(to, batch)
 

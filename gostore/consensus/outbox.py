@@ -47,7 +47,8 @@ class Outbox:
         self, log: RaftLog, role: str, term: int, leader: str | None, vote: str | None, reads: ReadIndexQueue
     ) -> Ready | None:
         """Return the Raft instance's pending output and next committed entries as one batch, or None if empty."""
-        known, hard = (role, term, leader, vote), self._hard
+        known = (role, term, leader, vote)
+        hard = self._hard
         changed = known != self._known
         save_hard_state = changed and (term, vote) != (hard.term, hard.vote)
         save_hard_state = save_hard_state or log.committed >= hard.commit + COMMIT_HINT_ENTRIES
@@ -60,7 +61,9 @@ class Outbox:
         status = Status(role, term, leader) if changed and known[:3] != self._known[:3] else None
         self._known = known
         self._number += 1
-        to_write, truncate_from, entries = None, None, NOTHING
+        to_write = None
+        truncate_from = None
+        entries = NOTHING
         if save_hard_state:
             # The hard state is written before this Ready's truncation, entries and snapshot, and may be all that
             # survives a crash. Its commit index may therefore cover only entries that were written earlier.
@@ -70,19 +73,25 @@ class Outbox:
         if writes:
             truncate_from, entries = log.hand_out(self._number)
             self._written = self._number
-        must_sync, idle = self._written > self._synced, not (writes or committed or states or status)
+        must_sync = self._written > self._synced
+        idle = not (writes or committed or states or status)
         ready = Ready(
             self._number, self.messages, to_write, self.chunks, truncate_from, entries, committed, states,
             self.messages_synced, status, must_sync, idle,
         )  # fmt: skip
-        self.messages, self.messages_synced, self.chunks = [], [], []
+        self.messages = []
+        self.messages_synced = []
+        self.chunks = []
         if committed:
             log.trim()
         return ready
 
     def _only_messages(self) -> Ready:
         self._number = number = self._number + 1
-        now, later, self.messages, self.messages_synced = self.messages, self.messages_synced, [], []
+        now = self.messages
+        later = self.messages_synced
+        self.messages = []
+        self.messages_synced = []
         return Ready(number, now, None, [], None, NOTHING, [], (), later, None, self._written > self._synced, True)
 
     def persisted(self, number: int) -> bool:

@@ -149,7 +149,8 @@ class ReplicaJournal:
 
     def take_state(self) -> list[bytes]:
         """Return and release the snapshot found in the log at startup. An empty list means the initial state."""
-        state, self._state = self._state, []
+        state = self._state
+        self._state = []
         return state
 
     # changes
@@ -169,7 +170,9 @@ class ReplicaJournal:
 
     def append(self, entries: Iterable[LogEntry]) -> None:
         """Append entries to the log. If the write-ahead log raises (``Unavailable``), nothing is changed."""
-        records, size, last = [], 0, self.last
+        records = []
+        size = 0
+        last = self.last
         for entry in entries:
             assert entry.index == last + 1, f"entry {entry.index} behind {last}"
             records.append(_entry_record(entry))
@@ -201,7 +204,8 @@ class ReplicaJournal:
         At most ``tail_max`` entries before the snapshot are kept. If the write-ahead log raises, no local snapshot is
         open afterwards and nothing else has changed; replay skips the records already written.
         """
-        tail, size = point.index + 1, 0
+        tail = point.index + 1
+        size = 0
         candidates = list(self.entries(max(self.first, point.index - tail_max + 1), self.last))
         for entry in reversed([entry for entry in candidates if entry.index <= point.index]):
             size += len(entry.payload)
@@ -209,7 +213,8 @@ class ReplicaJournal:
                 break
             tail = entry.index
         self._compaction = None  # the BEGIN record cancels any open local snapshot
-        entries, installation = candidates[len(candidates) - (self.last - tail + 1) :], self._installation
+        entries = candidates[len(candidates) - (self.last - tail + 1) :]
+        installation = self._installation
         # After a restart, all groups at once may have many entries that are not known to be committed.
         self._wal.check_spare(sum(len(entry.payload) for entry in entries))
         compaction = self._open(BEGIN, point, configuration)
@@ -241,7 +246,8 @@ class ReplicaJournal:
         Pass that position to :meth:`drop` after the next sync.
         """
         assert self._compaction is not None
-        compaction, self._compaction = self._compaction, None
+        compaction = self._compaction
+        self._compaction = None
         self._write(END, b"")
         self._compacted(compaction)
         return compaction.position
@@ -284,7 +290,8 @@ class ReplicaJournal:
         self.start, self.configuration = installation.point, installation.configuration
         self.first = self.start.index + 1
         self._positions = array("Q")
-        self._runs, self._configurations = [], []
+        self._runs = []
+        self._configurations = []
         self.size_since_snapshot = 0
 
     def clear(self, hard: HardState, tomb: Point) -> None:
@@ -293,7 +300,8 @@ class ReplicaJournal:
         ``tomb`` is the index and term of the erased log's last entry. The replica must not vote until its log has
         reached ``tomb`` again (see :mod:`gostore.consensus.group`).
         """
-        self.hard, self.tomb = hard, tomb
+        self.hard = hard
+        self.tomb = tomb
         self.begin_installation(ORIGIN, NOBODY)
         self.end_installation()
 
@@ -304,7 +312,8 @@ class ReplicaJournal:
 
         Pass it to :meth:`drop` after the next sync. 0 means that there is nothing to drop.
         """
-        position, self._drop_to = self._drop_to, 0
+        position = self._drop_to
+        self._drop_to = 0
         return position
 
     def drop(self, position: int) -> None:
@@ -348,7 +357,9 @@ class _Replay:
         self._state: list[bytes] = []
 
     def take(self, record: Record) -> None:
-        journal, kind, payload = self._journal, record.kind, record.payload
+        journal = self._journal
+        kind = record.kind
+        payload = record.payload
         if not self._began and kind not in (BEGIN, INSTALL):
             raise self._wrong(f"it begins with a record of kind {kind}")
         if self._first is not None and self._first is journal._installation and kind in (ENTRY, TRUNCATE, PIECE, END):
@@ -366,7 +377,8 @@ class _Replay:
         elif kind == PART and journal._installation is not None:
             journal._installation.parts.append(payload)
         elif kind == END and journal._compaction is not None:
-            compaction, journal._compaction = journal._compaction, None
+            compaction = journal._compaction
+            journal._compaction = None
             self._complete(compaction)
             journal._compacted(compaction)
         elif kind == INSTALLED and journal._installation is not None:

@@ -150,7 +150,8 @@ class Raft:
 
     def statistics(self) -> dict[str, Any]:
         """Return the role, term, leader, log indices and members, and on a leader each follower's progress."""
-        configuration, leading = self.configuration, self._leading
+        configuration = self.configuration
+        leading = self._leading
         return {
             "role": self.role,
             "term": self.term,
@@ -350,11 +351,14 @@ class Raft:
             self._reads.fail(self._leading.give_up())
             self._leading = None
         if term > self.term:
-            self.term, self._vote = term, None
+            self.term = term
+            self._vote = None
             self._incoming = None
         self._reads.forget()
         changed = self.role != FOLLOWER
-        self.role, self.leader, self.quiet = FOLLOWER, leader, False
+        self.role = FOLLOWER
+        self.leader = leader
+        self.quiet = False
         if changed:
             self._draw_patience()
             self._arm(now_s)
@@ -368,7 +372,9 @@ class Raft:
     def _stand(self, now_s: float, *, transfer: bool = False) -> None:
         """Start an election with a pre-vote, or skip the pre-vote if the leader is transferring its leadership."""
         self._reads.forget()
-        self.leader, self.quiet, self._votes = None, False, {}
+        self.leader = None
+        self.quiet = False
+        self._votes = {}
         if transfer:
             self._run(now_s, transfer=True)
             return
@@ -381,7 +387,9 @@ class Raft:
     def _run(self, now_s: float, *, transfer: bool = False) -> None:
         """Become a candidate in the next term. The replica's own vote counts once it is synced."""
         self.term, self._vote = self.term + 1, self.name
-        self.role, self._votes, self._incoming = CANDIDATE, {}, None
+        self.role = CANDIDATE
+        self._votes = {}
+        self._incoming = None
         self._draw_patience()
         self._arm(now_s)
         self._solicit(Vote(self.term, self.log.last, transfer=transfer), self._out.messages_synced)
@@ -521,7 +529,8 @@ class Raft:
 
     def _on_append(self, source: str, message: Append, now_s: float) -> None:
         self._heard_leader(source, now_s)
-        log, previous = self.log, message.previous
+        log = self.log
+        previous = message.previous
         self._told = max(self._told, (self.term, max(previous.index + len(message.entries), message.commit)))
         if previous.index <= log.committed:
             self._check_committed(source, message)
@@ -546,7 +555,8 @@ class Raft:
 
     def _check_committed(self, source: str, message: Append) -> None:
         """Raise ``Corrupt`` if the append contradicts an entry that this replica has committed."""
-        committed, previous = self.log.committed, message.previous
+        committed = self.log.committed
+        previous = message.previous
         old = message.entries[: committed - previous.index]
         for index, term in (previous, *((entry.index, entry.term) for entry in old)):
             known = self.log.term(index)
@@ -557,7 +567,8 @@ class Raft:
                 )
 
     def _on_heartbeat(self, source: str, message: Heartbeat, now_s: float) -> None:
-        commit, last = message.commit, self.log.last.index
+        commit = message.commit
+        last = self.log.last.index
         if commit <= last:
             self._contradicted_s = math.inf
         else:

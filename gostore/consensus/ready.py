@@ -109,7 +109,9 @@ class RestoredState:
 
         Raises ``ValueError`` unless the entries follow ``start`` without gaps and their terms never decrease.
         """
-        last, runs, configurations = start, [], []
+        last = start
+        runs = []
+        configurations = []
         for entry in entries:
             if entry.index != last.index + 1 or entry.term < last.term:
                 raise ValueError(f"entry {entry.index} of term {entry.term} cannot follow {last}")

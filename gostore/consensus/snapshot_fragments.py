@@ -30,7 +30,8 @@ def fragments(pieces: Iterable[bytes], size_bytes_max: int = FRAGMENT_SIZE_BYTES
 def join_fragments(found: Iterable[bytes]) -> list[bytes]:
     """Reassemble the byte strings that were passed to :func:`fragments`. Raises ``Corrupt`` if one is truncated."""
     stream = memoryview(b"".join(found))
-    pieces, offset = [], 0
+    pieces = []
+    offset = 0
     while offset < len(stream):
         end = offset + _LENGTH.size
         size = _LENGTH.unpack_from(stream, offset)[0] if end <= len(stream) else len(stream)

@@ -26,7 +26,8 @@ def t_quantile(p: float, freedom: int) -> float:
         return math.tan(math.pi * (p - 0.5))
     if freedom == 2:
         return (2 * p - 1) * math.sqrt(2 / (4 * p * (1 - p)))
-    z, n = NormalDist().inv_cdf(p), float(freedom)
+    z = NormalDist().inv_cdf(p)
+    n = float(freedom)
     return (
         z
         + (z**3 + z) / (4 * n)
@@ -64,7 +65,8 @@ def proportion_interval(
     behind each value. The spread of the values determines the effective sample size (Korn and Graubard 1998). With a
     finite ``others``, the result is a prediction interval for the proportion in that many further values.
     """
-    mean, count = fmean(values), float(len(values))
+    mean = fmean(values)
+    count = float(len(values))
     z = NormalDist().inv_cdf((1 + level) / 2)
     spread = stdev(values) if count > 1 else 0.0
     if not spread or {*values} <= {0, 1}:
@@ -88,7 +90,8 @@ def median_range(values: Sequence[float], others: float, level: float = 0.99) ->
     ordered = sorted(values)
     count = len(ordered)
     half = NormalDist().inv_cdf((1 + level) / 2) * math.sqrt(1 / count + 1 / others) / 2
-    low, high = math.floor((0.5 - half) * count), math.ceil((0.5 + half) * count) - 1
+    low = math.floor((0.5 - half) * count)
+    high = math.ceil((0.5 + half) * count) - 1
     return ordered[low] if low >= 0 else -math.inf, ordered[high] if high < count else math.inf
 
 
@@ -103,7 +106,8 @@ def percentile_of(values: Iterable[float], percent: float) -> float:
     """Return the given percentile of the values, interpolating linearly between neighbours as NumPy does."""
     ordered = sorted(values)
     rank = percent / 100 * (len(ordered) - 1)
-    low, high = ordered[math.floor(rank)], ordered[math.ceil(rank)]
+    low = ordered[math.floor(rank)]
+    high = ordered[math.ceil(rank)]
     return low if low == high else low + (high - low) * (rank - math.floor(rank))
 
 
@@ -120,8 +124,10 @@ def percentile_range(values: Sequence[float], percent: float, level: float = LEV
     Its ends are two of the values. The number of values below the percentile is binomial, approximated here as normal.
     An end is infinite if there are too few values.
     """
-    ordered, share = sorted(values), percent / 100
+    ordered = sorted(values)
+    share = percent / 100
     middle = share * len(ordered)
     half = NormalDist().inv_cdf((1 + level) / 2) * math.sqrt(middle * (1 - share))
-    low, high = math.floor(middle - half), math.ceil(middle + half)
+    low = math.floor(middle - half)
+    high = math.ceil(middle + half)
     return (ordered[low - 1] if low >= 1 else -math.inf, ordered[high] if high < len(ordered) else math.inf)

@@ -72,7 +72,8 @@ class LinkFault:
         if not self.alter or rng.random() >= self.alter:
             return value
         for _ in range(TRIES_MAX):
-            path, part = [], value
+            path = []
+            part = value
             while isinstance(part, dict | list | tuple) and part:
                 keys = list(part) if isinstance(part, dict) else range(len(part))
                 key = keys[int(rng.random() * len(keys))]

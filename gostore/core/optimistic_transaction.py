@@ -160,7 +160,8 @@ class Transaction:
                 before = last.get(read.shard)
                 if before is not None and before.end == read.start:  # merge consecutive pages into one range
                     self._reads.pop(before, None)
-                    count, newest = before.count + read.count, max(before.version_max, read.version_max)
+                    count = before.count + read.count
+                    newest = max(before.version_max, read.version_max)
                     read = RangeRead(container, before.start, read.end, read.shard, count, newest)
                 last[read.shard] = read
                 self._reads[read] = None
@@ -264,7 +265,8 @@ class Transaction:
             self._writes[object_id] = [write]
         else:
             self._writes.setdefault(object_id, []).append(write)
-        self._count, self._size = count, size
+        self._count = count
+        self._size = size
 
     # commit and abort
 

@@ -120,7 +120,8 @@ def _parent(root: Value, path: Path) -> tuple[Value, dict[str, Value] | list[Val
             value.extend([None] * (part + 1 - len(value)))
         elif depth < len(path) - 1:
             value.setdefault(part, None)
-        container, accessor = value, part
+        container = value
+        accessor = part
     return holder[0], container
 
 

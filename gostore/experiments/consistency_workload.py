@@ -159,7 +159,8 @@ class Workload:
     # registers
 
     async def _write(self, client: str) -> None:
-        key, value = f"r{self._rng.randrange(REGISTERS)}", self._unique()
+        key = f"r{self._rng.randrange(REGISTERS)}"
+        value = self._unique()
         await self.registers.record(client, "write", key, value, self._set(key, value))
 
     async def _write_together(self, client: str) -> None:
@@ -204,7 +205,8 @@ class Workload:
             self.wrong_sums.append(f"{client} saw the balances {balances}, whose sum is {sum(balances)}")
 
     async def _count(self, client: str) -> None:
-        name, amount = self._rng.choice(list(self.counters)), self._rng.randrange(1, 10)
+        name = self._rng.choice(list(self.counters))
+        amount = self._rng.randrange(1, 10)
         counter = self.counters[name]
         counter.doubtful += amount
         try:
@@ -279,7 +281,8 @@ class Workload:
     # files
 
     async def _store(self, client: str) -> None:
-        name, value = self._rng.choice(FILES), self._unique()
+        name = self._rng.choice(FILES)
+        value = self._unique()
         data = f"{value}:".encode().ljust(self._rng.choice(FILE_SIZES), b".")
         await self.files.record(client, "write", name, value, self._write_file(name, data))
 
@@ -320,7 +323,8 @@ class Workload:
 
     async def progress(self) -> None:
         """Write one key in every shard, and return when all writes are acknowledged. Write errors propagate."""
-        db, status = self._testbed.db, await self._testbed.call(next(iter(self._testbed.nodes)), "admin", "status")
+        db = self._testbed.db
+        status = await self._testbed.call(next(iter(self._testbed.nodes)), "admin", "status")
         shards = status["shard_count"]
         keys: dict[int, str] = {}
         number = 0

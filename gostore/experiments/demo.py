@@ -81,7 +81,8 @@ async def run(cluster: Testbed, files: list[tuple[str, Path]], *, kill: str | No
     def contents() -> Iterator[tuple[str, bytes]]:
         nonlocal sizes
         for below, file in files:
-            name, data = f"{ROOT}/{below}", file.read_bytes()
+            name = f"{ROOT}/{below}"
+            data = file.read_bytes()
             sums[name] = hashlib.sha256(data).hexdigest()
             sizes += len(data)
             yield name, data

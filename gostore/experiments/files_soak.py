@@ -53,7 +53,9 @@ def run_one(seed: int, plan: SoakPlan) -> Row:
     In that row, ``wrong`` lists the violations and ``done`` counts the acknowledged operations by kind.
     """
     start_s = time.perf_counter()
-    seconds, profile, nodes = plan.seconds, plan.profile(seed), 3 if seed % LARGE else 5
+    seconds = plan.seconds
+    profile = plan.profile(seed)
+    nodes = 3 if seed % LARGE else 5
     run = run_files(seed, nodes=nodes, seconds=seconds, profile=profile)
     return {
         "code": code_hash(), "seconds": seconds, "seed": seed, "nodes": nodes, "faults": profile,

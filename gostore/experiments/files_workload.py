@@ -191,7 +191,8 @@ class FilesWorkload:
                 target.frozen = True
 
     async def _patch(self, _: list[Document], document: Document) -> None:
-        old, new = document.contents[0] or b"", self._bytes()
+        old = document.contents[0] or b""
+        new = self._bytes()
         offset = self._rng.randrange(len(old) + 5000)
         content = old[:offset].ljust(offset, b"\0") + new + old[offset + len(new) :]
         if len(content) < 200_000:
@@ -250,7 +251,8 @@ class FilesWorkload:
             self.wrong.append(f"{path} has {len(versions) - 1} former versions, not {len(document.past)}")
         elif document.past:
             index = self._rng.randrange(len(document.past))
-            version, expected = versions[1 + index]["version"], document.past[index]
+            version = versions[1 + index]["version"]
+            expected = document.past[index]
             content = await self._look(document, self._fs.read(path, version=version))
             if content is not None and content != expected:
                 self.wrong.append(
@@ -269,7 +271,8 @@ class FilesWorkload:
 
     async def _append(self) -> None:
         number = self._rng.randrange(LOGS)
-        line, log = f"{self._unique()};".ljust(self._rng.choice((8, 700)), "-"), self.logs[number]
+        line = f"{self._unique()};".ljust(self._rng.choice((8, 700)), "-")
+        log = self.logs[number]
         log.doubtful[line] = None
         happened = await self._try("append", self._fs.append(f"/logs/{number}", line))
         if happened is not None:
@@ -401,7 +404,8 @@ async def _fill_a_disk(cluster: SimCluster, rng: random.Random, seconds: float, 
 
     The node is one that does not restart during that period, because it could not open its log without free space.
     """
-    at_s, lasts_s = rng.uniform(0, seconds / 2), rng.uniform(0.5, seconds / 4)
+    at_s = rng.uniform(0, seconds / 2)
+    lasts_s = rng.uniform(0.5, seconds / 4)
     restarting = {step.arguments.get("node") for step in schedule if at_s <= step.until_s <= at_s + lasts_s}
     candidates = [name for name in cluster.nodes if name not in restarting]
     if not candidates:

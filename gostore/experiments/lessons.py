@@ -234,7 +234,8 @@ async def _set(cluster: SimCluster, key: str, value: int, node: str) -> None:
 
 
 async def _client(cluster: SimCluster, node: str, history: History, rng: random.Random, until_s: float) -> None:
-    loop, db = asyncio.get_running_loop(), cluster.db
+    loop = asyncio.get_running_loop()
+    db = cluster.db
     while (left_s := until_s - loop.time()) > 0:
         key = rng.choice(KEYS)
         try:

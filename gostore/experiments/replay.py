@@ -360,7 +360,8 @@ class Replay(ReplayResult):
         Returns:
             The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
-        journal, event = self.journal, self.focus
+        journal = self.journal
+        event = self.focus
         if event is not None:
             return space_time(journal, event, **options)
         options.setdefault("since_s", self.run.virtual_s - LAST_S)

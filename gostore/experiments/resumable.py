@@ -35,7 +35,8 @@ def rows_in(lines: IO[bytes], name: str | Path, fields: Sequence[str], complaint
     Every row must have all ``fields``. Empty lines are skipped. Raises :class:`BadRequest`, with ``name``, the line
     number and ``complaint``, for a line that is neither a row nor the incomplete last row.
     """
-    rows, size = [], 0
+    rows = []
+    size = 0
     lines.seek(0)
     with LimitedInput(name) as source:
         for number, line in source.byte_lines(lines):

@@ -95,7 +95,8 @@ def published_defects(events: Iterable[Event]) -> Iterator[str]:
     excused: dict[str, str] = {}
     for event in events:
         if event.kind == "fault":
-            fault, arguments = event.data["fault"], event.data["arguments"]
+            fault = event.data["fault"]
+            arguments = event.data["arguments"]
             if fault in DISK_ERRORS and arguments.get("file") != CHUNK_FILES:  # a damaged chunk is repaired instead
                 excused[arguments["node"]] = fault
             elif fault == "restart" and excused.get(arguments["node"]) == "fail_syncs":
@@ -180,7 +181,8 @@ def committed_twice(events: Iterable[Event]) -> Iterator[str]:
     commits: dict[str, int] = {}
     for event in events:
         if event.kind == "fs_write" and not event.data["done_before"]:
-            write, commit = event.data["write"], event.data["commit"]
+            write = event.data["write"]
+            commit = event.data["commit"]
             if commit and commits.setdefault(write, commit) != commit:
                 yield (
                     f"at most once: one write of {event.data['path']} ({write}) was committed twice, "

@@ -164,7 +164,8 @@ class SimulatedRun:
         self.cluster = simulate(nodes, seed=seed, hashed=hashed, **settings)
         self._begun = time.perf_counter()
         self._categories = CATEGORIES if messages else JUDGED
-        indices, scheduler = self.indices, self.cluster.sim.scheduler
+        indices = self.indices
+        scheduler = self.cluster.sim.scheduler
         if messages:
             self.cluster.events.subscribe(lambda event: indices.append(scheduler.count))
             self.cluster.watch_client()
@@ -174,7 +175,8 @@ class SimulatedRun:
 
         Raises :class:`BreakpointReached` if the scheduler reaches a breakpoint.
         """
-        run, sim = self.run, self.cluster.sim
+        run = self.run
+        sim = self.cluster.sim
         try:
             _perform(self.cluster, run, self._categories)
         finally:

@@ -78,7 +78,8 @@ def confirm_witness(config: Setup, findings: Findings, rules: Rules, failure: Fa
 
 def _trace_of(config: Setup, rules: Rules, failure: Failure) -> Trace:
     token = Token.of(config, rules, failure.steps, str(failure.what), failure.kind)
-    steps, first_draws = tuple(describe_steps(rules, failure.steps)), describe_first_draws(rules, failure.steps)
+    steps = tuple(describe_steps(rules, failure.steps))
+    first_draws = describe_first_draws(rules, failure.steps)
     if config.start is None:
         return Trace(token, config, steps, first_draws)
     continued = JournalContinuation(config.start, rules, failure, config.invariants, config.peek)
@@ -135,5 +136,6 @@ def _violated_property(config: Setup, kind: FailureKind, failure: Failure) -> st
 
 
 def _describe_mismatch(claim: str, trace: Trace) -> str:
-    first_line, steps = claim.partition("\n")[0], plural(len(trace.steps), "step")
+    first_line = claim.partition("\n")[0]
+    steps = plural(len(trace.steps), "step")
     return f"the search found an execution of {steps} that a replay does not reproduce ({first_line})"

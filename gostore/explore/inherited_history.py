@@ -75,7 +75,8 @@ def summarize_initial_history(
 
     The history includes :func:`held_back_effects`. Raises :class:`ConfigError` if it already violates the property.
     """
-    known, waiting = monitor.first, []
+    known = monitor.first
+    waiting = []
     for operation, begins in cluster.history.moments():
         number = first + operation.id
         if begins:
@@ -174,7 +175,8 @@ def history_before(cluster: SimProtocolCluster) -> tuple[History, dict[int, Oper
 def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Step]) -> History:
     """Return the simulation's history, extended by the requests and replies that occur in ``steps``."""
     history, pending = history_before(cluster)
-    walk, clients = Walk(rules), rules.clients
+    walk = Walk(rules)
+    clients = rules.clients
     for step in walk.along(steps):
         client_state = walk.state.clients
         if step.kind == StepKind.REQUEST:

@@ -49,7 +49,8 @@ class SearchLimits:
         self, end_s: float, max_states: int, limit_s: float | None = None, memory: MemoryLimit | None = None,
         interrupts: Interrupts | None = None,
     ) -> None:  # fmt: skip
-        self.end_s, self.max_states = end_s, max_states
+        self.end_s = end_s
+        self.max_states = max_states
         self.callbacks_max = max(CALLBACKS_EACH * max_states, CALLBACKS_MIN)
         self.states = 0
         self.stopped = ""
@@ -120,7 +121,8 @@ class SearchLimits:
     def advance(self, search: AnySearch, end: int) -> None:
         """Advance ``search`` until it has ``end`` states or ends, within the limits on time and memory."""
         while search.states < end and not search.complete and search.failure is None:
-            before, began_s = search.states, time.monotonic()
+            before = search.states
+            began_s = time.monotonic()
             search.advance(min(self._look_states, end - before))
             self.states += search.states - before
             speed_up = min(2.0, LOOK_S / max(time.monotonic() - began_s, 1e-9))

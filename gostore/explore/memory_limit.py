@@ -115,7 +115,8 @@ class MemoryLimit:
         self._reusable_bytes = self._measured_bytes = taken = self.taken_bytes
         cause = MACHINE_IS_FULL if self._is_machine_short else "because an allocation failed"
         is_full = isinstance(self._reason, MachineIsFull) if self._reason else self._is_machine_short
-        reason, self._reason = self._reason or f"{_shown(taken)}, {cause}", ""
+        reason = self._reason or f"{_shown(taken)}, {cause}"
+        self._reason = ""
         text = f"{REACHED} of {reason}"
         return MachineIsFull(text) if is_full else text
 

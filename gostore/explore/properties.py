@@ -200,7 +200,8 @@ def _check_safety(config: Setup, searched: Setup, search: SafetySearch, limits: 
 
 
 def _check_reachability(config: Setup, search: SafetySearch, function: Predicate, limits: NewLimits) -> Findings:
-    config, predicate = with_predicate(config, "sometimes", function), WatchedPredicate("sometimes", function)
+    config = with_predicate(config, "sometimes", function)
+    predicate = WatchedPredicate("sometimes", function)
 
     def is_false_with(nodes: Mapping[str, Any], messages: Any) -> str | None:
         return "the predicate is true" if satisfies("sometimes", predicate, nodes, config.names, messages) else None
@@ -234,13 +235,15 @@ def _check_reachability(config: Setup, search: SafetySearch, function: Predicate
         findings = findings.with_approximation(cause, f"{unreached}, but {text}")
     if doubts:
         return findings
-    text, hint = f"{unreached} within the bounds", predicate.hint(negation)
+    text = f"{unreached} within the bounds"
+    hint = predicate.hint(negation)
     return replace(findings, violation=Violation(FailureKind.UNREACHABLE, predicate.__name__, text, hint=hint))
 
 
 def _check_liveness(config: Setup, function: Predicate, limits: NewLimits) -> Findings:
     config = with_goal(config, function)
-    predicate, derived = WatchedPredicate(argument_of(function), function), _without_check(config, always=None)
+    predicate = WatchedPredicate(argument_of(function), function)
+    derived = _without_check(config, always=None)
 
     def search(searched: Setup, allowance: float) -> Findings:
         return confirm(config, searched.settled(lambda: _search_liveness(searched, predicate, limits(), allowance)))
@@ -266,7 +269,8 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
     if spec.is_timed and not isinstance(rules.timing, ContinuousTime):
         return Findings().with_approximation(Cause.CLOCK, describe_undecided(predicate, SANDBOXED_CLOCK))
     model = (TimedFairModel if spec.is_timed else FairModel)(rules, predicate)
-    search, found = LivenessSearch(model, predicate.subject, limits, fair_draws=spec.fair_draws), None
+    search = LivenessSearch(model, predicate.subject, limits, fair_draws=spec.fair_draws)
+    found = None
     with limits.applied():
         found = search.run(allowance)
         if not (found or search.covered or search.undecided):

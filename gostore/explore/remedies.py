@@ -33,7 +33,8 @@ class SearchOptions:
 
     def validate(self, spec: Specification) -> None:
         """Raise :class:`ConfigError` unless these options are valid, and can be combined with ``spec``."""
-        mode, seed = self.mode, self.seed
+        mode = self.mode
+        seed = self.seed
         if mode not in MODES:
             raise ConfigError(f"mode = {mode!r}: expected {' or '.join(map(repr, MODES))}")
         if seed is not None and type(seed) not in (int, str):

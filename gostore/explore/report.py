@@ -103,7 +103,10 @@ class _Report:
     """The words and figures for the searches ``parts``, which have left out what is in ``record``."""
 
     def __init__(self, spec: Specification, budget: Budget, parts: Sequence[Findings], record: Approximations) -> None:
-        self._spec, self._budget, self._parts, self._record = spec, budget, parts, record
+        self._spec = spec
+        self._budget = budget
+        self._parts = parts
+        self._record = record
         self.states = sum(part.states for part in parts)
         covered = [part.covered for part in parts if part.covered is not None]
         # The verdict has the narrower bound on duplicates.
@@ -182,7 +185,8 @@ class _Report:
 
     def checked(self) -> CheckCoverage:
         """Return the record of the evaluated properties, the bounds, the counts and the approximations."""
-        parts, violation = self._parts, self._parts[-1].violation
+        parts = self._parts
+        violation = self._parts[-1].violation
         names = [*([violation.name] if violation else []), *(name for part in parts for name in part.properties)]
         bounds = bounds_of(self._spec, self._budget)
         seen: dict[str, int] = {}

@@ -104,7 +104,8 @@ def search(
     options.validate(spec)
     memory = MemoryLimit(parse_max_memory(from_numpy_scalar(max_memory)), len(spec.names))
     interrupts = interrupts or Interrupts()
-    started_s, is_random = time.monotonic(), mode == "random"
+    started_s = time.monotonic()
+    is_random = mode == "random"
     budget = Budget(RANDOM_TIMERS if is_random and spec.has_default_timers else spec.timer_budget, spec.crashes)
     latest: SearchLimits | None = None
     """The limits of the search whose findings are not among the ``parts`` yet."""
@@ -115,7 +116,9 @@ def search(
         return latest
 
     parts: list[Findings] = []
-    config, stopped, end_s = None, "", started_s + limit_s
+    config = None
+    stopped = ""
+    end_s = started_s + limit_s
     check = partial(check_properties, search=_search_safety, end_s=end_s, limits_until=limits_until)
     with memory.applied(), fewer_collections():
         try:
@@ -235,9 +238,13 @@ class _SearchSession:
         while True:
             with suppress(TransitionsReplaced), self._merging.applied():
                 if not is_first:
-                    self._ended, self._exact, self._repeats, self._open_ending = None, None, True, ""
+                    self._ended = None
+                    self._exact = None
+                    self._repeats = True
+                    self._open_ending = ""
                     searches = self._begin(rules.over(self._merging.nodes, rules.clients))
-                    self._finished_states, self.searches = self._searched(), searches
+                    self._finished_states = self._searched()
+                    self.searches = searches
                 return self._search()
             is_first = False
 
@@ -276,7 +283,8 @@ class _SearchSession:
     @contextmanager
     def _bounded_callbacks(self) -> Iterator[None]:
         """Apply the limits inside the transitions, where one state may take any number of callbacks."""
-        nodes, symmetry = self.searches[0].rules.nodes, self.searches[0].checker.symmetry
+        nodes = self.searches[0].rules.nodes
+        symmetry = self.searches[0].checker.symmetry
         nodes.callbacks_max = self.limits.callbacks_max
         if symmetry is not None:
             symmetry.end_s = self.limits.end_s
@@ -290,7 +298,8 @@ class _SearchSession:
     @property
     def _safety_budget(self) -> Budget:
         """The fault budget of the search for safety, without final crashes that nothing can tell from a delay."""
-        config, spec = self.config, self.config.spec
+        config = self.config
+        spec = self.config.spec
         # Time and rounds bound every delay, a function of the nodes sees which of them run, a client that gives up on a
         # crashed node may go on at another, and the oracle reports crashes.
         has_bounded_delays = spec.is_timed or spec.channels == SYNCHRONOUS
@@ -312,7 +321,8 @@ class _SearchSession:
 
     def _begin(self, rules: Rules) -> list[AnySearch]:
         """Create one search for each applicable network model, with the one that is likely to finish first in front."""
-        config, budget = self.config, self._safety_budget
+        config = self.config
+        budget = self._safety_budget
         symmetry = None
         if groups := config.spec.symmetric_groups:
             symmetry = Symmetry(rules, groups, config.parts)
@@ -414,7 +424,8 @@ class _SearchSession:
         """
         if isinstance(ended, ReferenceSearch) and not ended.has_losses:
             return ended
-        rules, checker = self._without_faults(ended.rules), ended.checker.without_invariant
+        rules = self._without_faults(ended.rules)
+        checker = ended.checker.without_invariant
         if isinstance(ended, ReferenceSearch):
             lossless = unpacked_search(rules, checker=checker())
             return lossless if self._finish(lossless, self._ending_states_max(0)) else None
@@ -470,7 +481,8 @@ class _SearchSession:
     def _record_skipped_ending(self, ended: AnySearch) -> None:
         """Record that the ends of executions are not checked, unless no request can be waiting in one."""
         rules = ended.rules
-        record, cause = self.config.observed.approximations, rules.skipped_ending
+        record = self.config.observed.approximations
+        cause = rules.skipped_ending
         if not rules.clients.monitor.checks_requests:
             record.add(Cause.ENDING, f"it was not checked whether every node delivers every value, because {cause}")
             return
@@ -526,7 +538,8 @@ class _SearchSession:
         """Return the findings of a search that has visited every state without finding a violation."""
         assert self._ended is not None, "a search has ended"
         rules = self._ended.rules
-        coverage, findings = SearchCoverage(self.config, rules), self._findings()
+        coverage = SearchCoverage(self.config, rules)
+        findings = self._findings()
         if vacuity := coverage.vacuity():
             findings = findings.with_approximation(Cause.VACUOUS, vacuity)
         else:
@@ -552,8 +565,10 @@ class _SearchSession:
 
     def _cut_off(self) -> Findings:
         """Return the findings of a search that a limit has stopped."""
-        rules, stopped = self.searches[0].rules, self.limits.stopped
-        level, findings = max(search.level for search in self.searches), self._findings()
+        rules = self.searches[0].rules
+        stopped = self.limits.stopped
+        level = max(search.level for search in self.searches)
+        findings = self._findings()
         if stopped:
             findings = findings.cut_off(stopped)
         else:

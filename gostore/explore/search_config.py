@@ -204,8 +204,10 @@ class Setup:
         return rules.with_steering(renumbers_calls=True) if self.observed.calls_recur else rules
 
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
-        spec, names = self.spec, list(self.names)
-        check, observed = self._watched_check(), self.observed
+        spec = self.spec
+        names = list(self.names)
+        check = self._watched_check()
+        observed = self.observed
         monitor: PropertyMonitor
         if spec.consistency is not None and check is None:
             raise ConfigError(f"consistency = {spec.consistency!r} needs a model of the requests: check='register'")

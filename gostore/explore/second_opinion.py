@@ -157,17 +157,20 @@ def _describe_seed(seed: object) -> str:
 
 def _with_failure(findings: Findings, simulations: _Simulations, *, has_default_timers: bool) -> Findings:
     """Return ``findings`` with the failure of the ``simulations``, if there is one."""
-    failed, run = simulations.failed, simulations.failed_cluster
+    failed = simulations.failed
+    run = simulations.failed_cluster
     findings = replace(findings, simulation=run.cluster if run else None)
     if failed is not None and simulations.is_within_bounds(failed.timeouts):
         return replace(findings, counterexample=(failed.rules, failed.failure))
     if run is not None and run.finding is not None:
-        subject, claim = f"a simulation {_describe_seed(run.cluster.seed)}", run.finding.text
+        subject = f"a simulation {_describe_seed(run.cluster.seed)}"
+        claim = run.finding.text
         if simulations.is_within_bounds(run.timeouts):
             hint = f"Only {subject} shows this, so there are no steps; see result.simulation."
             return replace(findings, violation=run.finding._replace(hint=hint), covered=None)
     elif failed is not None:
-        subject, claim = f"a random execution {_describe_seed(failed.seed)}", failed.failure.what
+        subject = f"a random execution {_describe_seed(failed.seed)}"
+        claim = failed.failure.what
     else:
         return findings
     needed = min(one.timeouts.total() for one in (failed, run) if one is not None)
@@ -203,7 +206,10 @@ class _Simulations:
         """An error that has ended a simulation beyond the bounds, or ""."""
         self.failed: _FailedRun | None = None
         self.failed_cluster: ClusterRun | None = None
-        self._own, self._searched, self._goal, self._limits = own, searched, goal, limits
+        self._own = own
+        self._searched = searched
+        self._goal = goal
+        self._limits = limits
         self._budget = Budget(searched.spec.timer_budget, searched.spec.crashes)
 
     def is_within_bounds(self, timeouts: Counter[str]) -> bool:
@@ -241,7 +247,9 @@ class _Simulations:
         rules = self._own.rules(network, bounded, EXACT)
         # An unreachable state is a claim about the bounds alone.
         longer = rules if self._searched.seeks_witness else rules.again(network, bounded._replace(timers=TIMERS_MAX))
-        first, further, steps = SeededRuns(longer), SeededRuns(rules), 0
+        first = SeededRuns(longer)
+        further = SeededRuns(rules)
+        steps = 0
         for seed in range(runs + further_runs):
             if steps > (self.steps_max if seed < runs else FALLBACK_STEPS):
                 return
@@ -262,7 +270,8 @@ class _Simulations:
         if self._goal is None or run.is_idle or self.unevaluated or self.failed is not None:
             return None
         model = FairModel(rules, self._goal)
-        root, name = model.state_of(run.state), subject_of(argument_of(self._goal), self._goal)
+        root = model.state_of(run.state)
+        name = subject_of(argument_of(self._goal), self._goal)
         if rules.timing is None:
             cycles = CycleSearch(model, self._limits.check_time, shallow=True, fair_draws=self._own.spec.fair_draws)
             return None if cycles.counterexample(root) is None else build_counterexample(cycles, run.steps, root, name)
@@ -309,7 +318,8 @@ class _Simulations:
 
 def _timeouts_in(rules: Rules, steps: Sequence[Step]) -> Counter[str]:
     """Count the expiries that use the budget, by node. The last step is not taken, since it may raise an error."""
-    walk, timeouts = Walk(rules), Counter[str]()
+    walk = Walk(rules)
+    timeouts = Counter[str]()
     for step in islice(walk.along(steps), len(steps)):
         if step.kind == StepKind.TIMER and not rules.nodes.states[walk.state.nodes[step.node]].is_instant(step.what):
             timeouts[rules.nodes.names[step.node]] += 1

@@ -34,7 +34,8 @@ def with_more_timers(config: Setup, first: Findings, search: LevelSearch) -> tup
     if not config.spec.has_default_timers or not first.uses_timers or not first.size:
         return config, first
     allowance = TIMED_ALLOWANCE_STATES if config.spec.is_timed else ALLOWANCE_STATES
-    findings, timers = first, config.spec.timer_budget
+    findings = first
+    timers = config.spec.timer_budget
     while timers < TIMERS_MAX and findings.states < allowance:  # No level is smaller than its predecessor.
         timers = min(math.ceil(GROWTH * timers), TIMERS_MAX)
         higher = replace(config, spec=config.spec.with_default_timers(timers))
@@ -44,7 +45,8 @@ def with_more_timers(config: Setup, first: Findings, search: LevelSearch) -> tup
             return (higher, replace(found, timers=timers)) if _has_suspicion(found) else _ended(config, findings)
         if found.size == findings.size:
             return config, findings.with_remark(f"A budget of {timers} timeouts reaches no further state.")
-        config, findings = higher, replace(found, timers=timers)
+        config = higher
+        findings = replace(found, timers=timers)
     return _ended(config, findings)
 
 

@@ -34,7 +34,8 @@ class SearchCoverage:
     """
 
     def __init__(self, config: Setup, rules: Rules) -> None:
-        self._config, self._rules = config, rules
+        self._config = config
+        self._rules = rules
         self._observed, self._monitor = config.observed, rules.clients.monitor
 
     def properties(self) -> tuple[str, ...]:

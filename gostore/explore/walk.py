@@ -106,7 +106,8 @@ class Walk:
             self.sent[step.node] = []
         for outcome in self.rules.effects(self.state, step):
             self.sent[step.node] += outcome.sent
-        before, self.state = self.state, self.rules.after(self.state, step)
+        before = self.state
+        self.state = self.rules.after(self.state, step)
         if renamed := self.rules.renamed_messages(before, step):
             self.sent = [[renamed.get(number, number) for number in sent] for sent in self.sent]
 
@@ -132,7 +133,8 @@ def draws_by_incarnation(rules: Rules, steps: Iterable[TokenStep]) -> dict[tuple
     draws = {(node, 1): list(outcome.draws) for node, outcome in enumerate(rules.first_starts())}
     walk = Walk(rules)
     for step in walk.along(map(walk.step_of, steps)):
-        node, own = step.node, rules.outcome(walk.state, step).draws
+        node = step.node
+        own = rules.outcome(walk.state, step).draws
         lives[node] += step.kind == StepKind.RESTART
         draws[node, lives[node]] = [*(() if step.kind == StepKind.START else draws.get((node, lives[node]), ())), *own]
         for restart in rules.effects(walk.state, step)[1:]:

@@ -243,7 +243,8 @@ class AlternatingFaults:
             await wait()
 
     async def _inject(self, kind: str, rng: Random) -> list[Injection]:
-        inject, nodes = self._nemesis.inject, list(self._cluster.nodes)
+        inject = self._nemesis.inject
+        nodes = list(self._cluster.nodes)
         match kind:
             case "partition":
                 return [await inject(kind, *groups) for groups in random_partition(rng, nodes)]
@@ -351,8 +352,12 @@ class StepwiseFaults(ABC):
 
     async def start(self) -> None:
         """Inject the randomly chosen message loss, duplication, delays and slow disks that last for the whole run."""
-        allowed, inject, choose = self._allowed, self._nemesis.inject, self._rng.choice
-        loss, duplication, slow_s = choose(allowed.loss), choose(allowed.duplicate), choose(allowed.delay_s)
+        allowed = self._allowed
+        inject = self._nemesis.inject
+        choose = self._rng.choice
+        loss = choose(allowed.loss)
+        duplication = choose(allowed.duplicate)
+        slow_s = choose(allowed.delay_s)
         self._set_late(choose(allowed.outlier_delay_s))
         if loss:
             await inject("loss", probability=loss)
@@ -367,7 +372,8 @@ class StepwiseFaults(ABC):
 
     async def inject_fault(self) -> None:
         """At random, if the fault model allows it, cut or restore one node's power and create or heal one partition."""
-        rng, allowed = self._rng, self._allowed
+        rng = self._rng
+        allowed = self._allowed
         if allowed.max_down:
             if rng.random() < 0.4 and len(self.dead) < allowed.max_down:
                 await self.power_cut(rng.choice([node for node in self.nodes if node not in self.dead]))

@@ -508,7 +508,8 @@ class Faults(SyncTwins):
 
     async def _apply_rules(self) -> None:
         """Make the network follow the active rules. By default, this passes the changed links to :meth:`_set_links`."""
-        before, self._applied = self._applied, self.links()
+        before = self._applied
+        self._applied = self.links()
         after = dict.fromkeys(before, NO_FAULT) | self._applied
         if changed := {link: after[link] for link in sorted(after) if after[link] != before.get(link, NO_FAULT)}:
             await self._set_links(changed)

@@ -34,7 +34,8 @@ class LinkRule(Mapping[tuple[str, str], LinkFault]):
 
     def covers(self, source: str, target: str) -> bool:
         """Return whether the fault affects messages from ``source`` to ``target``."""
-        sending, receiving = self.group_of(source), self.group_of(target)
+        sending = self.group_of(source)
+        receiving = self.group_of(target)
         if source == target or sending is None or receiving is None:
             return False
         return self._joins(sending, receiving)

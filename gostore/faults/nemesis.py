@@ -157,7 +157,9 @@ class Nemesis:
 
     async def undo(self, injection: Injection) -> None:
         """Apply the inverse of a fault. Raises :class:`GoStoreError` if its node cannot be resumed or restarted."""
-        faults, kind, arguments = self._target.faults, injection.kind, injection.arguments
+        faults = self._target.faults
+        kind = injection.kind
+        arguments = injection.arguments
         if injection.links is not None:
             await faults.heal(injection.links)
         elif kind == "skew":

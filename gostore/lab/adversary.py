@@ -67,7 +67,8 @@ class Adversary(StepwiseFaults):
     """
 
     def _set_late(self, late_s: float) -> None:
-        links, client = self.cluster.sim.net.links, self.cluster.sim.client().name
+        links = self.cluster.sim.net.links
+        client = self.cluster.sim.client().name
         settings = {field.name: getattr(links.default, field.name) for field in fields(Link) if field.init}
         prompt = Link(**settings)
         for node in self.nodes:  # Client requests are never late.
@@ -179,7 +180,8 @@ async def crash_after_vote(
     names = sorted(group or cluster.nodes)
     index = names.index(old)
     # In solutions where nodes lead in turn, the next term belongs to this candidate.
-    successors, majority = names[index + 1 :] + names[:index], len(names) // 2 + 1
+    successors = names[index + 1 :] + names[:index]
+    majority = len(names) // 2 + 1
     candidate, *others, voter = successors[:majority]
     near = successors[majority:]
     await cluster.faults.partition([old, *near], [voter, candidate, *others])

@@ -57,7 +57,8 @@ class CheckEvidence:
     def _describe_cut_off(self) -> str:
         if not self.cut_off:
             return ""
-        states, searches = sum(search.states for search in self.cut_off), self.seen["searches"]
+        states = sum(search.states for search in self.cut_off)
+        searches = self.seen["searches"]
         if len(self.cut_off) > 1:
             text = f"{len(self.cut_off)} of {searches} searches stopped at their limit, after {states:,} states in all"
         else:

@@ -61,7 +61,8 @@ class Wrong(AssertionError):
         too_late: Event | None = None,
     ) -> None:  # fmt: skip
         super().__init__(text)
-        self.late, self.too_late = late, too_late
+        self.late = late
+        self.too_late = too_late
         self.text = text
         self.about = tuple(about)
         self.time_s = max(map(_time_s, self.about), default=None) if time_s is None else time_s

@@ -121,7 +121,9 @@ class Subject:
 
     def begin(self) -> None:
         """Prepare the sandbox processes for a new check: drop those that have failed, and reset the others."""
-        self.evidence, self.withheld, self.used_real_nodes = CheckEvidence(), None, False
+        self.evidence = CheckEvidence()
+        self.withheld = None
+        self.used_real_nodes = False
         for key, student in list(self._students.items()):
             if student.broken:
                 self._drop(key)
@@ -457,7 +459,8 @@ class ProtocolSubject(Subject):
     def note_if_missed(self) -> bool:
         missed = not self.shown and any(cluster.misses_notes for cluster in self.clusters)
         if missed:
-            self.shown, self._runs = True, {}
+            self.shown = True
+            self._runs = {}
         return missed
 
     def forget_runs(self) -> None:
@@ -492,16 +495,16 @@ class ProtocolSubject(Subject):
         answered = any(operation.outcome is Outcome.OK for operation in requests)
         talked = any(cluster.totals_sync()["sent"] for cluster in self.clusters)
         if not answered and not any(cluster.deliveries for cluster in self.clusters):
-            what, hint = f"{plural(len(requests), 'request')} and no answer", "Does your class call request.reply()?"
+            what = f"{plural(len(requests), 'request')} and no answer"
+            hint = "Does your class call request.reply()?"
             text = f"your nodes did nothing: {what}"
             if talked:
-                text, hint = f"{what}, although your nodes sent messages", UNANSWERED
+                text = f"{what}, although your nodes sent messages"
+                hint = UNANSWERED
             return Inconclusive(text, time_s=requests[0].invoked_s, hint=hint, about=requests[:1])
         if not talked:
-            what, hint = (
-                "each node replied without sending a message",
-                "What must a node learn from the others before it replies?",
-            )
+            what = "each node replied without sending a message"
+            hint = "What must a node learn from the others before it replies?"
             return Inconclusive(
                 f"your nodes never communicated: {what}", time_s=requests[0].invoked_s, hint=hint, about=requests[:1]
             )
@@ -533,7 +536,8 @@ class ProtocolSubject(Subject):
             cluster.run(script(cluster))
         if self.trouble() or self.silence():
             return
-        program, self.used_real_nodes = self.program_of_processes(), True
+        program = self.program_of_processes()
+        self.used_real_nodes = True
         roles = roles_in(nodes)
         protocol = with_protocol(roles, program) or program
         count = None if roles else cast(Any, nodes)

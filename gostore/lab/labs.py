@@ -360,7 +360,8 @@ def _about(file: Path) -> dict[str, Any]:
 @contextlib.contextmanager
 def _importing_from(lab: Path) -> Iterator[None]:
     """Let this block import the modules in a lab's folder. They are then forgotten, as other labs may use the names."""
-    path, earlier = str(lab.resolve()), set(sys.modules)
+    path = str(lab.resolve())
+    earlier = set(sys.modules)
     sys.path.append(path)
     try:
         yield

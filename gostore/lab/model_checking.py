@@ -182,7 +182,8 @@ def _continued_failure(result: Exploration, start: Any) -> Wrong:
 
 def _replayed_failure(subject: ProtocolSubject, spec: Specification, result: Exploration) -> Wrong:
     """Return a counterexample as a check's failure, and keep its simulation for the diagram."""
-    text, replay = f"{result.violation}, after {plural(len(result.steps), 'step')}", result.replay()
+    text = f"{result.violation}, after {plural(len(result.steps), 'step')}"
+    replay = result.replay()
     subject.searched = spec, str(result.token)
     subject.clusters.append(replay.cluster)
     if result.kind is FailureKind.LIVENESS:

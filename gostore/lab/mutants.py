@@ -214,7 +214,8 @@ def _rare(source: _Source) -> Iterator[_Edit]:
             for number, part in enumerate(parts):
                 yield _instead(source, part, "None instead", "None")
                 if number:
-                    start, end = source.span(parts[number - 1])[0], source.span(part)[1]
+                    start = source.span(parts[number - 1])[0]
+                    end = source.span(part)[1]
                     text = f"{source.of(part)}, {source.of(parts[number - 1])}"
                     yield _Edit("in another order", source.of(node), start, end, text)
 
@@ -222,7 +223,8 @@ def _rare(source: _Source) -> Iterator[_Edit]:
 def _instead(source: _Source, node: ast.AST, what: str, text: str) -> _Edit:
     """Return an edit that replaces ``node`` by ``text``, labelled with the surrounding line."""
     start, end = source.span(node)
-    before, after = source.text.rfind("\n", 0, start) + 1, source.text.find("\n", end)
+    before = source.text.rfind("\n", 0, start) + 1
+    after = source.text.find("\n", end)
     shown = f"{source.text[before:start]}[{source.text[start:end]}]{source.text[end : after if after > 0 else None]}"
     return _Edit(what, shown, start, end, text)
 
@@ -293,7 +295,8 @@ def _conditions(source: _Source, node: ast.If | ast.IfExp | ast.While) -> Iterat
 def _comparisons(source: _Source, node: ast.Compare) -> Iterator[_Edit]:
     left: ast.expr = node.left
     for operator, right in zip(node.ops, node.comparators, strict=True):
-        start, end = source.span(left)[1], source.span(right)[0]
+        start = source.span(left)[1]
+        end = source.span(right)[0]
         written, *others = COMPARED[type(operator)]
         for other in others:
             text = source.text[start:end].replace(written, other, 1)
@@ -315,7 +318,8 @@ def _joined(source: _Source, node: ast.BoolOp) -> Iterator[_Edit]:
 def _sums(source: _Source, node: ast.BinOp) -> Iterator[_Edit]:
     if type(node.op) in CALCULATED:
         written, other = CALCULATED[type(node.op)]
-        start, end = source.span(node.left)[1], source.span(node.right)[0]
+        start = source.span(node.left)[1]
+        end = source.span(node.right)[0]
         text = source.text[start:end].replace(written, other, 1)
         yield _Edit(f"{other} instead of {written}", source.of(node), start, end, text)
     if isinstance(node.op, ast.Add | ast.Sub | ast.FloorDiv | ast.Mod):
@@ -373,7 +377,8 @@ class Results:
         reasons = self.ungraded | self.survivors
         digest = hashlib.sha256((lab.folder / "checks.py").read_bytes()).hexdigest()[:16]
         if digest != self.checks:
-            self.checks, self.survivors = digest, {}
+            self.checks = digest
+            self.survivors = {}
         self.caught = {name: check for name, check in self.caught.items() if name in names}
         self.survivors = {name: reason for name, reason in self.survivors.items() if name in names}
         self.ungraded = {name: reasons.get(name, "") for name in sorted(names.difference(self.caught, self.survivors))}

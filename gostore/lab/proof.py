@@ -97,7 +97,8 @@ def prove(
         say(f"{name}: {result.points} of {result.points_max} points")
     if mistakes and (lab.folder / "break_it.py").is_file():
         failures += find_unexposed_bugs(lab)
-    caught, results = [], []
+    caught = []
+    results = []
     for mistake in mistakes_of(lab) if mistakes else ():
         outcome, intended = _try(lab, mistake, solutions["reference"], seed, say)
         caught.append(outcome)

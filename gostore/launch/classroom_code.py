@@ -111,7 +111,8 @@ class CodeExchangeServer:
 
     async def close(self) -> None:
         """Stop the server and cancel the join code exchanges in progress. Calling it again has no effect."""
-        server, self._server = self._server, None
+        server = self._server
+        self._server = None
         if server is not None:
             server.close()
             tasks = list(self._exchanges)

@@ -119,7 +119,8 @@ class ClassroomClient(Client):
 
     async def close(self) -> None:
         """Stop the student's node abruptly, as closing the laptop would, and close the connection."""
-        own, self._own = self._own, None
+        own = self._own
+        self._own = None
         if own is not None:
             await own.stop()
         await super().close()
@@ -184,7 +185,8 @@ def join(code: str, name: str | None = None) -> ClassroomClient:
     """
     if isinstance(code, str):
         code = re.sub(_DASHES, "-", code)
-    parsed, name = JoinCode.read(code), node_name(name)
+    parsed = JoinCode.read(code)
+    name = node_name(name)
     if parsed.is_short:
         if parsed not in _accepted:
             _accepted[parsed] = client_thread().run_sync(_exchange_code(parsed))

@@ -28,7 +28,8 @@ def choose_secret(root: Path, record: Mapping[str, Any], given: str | None) -> t
     Returns the secret, and the fingerprints of the secrets of the clusters from which it was copied. ``given`` is the
     secret that the caller passed, if any. Raises :class:`ConfigError` if that is one of those secrets.
     """
-    recorded, foreign = str(record["secret"]), list(record.get("foreign", ()))
+    recorded = str(record["secret"])
+    foreign = list(record.get("foreign", ()))
     # A file of an earlier release does not record its directory, so it never counts as a copy.
     copied = is_copy(root, record.get("place"))
     if copied:
@@ -48,7 +49,8 @@ def choose_secret(root: Path, record: Mapping[str, Any], given: str | None) -> t
         "%s is a copy of another cluster's directory, or was moved to another file system: from now on it is a cluster "
         "of its own, with a new secret", root,
     )  # fmt: skip
-    recovery, token = fence.id_of(recorded), secrets.token_hex(16)
+    recovery = fence.id_of(recorded)
+    token = secrets.token_hex(16)
     return (token if recovery is None else fence.new_secret(recovery, token)), foreign
 
 

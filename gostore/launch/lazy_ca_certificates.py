@@ -44,7 +44,8 @@ def defer_certificate_loading() -> Iterator[None]:
         else:
             set_paths(self)
 
-    load, set_paths = ssl.SSLContext.load_default_certs, ssl.SSLContext.set_default_verify_paths
+    load = ssl.SSLContext.load_default_certs
+    set_paths = ssl.SSLContext.set_default_verify_paths
     ssl.SSLContext.load_default_certs = load_later  # type: ignore[method-assign]
     ssl.SSLContext.set_default_verify_paths = set_later  # type: ignore[method-assign]
     try:

@@ -359,12 +359,14 @@ class ProcessClusterBase(Cluster):
         return (*self._contacts.get(name, ()), *here)
 
     async def _start_process(self, name: str, join: tuple[str, ...], *, new: bool = False) -> None:
-        process, connection = self._processes[name], self._connection
+        process = self._processes[name]
+        connection = self._connection
         assert connection is not None
         config = self._config(name, join, new=new)
         process.started = asyncio.get_running_loop().create_future()
         process.ended.clear()
-        before, process.life = process.life, ProcessState.STARTING
+        before = process.life
+        process.life = ProcessState.STARTING
         try:
             answer = await self._control.request("start", node=name, config=config.to_dict())
         except GoStoreError as error:
@@ -485,7 +487,8 @@ class ProcessClusterBase(Cluster):
             check_node_name(name, self._processes)
         number = len(self._processes) + 1
         while name is None or name in self._processes:
-            name, number = f"n{number}", number + 1
+            name = f"n{number}"
+            number = number + 1
         process = self._add_process(name, dict(settings), {})
         try:
             self._check_shards(self._config(name, ()).db.shards, self._settings["db"]["shards"])
@@ -540,7 +543,8 @@ class ProcessClusterBase(Cluster):
             _settle(process.started, type(error)(f"{process.name}: {error.message}{self._log_end(process.name)}"))
 
     def _on_exit(self, process: Process, status: int) -> None:
-        process.pid, process.status = None, status
+        process.pid = None
+        process.status = status
         if process.life.alive:
             process.life = ProcessState.STOPPED if has_left(self._place.root / process.name) else ProcessState.CRASHED
         process.ended.set()

@@ -104,7 +104,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
             # The nodes may remember the requests of earlier runs, and would take a new one for a retry. No client sends
             # a request each microsecond, so its earlier counts are all below this.
             self.request_ids.base = time.time_ns() // 1000
-        self.protocol, self.channels = self._program.name, channels
+        self.protocol = self._program.name
+        self.channels = channels
         self.faults.plain_messages = True
         self._set_topology(topology)
         self._rounds: asyncio.Task[None] | None = None
@@ -329,7 +330,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         self._unbegun.update(names)
         for name in names:
             await super()._follow(name)
-        position, zero = self.events.position, (self._place.begun_s, self._begun_ms / 1000)
+        position = self.events.position
+        zero = (self._place.begun_s, self._begun_ms / 1000)
         results = await asyncio.gather(*(self._tell(name, "begin", self.channels, *zero) for name in names))
         self._unbegun.difference_update(names)
         for name, started in zip(names, results, strict=True):

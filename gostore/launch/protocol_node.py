@@ -176,10 +176,12 @@ class ProtocolService:
     @remote
     async def activity(self, call: Call, timers: bool) -> dict[str, Any]:
         """Return what keeps this node from being quiescent, and its counts of messages."""
-        node, driver = self._node, self._node.driver
+        node = self._node
+        driver = self._node.driver
         if driver is None:
             raise Unavailable("the protocol is not running")
-        counts, name = driver.figures.statistics(), node.env.name
+        counts = driver.figures.statistics()
+        name = node.env.name
         in_round = [f"{name} has messages of the present round"] if node.rounds.has_messages else []
         return {
             "activities": [*in_round, *activities_of(name, driver, timers=timers)],
@@ -258,7 +260,8 @@ class ProtocolNode(StoppableNode):
 
     async def start(self) -> None:
         """Start the endpoint and its services. Returns when the node accepts calls."""
-        config, env = self.config, self.env
+        config = self.config
+        env = self.env
         # Times in the journal count from the cluster's start, as in a simulation.
         env.events = Events(
             env.name,
@@ -295,7 +298,8 @@ class ProtocolNode(StoppableNode):
         if self.driver is not None:
             return
         self._begun_s = begun_s
-        self._peers.addresses, self._channels = addresses, channels
+        self._peers.addresses = addresses
+        self._channels = channels
         clock = self.env.clock
         data_dir = Path(self.config.data_dir)
         notes = FileInputLog(data_dir.parent / FOLDER / data_dir.name, self.life)

@@ -80,7 +80,8 @@ class NodeRounds:
 
     def close(self, running: list[str]) -> bool:
         if self._closed is None and self._node.driver is not None and not self._node.driver.saves:
-            self._closed, self.outbox = self.outbox, []
+            self._closed = self.outbox
+            self.outbox = []
         return self._closed is not None
 
     def flush(self, running: list[str]) -> bool:
@@ -99,7 +100,8 @@ class NodeRounds:
         return not node.ordered.receivers()
 
     def accept(self, running: list[str]) -> bool:
-        arrived, self.inbox = self.inbox, []
+        arrived = self.inbox
+        self.inbox = []
         if self._closed is not None and self._node.driver is not None:
             self._accepted += filter(self._node.accepts, arrived)
         return True
@@ -107,7 +109,8 @@ class NodeRounds:
     def turn(self, nodes: list[str]) -> bool:
         driver = self._node.driver
         self.accept(nodes)
-        inbox, self._accepted = self._accepted, []
+        inbox = self._accepted
+        self._accepted = []
         if self._closed is None or driver is None:  # the call is a repetition, or the node has just restarted
             return True
         self.turns += 1
@@ -116,7 +119,9 @@ class NodeRounds:
             self._node.deliver(message)
         if any(name == ROUND_TIMER for name, _ in driver.timers_left()):
             driver.fire(ROUND_TIMER)
-        deferred, self._deferred, self._closed = self._deferred, [], None
+        deferred = self._deferred
+        self._deferred = []
+        self._closed = None
         for callback in deferred:
             callback()
         return True
@@ -163,7 +168,9 @@ async def wait_quiet(cluster: ProtocolProcesses, timeout_s: float, *, timers: bo
     "Algorithms for distributed termination detection", 1987).
     """
     now = asyncio.get_running_loop().time
-    deadline_s, changed_s, before = now() + timeout_s, now(), None
+    deadline_s = now() + timeout_s
+    changed_s = now()
+    before = None
     while True:
         reports = await cluster._call_nodes(cluster._begun_nodes(), "activity", timers)
         activities = [f"{name} does not answer" for name, report in reports.items() if report is None]
@@ -173,7 +180,8 @@ async def wait_quiet(cluster: ProtocolProcesses, timeout_s: float, *, timers: bo
             activities += [f"{name} has messages for {to}" for to in report["receivers"] if to in reports]
         missing = sum(report["sent"] - report["received"] for report in answers.values())
         if reports != before or cluster.is_within_round:
-            before, changed_s = reports, now()
+            before = reports
+            changed_s = now()
             activities.append("the nodes are still running callbacks")
         elif cluster.channels in DATAGRAM_CHANNELS and now() - changed_s < cluster._datagram_lifetime_s(missing):
             activities.append("messages may be in flight")

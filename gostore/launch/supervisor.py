@@ -139,7 +139,8 @@ class Supervisor(ABC):
             self._end()
 
     def _bind(self, request: dict[str, Any]) -> dict[str, Any]:
-        node, host = request["node"], request["host"]
+        node = request["node"]
+        host = request["host"]
         if node in self._pids:
             raise BadRequest(f"{node} has already bound its sockets")
         self._release(request)  # Close sockets left by a start that failed.
@@ -169,7 +170,8 @@ class Supervisor(ABC):
         return {}
 
     def _start(self, request: dict[str, Any]) -> dict[str, Any]:
-        node, config = request["node"], request["config"]
+        node = request["node"]
+        config = request["config"]
         sockets = self._bound.pop(node, None)
         if sockets is None:
             raise BadRequest(f"{node} has no sockets: bind them first")

@@ -74,7 +74,8 @@ class Facts:
                     if grants_lock(event, self._acquiring):
                         self._inside.add(event.node)
                 case "send":
-                    number, to = event.data["message"], event.data["to"]
+                    number = event.data["message"]
+                    to = event.data["to"]
                     self._sent[event.node, number] = self._lives.get(event.node, 1), to
                     self._under_way.setdefault((event.node, to), set()).add(number)
                 case "recv":
@@ -108,12 +109,15 @@ class Facts:
     def _lose(self, event: Event) -> None:
         self.found[LOST] += 1
         if event.cause is not None:
-            sender, number = event.cause[0], -event.cause[1]
+            sender = event.cause[0]
+            number = -event.cause[1]
             _, to = self._sent.get((sender, number), (0, ""))
             self._under_way.get((sender, to), set()).discard(number)
 
     def _arrive(self, event: Event) -> None:
-        sender, to, number = event.data["from"], event.node, event.data["message"]
+        sender = event.data["from"]
+        to = event.node
+        number = event.data["message"]
         if sender == to:
             return
         life, _ = self._sent.get((sender, number), (self._lives.get(sender, 1), to))

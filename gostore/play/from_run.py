@@ -25,7 +25,9 @@ def asks_of_run(cluster: Any) -> dict[str, list[Any]]:
     """Return the requests that each client sent in a run, in the format of the ``ask`` argument of ``gs.play``."""
     asks: dict[str, list[Any]] = {}
     for operation in cluster.history:
-        client, node, args = str(operation.process), operation.argument["node"], operation.argument["args"]
+        client = str(operation.process)
+        node = operation.argument["node"]
+        args = operation.argument["args"]
         asks.setdefault(client, []).append(request_entry(client, node, operation.kind, args, cluster.nodes))
     return asks
 
@@ -45,7 +47,8 @@ def steps_of_run(cluster: Any) -> list[GameTokenStep]:
         if event.kind == "node_started" and event.node not in names:
             raise BadRequest(f"{event.node} was removed during the run")
         if event.kind == "recv":
-            sender, index = names.index(event.data["from"]), event.data["message"] - 1
+            sender = names.index(event.data["from"])
+            index = event.data["message"] - 1
             steps.append(("message", names.index(event.node), [sender, index], 0))
         elif event.kind == "request":
             steps.append(("request", names.index(event.node), client_of[event.data["operation"]], 0))

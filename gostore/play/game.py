@@ -186,10 +186,12 @@ class Game:
 
     def _after(self, positions: list[Position], after: int, told: GameTokenStep) -> Position:
         """Return the position that the step ``told`` reaches from the position ``after``; it extends ``positions``."""
-        parent, number = positions[after], len(positions)
+        parent = positions[after]
+        number = len(positions)
         walk = parent.walk.copy()
         step = walk.step_of(told)
-        rules, before = walk.rules, walk.state
+        rules = walk.rules
+        before = walk.state
         if step.kind == StepKind.REQUEST and step.what not in rules.clients.can_ask(before.clients):
             raise BadRequest(f"a client of {self.names[step.node]} sends a request before it has its previous reply")
         position = Position(
@@ -208,18 +210,23 @@ class Game:
 
     def _judge(self, position: Position) -> None:
         """Record in the game-tree node ``position`` whether its state violates the invariant or is a deadlock."""
-        rules, world = position.walk.rules, position.walk.state
+        rules = position.walk.rules
+        world = position.walk.state
         self._skipped.clear()
         wrong = violation_in(rules, self._invariants, world)
         position.skipped = tuple(skipped.invariant for skipped in self._skipped)
         if wrong:
-            position.wrong, position.kind = wrong, "always"
+            position.wrong = wrong
+            position.kind = "always"
         elif not position.after_loss and rules.is_stuck(world):
-            position.wrong, position.kind = rules.clients.at_end(world.clients), "waits"
+            position.wrong = rules.clients.at_end(world.clients)
+            position.kind = "waits"
 
     def _judge_predicates(self, position: Position, positions: list[Position]) -> None:
         """Evaluate ``sometimes`` and ``eventually`` for the execution through ``positions`` to the new ``position``."""
-        spec, rules, nodes = self.found.spec, position.walk.rules, position.walk.state.nodes
+        spec = self.found.spec
+        rules = position.walk.rules
+        nodes = position.walk.state.nodes
         position.reached = () if position.parent is None else positions[position.parent].reached
         for predicate in functions_in(spec.sometimes):
             name = name_of(predicate)
@@ -230,10 +237,12 @@ class Game:
         in_flight = rules.in_flight(position.walk.state)
         position.settled = tuple(name_of(goal) for goal, model in self._goals if model.is_goal(nodes, in_flight))
         path = _path_to(position, positions)
-        worlds, steps = [one.walk.state for one in path], [one.step for one in path if one.step]
+        worlds = [one.walk.state for one in path]
+        steps = [one.step for one in path if one.step]
         for goal, model in self._goals:
             if (stall := stall_at_end(model, worlds, steps)) is not None:
-                position.wrong, position.kind = stall.describe(subject_of(argument_of(goal), goal)), "eventually"
+                position.wrong = stall.describe(subject_of(argument_of(goal), goal))
+                position.kind = "eventually"
                 position.stalled, position.cycle = name_of(goal), stall.cycle
                 return
 
@@ -298,7 +307,8 @@ class Game:
 
     def _options(self) -> Iterator[Option]:
         walk = self.now.walk
-        rules, world = walk.rules, walk.state
+        rules = walk.rules
+        world = walk.state
         steps = list(rules.steps(world))
         for step in () if self.now.after_loss else rules.start_cuts(self.steps()):
             words = ("crash during the first start" if step.cut else "first start") + draws_text(
@@ -420,7 +430,8 @@ class Game:
 
     def token(self) -> Token:
         """Return the current execution as a replay token, which also stores the specification."""
-        config, rules = self.found, self.now.walk.rules
+        config = self.found
+        rules = self.now.walk.rules
         if config.start is not None:
             raise BadRequest("this game begins in the middle of a recording, so its steps cannot be saved as a token")
         return Token.of(config, rules, self.steps(), self.now.wrong, self.now.kind)
@@ -440,7 +451,8 @@ class Game:
         """
         world = position.walk.state
         if position.wrong and position.step is not None:
-            node, state = position.step.node, position.outcomes[-1].state
+            node = position.step.node
+            state = position.outcomes[-1].state
             world = world._replace(nodes=(*world.nodes[:node], state, *world.nodes[node + 1 :]))
         return world
 

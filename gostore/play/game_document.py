@@ -22,7 +22,8 @@ PROLOGUE_ROWS: Final = 300
 @contextmanager
 def visiting(game: Game, position: int) -> Iterator[None]:
     """Move a game to ``position`` for the duration of a block."""
-    current, game.at = game.at, position
+    current = game.at
+    game.at = position
     try:
         yield
     finally:
@@ -56,7 +57,9 @@ def document_of(
 
     The recorded rows before the game's first position have the position -1. ``landmarks`` maps positions to labels.
     """
-    path, numbers, story = game.path(), game.step_numbers(), GameJournal(game)
+    path = game.path()
+    numbers = game.step_numbers()
+    story = GameJournal(game)
     states = ModelStates(game.now.walk.rules)
     states.begin(path[0].before, numbers[0])
     for position, number in zip(path[1:], numbers[1:], strict=True):

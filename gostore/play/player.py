@@ -92,7 +92,9 @@ class Player(DebuggerWidget):
         not_checked: str = "",
     ) -> None:  # fmt: skip
         self.game = Game(found, budget, answers)
-        self._config, self.budget, self.not_checked = self.game.found, budget, not_checked
+        self._config = self.game.found
+        self.budget = budget
+        self.not_checked = not_checked
         self._options: list[Option] = []
         self._keeper: asyncio.TimerHandle | None = None
         self._wrong = self._note = ""
@@ -197,7 +199,9 @@ class Player(DebuggerWidget):
         begin = self.game.recorded.get(0)
         self.game = Game(self._config, self.budget, answers=answers)
         self.game.recorded |= {} if begin is None else {0: begin}
-        self._followed, self._turning, self.landmarks = {}, {}, {}
+        self._followed = {}
+        self._turning = {}
+        self.landmarks = {}
 
     def _last_position(self) -> int:
         """Return the end of the execution that the debugger shows, which continues beyond the current position."""
@@ -210,7 +214,8 @@ class Player(DebuggerWidget):
 
     def _analyse(self) -> None:
         """Find the turning point of the execution that the debugger shows, if that ends in a violation."""
-        game, last = self.game, self._last_position()
+        game = self.game
+        last = self._last_position()
         if last in self._turning or not game.positions[last].wrong:
             return
         with visiting(game, last):
@@ -255,7 +260,8 @@ class Player(DebuggerWidget):
         Return a sentence that says which violation the steps lead to, if any.
         """
         self.game.load(steps)
-        end, steps_taken = self._last_position(), self.game.step_numbers()[-1]
+        end = self._last_position()
+        steps_taken = self.game.step_numbers()[-1]
         now = self.game.now
         wrong = GameJournal(self.game).sentence() or ("The predicate is true" if now.reached else "No violation")
         if now.cycle:
@@ -304,7 +310,8 @@ class Player(DebuggerWidget):
     def document(self, *, is_complete: bool = False) -> dict[str, Any]:
         if is_complete:
             self._analyse()
-        game, last = self.game, self._last_position()
+        game = self.game
+        last = self._last_position()
         too_late, turning = self._turning.get(last, (None, ""))
         with visiting(game, last):
             reached = [position.number for position in game.path() if position.reached][:1]
@@ -651,7 +658,9 @@ def play(
     parsed = None if token is None else Token.parse(token)
     if parsed is not None:
         needed = budget_of(parsed.steps)
-        spec, timers, crashes = with_token(spec, parsed), max(timers, needed.timers), max(crashes, needed.crashes)
+        spec = with_token(spec, parsed)
+        timers = max(timers, needed.timers)
+        crashes = max(crashes, needed.crashes)
         if missing := parsed.properties.missing(spec):
             not_checked = "; ".join(filter(None, (not_checked, describe_missing(missing))))
     if run is not None and (run.events.of_kind("altered") or run.rounds or run.topology is not run.first_topology):

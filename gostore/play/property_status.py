@@ -52,7 +52,8 @@ def lights_of(game: Game, journal: GameJournal) -> list[Light]:
 
     ``journal`` holds the events and the client history of the steps taken so far.
     """
-    spec, kind = game.found.spec, game.now.kind
+    spec = game.found.spec
+    kind = game.now.kind
     lights = []
     if spec.check is not None:
         violated = kind in ("check", "waits")
@@ -63,7 +64,8 @@ def lights_of(game: Game, journal: GameJournal) -> list[Light]:
             violated = violated_invariant(game.now.wrong) == name
             lights.append(Light(_readable(name), violated, violated or (answered and name not in game.now.skipped)))
     for argument, predicate in spec.single_predicates:
-        name, true_now = name_of(predicate), game.now.reached if argument == "sometimes" else game.now.settled
+        name = name_of(predicate)
+        true_now = game.now.reached if argument == "sometimes" else game.now.settled
         violated = argument != "sometimes" and name == game.now.stalled
         lights.append(Light(_predicate_name(argument, predicate), violated, violated or name in true_now))
     return [*lights, Light(NO_EXCEPTION, kind == "failed")]
@@ -74,7 +76,8 @@ def _has_judged(game: Game, journal: GameJournal) -> bool:
 
     The run from which the game has taken over is a part of the execution.
     """
-    spec, start = game.found.spec, game.found.start
+    spec = game.found.spec
+    start = game.found.start
     if is_delivery_check(spec.check):
         inherited = start is not None and bool(start.deliveries)
         return inherited or any(event.kind == "deliver" for event in journal.events)

@@ -87,7 +87,8 @@ class Situations:
         Raises:
             BadRequest: The situation is unknown, or no game can be opened for it.
         """
-        names, situation = list(self.counts), current_situation(situation)
+        names = list(self.counts)
+        situation = current_situation(situation)
         if isinstance(situation, int) and not isinstance(situation, bool) and 1 <= situation <= len(names):
             situation = names[situation - 1]
         if situation not in names:

@@ -65,7 +65,8 @@ class GameJournal(StepEvents):
         self.take(position.before, step, position.told)
 
     def _add_beginning(self, position: Position) -> None:
-        rules, from_start = self._rules, self._game.found.start is None
+        rules = self._rules
+        from_start = self._game.found.start is None
         sent = rules.sent_before(position.before)
         cut = {later.step.node for later in self._game.path() if later.step and later.step.kind == "start"}
         for node, name in enumerate(self._game.names):
@@ -84,7 +85,8 @@ class GameJournal(StepEvents):
         return super()._crash(name, interrupted)
 
     def _request(self, name: str, request: int) -> Event:
-        ask, event = self._planned(request), super()._request(name, request)
+        ask = self._planned(request)
+        event = super()._request(name, request)
         argument = {"node": name, "args": list(ask.args), "named": True}
         self._open[request] = self.history.invoke(ask.client, ask.kind, None, argument, time_s=self.now_s)
         self._latest_event[self._open[request].id] = event
@@ -114,7 +116,8 @@ class GameJournal(StepEvents):
 
     def judged(self) -> tuple[str, list[Event]]:
         """Return the check's description of the violation, and the events that together show it."""
-        game, now = self._game, self._game.now
+        game = self._game
+        now = self._game.now
         spec = game.found.spec
         check = spec.check
         match now.kind:

@@ -69,7 +69,8 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
     if result.complete and not covers_game and (left_s := exhaustive_end_s - time.monotonic()) > 0:
         wider = search(whole, start=found.start, limit_s=left_s, max_states=WHOLE_WORLDS)
         if wider.complete or wider.violation:
-            result, covers_game = wider, wider.complete
+            result = wider
+            covers_game = wider.complete
     if result.violation:
         return SearchAnswer(result.counterexample)
     searched = plural(result.states, "state")
@@ -89,7 +90,8 @@ def _small_part(spec: Specification) -> Specification:
     ask = {client: requests[:SEARCHED] for client, requests in kept}
     if spec.check is None:  # the invariant already sees the reply to ``peek`` in every state
         ask |= {client: [] for client, requests in kept if all(request == spec.peek for request in requests)}
-    timers, crashes = min(spec.timer_budget, SEARCHED), min(spec.crashes, 1)
+    timers = min(spec.timer_budget, SEARCHED)
+    crashes = min(spec.crashes, 1)
     if (ask, timers, crashes) == (dict(clients), spec.timer_budget, spec.crashes):
         return spec
     return spec.with_timers(timers).replace(ask=ask, crashes=crashes)

@@ -115,7 +115,8 @@ class IdleDetector:
         return os.stat(f"/proc/{self.pid}/task").st_nlink - 2 != len(self._files)
 
     def _inspect(self) -> ThreadStatus:
-        wakes_s, ticks = NEVER, 0
+        wakes_s = NEVER
+        ticks = 0
         turns = []
         for name, (wchan, schedstat) in self._files.items():
             try:
@@ -154,7 +155,8 @@ class IdleDetector:
         """
         with open(f"/proc/{self.pid}/task/{name}/syscall", "rb", buffering=0) as file:
             words = file.read(200).split()
-        number, arguments = int(words[0]), [int(word, 16) for word in words[1:7]]
+        number = int(words[0])
+        arguments = [int(word, 16) for word in words[1:7]]
         if number == _NANOSLEEP:
             if self._seconds(arguments[0]) < STEAL_S:
                 raise ValueError("the thread is polling for work")

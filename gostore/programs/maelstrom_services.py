@@ -59,7 +59,8 @@ class Store(Service):
         if kind == "read":
             return {"type": "read_ok", "value": value} if found else (20, "key does not exist")
         if kind == "cas":
-            wanted, create = body["from"], body.get("create_if_not_exists")
+            wanted = body["from"]
+            create = body.get("create_if_not_exists")
             if not found and not create:
                 return 20, "key does not exist"
             if found and json_equal(value, wanted) is False:

@@ -84,7 +84,9 @@ class ProgramCore(Core):
     def __init__(
         self, program: Program, name: str, peers: tuple[str, ...], log: str, **start: Unpack[StartArguments]
     ) -> None:
-        life, clock, saved = start["life"], start["clock"], start["saved"]
+        life = start["life"]
+        clock = start["clock"]
+        saved = start["saved"]
         super().__init__(None, StepBudget(), name, peers, life=life, rng=start["rng"], clock=clock, saved=saved)
         self.known.update(peers)
         self.app = SimpleNamespace(program=" ".join(program.command), read=0, printed=0)
@@ -292,7 +294,8 @@ class ProgramCore(Core):
                 self._note_extensions()
             self.ready = True
             self.do(CancelTimer(_INIT))
-            early, self._queued_requests = self._queued_requests, []
+            early = self._queued_requests
+            self._queued_requests = []
             for request in early:
                 self._write_input(*request)
         elif (client, request_id) in self._requests:

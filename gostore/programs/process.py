@@ -80,7 +80,10 @@ class ProgramProcess:
     """
 
     def __init__(self, pid: int, stdin: PipeWriter, stdout: PipeReader, log: str, now_s: float) -> None:
-        self._pid, self._stdin, self._stdout, self._log = pid, stdin, stdout, log
+        self._pid = pid
+        self._stdin = stdin
+        self._stdout = stdout
+        self._log = log
         self._partial_line = b""
         """The last, incomplete line of output, whose newline has not arrived yet."""
         self._lines: list[bytes] = []
@@ -102,14 +105,16 @@ class ProgramProcess:
         if self._lines_written % PROCESSES_EVERY == 1 and self.watched:
             known = [process.pid for process in self._processes]
             self._processes += [IdleDetector(pid) for pid in descendants(self._pid) if pid not in known]
-        view, progress = memoryview(line), CLOCK()
+        view = memoryview(line)
+        progress = CLOCK()
         while view and not self._ended:
             try:
                 written = self._stdin.write(view, PAUSES_S[1])
             except OSError:
                 break  # the program has closed its stdin, and has probably exited
             if written:
-                view, progress = view[written:], CLOCK()
+                view = view[written:]
+                progress = CLOCK()
             elif not self._read() and CLOCK() - progress > DEAF_S_MAX:
                 return self._take_output(wrong=f"has not read its input for {DEAF_S_MAX:.0f} s")
             elif self._printed_bytes() > PRINTED_BYTES_MAX:
@@ -180,7 +185,8 @@ class ProgramProcess:
     # the process
 
     def _take_output(self, wakes_s: float = NEVER, wrong: str = "", ended: bool = False) -> ProgramOutput:
-        lines, self._lines = self._lines, []
+        lines = self._lines
+        self._lines = []
         self._last = [*self._last, *lines][-LAST_LINES:]
         return ProgramOutput(lines, max(0.0, wakes_s - CLOCK()), wrong, ended)
 
@@ -229,7 +235,8 @@ class ProgramProcess:
         return ThreadStatus(not self._stdout.wait(SILENCE_MS / 1000), CLOCK() + SILENCE_MS / 1000, ())
 
     def _threads(self) -> ThreadStatus:
-        wakes_s, ticks = NEVER, 0
+        wakes_s = NEVER
+        ticks = 0
         turns: list[bytes] = []
         for process in list(self._processes):
             look = process.look()

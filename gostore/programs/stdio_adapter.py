@@ -102,7 +102,8 @@ class StdioNode:
 
     async def take(self, message: dict[str, Any]) -> None:
         """Handle one message from stdin: first ``init``, then client requests and messages from other nodes."""
-        sender, body = message["src"], message["body"]
+        sender = message["src"]
+        body = message["body"]
         if self._driver is None:
             await self._begin(body)
             self._print(sender, {"type": "init_ok", "in_reply_to": body["msg_id"]})

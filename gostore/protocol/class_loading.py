@@ -179,8 +179,11 @@ class Program:
 
         Exceptions that the user's source raises while it is loaded propagate.
         """
-        life, rng, saved = start["life"], start["rng"], start["saved"]
-        history, clock = InputHistory() if self._may_suspend else None, Clock.of(start["clock"])
+        life = start["life"]
+        rng = start["rng"]
+        saved = start["saved"]
+        history = InputHistory() if self._may_suspend else None
+        clock = Clock.of(start["clock"])
         outside = ProtocolEnvironment(rng, start["note"], clock if history is None else history.clock(clock))
         if life > 1:  # the user may have edited the imported modules since the previous start
             for module in list(filter(is_own, self._code.modules)):
@@ -190,7 +193,8 @@ class Program:
         )
         if history is not None:
             cast(SuspendingCore, core).history = history
-        outside.note, core.routing = core.note, ROUTING
+        outside.note = core.note
+        core.routing = ROUTING
         core.modules = outside.modules
         names = self._code.latest
         core.classes = NodeClasses(partial(self._node_classes, names, outside.modules), self._codecs)

@@ -169,7 +169,8 @@ class MessageStamper:
 
     def sent(self, to: str, number: int, label: str, data: bytes) -> int:
         """Publish the ``send`` event of an outgoing message, and return the message's timestamp."""
-        stamp, events = self._env.hlc.sent(), self._env.events
+        stamp = self._env.hlc.sent()
+        events = self._env.events
         if events.messages:
             content = content_of(data)  # shortened now, because the journal must not retain large messages
             events.publish_message("send", None, stamp, fields_sent, (to, number, label, len(data), content))
@@ -177,7 +178,8 @@ class MessageStamper:
 
     def received(self, sender: str, number: int, label: str, size_bytes: int, stamp: int) -> None:
         """Merge an incoming message's timestamp into the node's logical clock, and publish the ``recv`` event."""
-        merged, events = self._env.hlc.received(stamp), self._env.events
+        merged = self._env.hlc.received(stamp)
+        events = self._env.events
         if events.messages:
             parts = (sender, number, label, size_bytes)
             events.publish_message("recv", (sender, -number), merged, fields_received, parts)
@@ -446,7 +448,8 @@ class Driver:
         if not is_plain:
             found = _scalars_in(data)
             envelope = 0 if payload is message else len(found) - len(_scalars_in(pack(payload)))
-            kept, message = found[:envelope], found[envelope:]
+            kept = found[:envelope]
+            message = found[envelope:]
         arrives = fault.altered(message, self._env.rng)
         if arrives is message:
             return data

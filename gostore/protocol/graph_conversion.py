@@ -127,7 +127,8 @@ def _with_roles(topology: Topology, roles: Mapping[str, Role]) -> Topology:
                 f"the role {role!r} has the count {given.count}, but the graph has {counts[role]} such nodes; "
                 "leave out the count"
             )
-    names, numbers = {}, Counter[str]()
+    names = {}
+    numbers = Counter[str]()
     for name, role in assigned.items():
         numbers[role] += 1
         # A number keeps the attribute's value, which a protocol may store, apart from the name of its node.

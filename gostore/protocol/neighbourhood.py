@@ -63,7 +63,8 @@ class Neighbourhood(Sequence[str]):
 
     def changes_since(self, before: Neighbourhood) -> list[tuple[str, bool]]:
         """Return (neighbour, whether the link works) for each link that has failed, appeared or changed."""
-        old, new = before._links(), self._links()
+        old = before._links()
+        new = self._links()
         changes = {peer: True for peer, way in new if new[peer, way] != old.get((peer, way))}
         changes |= {peer: False for peer, way in old if (peer, way) not in new}
         return list(changes.items())

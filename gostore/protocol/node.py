@@ -380,7 +380,8 @@ class Me(Handle):
         else:
             latest, label, data = _latest_atom[0]
             if message is not latest:
-                label, data = label_of(message), pack(message, classes)
+                label = label_of(message)
+                data = pack(message, classes)
                 if kind in ATOMS:
                     _latest_atom[0] = message, label, data
         action = new_action(Send, (to, label, data))
@@ -884,7 +885,8 @@ class Core:
 
     def meet(self, peers: tuple[str, ...]) -> list[Action]:
         """Replace the peers after nodes or links have changed. On a graph, call ``on_link`` for each changed link."""
-        before, now = on_graph(self.given_peers), on_graph(peers)
+        before = on_graph(self.given_peers)
+        now = on_graph(peers)
         self.known.update(destinations(self.given_peers))
         self.set_peers(peers)
         functions = [] if self.layers is None else [self.layers.change_link]

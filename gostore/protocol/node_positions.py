@@ -64,7 +64,8 @@ class NodePositions:
         """Give the position of ``name`` to ``successor``, and return its links to the nodes that are present."""
         position = self._positions[successor] = self._positions.pop(name)
         position.name = successor
-        waiting, position.links = position.links, []
+        waiting = position.links
+        position.links = []
         links = {}
         for link in waiting:
             other = link.target if link.source is position else link.source

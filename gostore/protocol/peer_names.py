@@ -85,7 +85,8 @@ class Roster:
 
     def place_of(self, name: str) -> int | None:
         """Return the index of a node among the present ones, or None if it is not present."""
-        row, left = self._rows.get(name, self._end), self.left
+        row = self._rows.get(name, self._end)
+        left = self.left
         gone = bisect_left(left, row)
         if row >= self._end or (gone < len(left) and left[gone] == row):
             return None
@@ -95,7 +96,8 @@ class Roster:
         """Return the row of the present node with the index ``place``."""
         left = self.left
         # left[k] - k present nodes precede the k-th departed one. The two quick searches leave few such k to try.
-        fewest, most = bisect_right(left, place), bisect_right(left, place + len(left))
+        fewest = bisect_right(left, place)
+        most = bisect_right(left, place + len(left))
         return place + bisect_right(range(most), place, fewest, key=lambda gone: left[gone] - gone)
 
 

@@ -127,7 +127,8 @@ class CallbackObserver:
 
     def __init__(self, core: Core, filename: str) -> None:
         self._latest = Observation({}, {}, [])
-        self._core, self._filename = core, filename
+        self._core = core
+        self._filename = filename
         self._tracker = StateTracker()
         self._timers: dict[Hashable, str] = {}
         self._writing = b""
@@ -230,9 +231,12 @@ class _Shadow:
 
         ``above`` holds the ids of the enclosing values. Lists that have become shorter are entered in ``removed``.
         """
-        kind, before = type(value), self.text
+        kind = type(value)
+        before = self.text
         if kind is not self.kind:
-            self.kind, self.items, self.members = kind, [], {}
+            self.kind = kind
+            self.items = []
+            self.members = {}
         elif _equal(self.copy, value):
             return False
         if kind in ATOMS:
@@ -240,7 +244,8 @@ class _Shadow:
         elif kind is _Names:
             self.copy, self.text = value, f"{{{', '.join(value)}}}"
         elif id(value) in above or len(above) > DEPTH_MAX:
-            self.copy, self.text = _Equal(lambda other: other is value), "…"
+            self.copy = _Equal(lambda other: other is value)
+            self.text = "…"
         else:
             self._update_parts(value, path, (*above, id(value)), removed)
         return self.text != before
@@ -289,7 +294,8 @@ class _Shadow:
         items += [_Shadow() for _ in range(len(values) - len(items))]
         for index in range(kept, len(values)):
             items[index].update(values[index], f"{path}[{index}]", above, removed)
-        copies, texts = [item.copy for item in items[kept:]], [item.text for item in items[kept:]]
+        copies = [item.copy for item in items[kept:]]
+        texts = [item.text for item in items[kept:]]
         if kept:  # the common case of a log, which only grows
             self.copy, self.text = self.copy + copies, f"{', '.join([self.text[:-1], *texts])}]"
             return
@@ -303,7 +309,8 @@ class _Shadow:
         self, values: Mapping[Any, Any], are_fields: bool, path: str, above: tuple[int, ...], removed: dict[str, int]
     ) -> tuple[dict[Any, Any], str]:
         """Update the shadows of a mapping's values or an object's fields; return their copies and their joined text."""
-        known, members = self.members, {}
+        known = self.members
+        members = {}
         for key, value in values.items():
             label, shadow = members[key] = known.get(key) or (
                 f"{key}=" if are_fields else f"{text_of_value(key, above)}: ", _Shadow(),

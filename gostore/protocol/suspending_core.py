@@ -107,7 +107,9 @@ class InputHistory:
 
     def drop(self) -> None:
         """Discard the history, and record nothing more."""
-        self.inputs, self.reads, self.is_complete = [], [], False
+        self.inputs = []
+        self.reads = []
+        self.is_complete = False
 
 
 class SuspendingCore(Core):

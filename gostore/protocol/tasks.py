@@ -194,7 +194,8 @@ class Tasks:
             core.refuse(
                 f"{SUSPENDED_MAX:,} callbacks are suspended: give a timeout_s to calls that may never be answered"
             )
-        message, wait.message = wait.message, None
+        message = wait.message
+        wait.message = None
         for node in wait.nodes:
             if node == core.name and wait.method == "quorum":
                 wait.numbers[node] = 0
@@ -374,7 +375,10 @@ class Tasks:
         if wait.task is not None:  # it has none if the user's code has driven the coroutine itself
             self._ready.append((wait.task, value, error))
             self.suspended -= 1
-        wait.task, wait.timer, wait.numbers, wait.replies = None, "", {}, {}
+        wait.task = None
+        wait.timer = ""
+        wait.numbers = {}
+        wait.replies = {}
 
     # awaitables that are never awaited
 
@@ -428,7 +432,8 @@ class Tasks:
 
     def renumber(self) -> None:
         """Give each unanswered call its rank as its number, and forget all others."""
-        calls, self.counts = {}, {}
+        calls = {}
+        self.counts = {}
         for (node, number), rank in self.call_ranks().items():
             wait = calls[node, rank] = self.calls[node, number]
             wait.numbers[node] = self.counts[node] = rank
@@ -436,9 +441,13 @@ class Tasks:
 
     def reset(self, counts: Iterable[tuple[str, int]]) -> None:
         """Forget all tasks, and continue with the given numbers of calls for each receiver."""
-        self.calls, self.timers, self._ready = {}, {}, deque()
+        self.calls = {}
+        self.timers = {}
+        self._ready = deque()
         self.counts, self._timer_numbers = dict(counts), _TimerNumbers()
-        self.suspended, self.running, self._unawaited = 0, "", None
+        self.suspended = 0
+        self.running = ""
+        self._unawaited = None
 
 
 class _Refusal(NamedTuple):

@@ -188,7 +188,8 @@ class Topology(tuple[str, ...]):
 
     def neighbourhood(self, name: str, *, is_synchronous: bool = False) -> Neighbourhood:
         """Return what the node ``name`` knows of the graph. Its neighbours are in the order of the nodes."""
-        outgoing, incoming = self.successors[name], self.predecessors[name]
+        outgoing = self.successors[name]
+        incoming = self.predecessors[name]
         peers = tuple(sorted(outgoing, key=self._places.__getitem__))
         return Neighbourhood(
             peers,

@@ -181,8 +181,11 @@ class NodeClasses(ClassTable):
         self.sends_as_plain = True
 
     def _stop_sharing(self) -> None:
-        self._shared, self.encoders, self._decoders = None, {}, {}
-        self.labels, self.dataclass_decoders = {}, {}
+        self._shared = None
+        self.encoders = {}
+        self._decoders = {}
+        self.labels = {}
+        self.dataclass_decoders = {}
 
     def _new_encoder(self, cls: type) -> Encoder | None:
         if self._shared is not None and cls not in self._shared.classes:

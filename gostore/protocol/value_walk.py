@@ -33,7 +33,8 @@ def fold(value: Any, expand: Callable[[Any], Opened | None], depth_max: int = DE
     """
     stack: list[tuple[Callable[[list[Any]], Any], list[Any], list[Any]]] = []
     build: Callable[[list[Any]], Any] = itemgetter(0)
-    waiting, done = [value], list[Any]()
+    waiting = [value]
+    done = list[Any]()
     for _ in range(2 * STEPS_MAX):
         while waiting and (opened := expand(waiting[-1])) is None:
             done.append(waiting.pop())
@@ -42,7 +43,9 @@ def fold(value: Any, expand: Callable[[Any], Opened | None], depth_max: int = DE
                 raise RecursionError
             waiting.pop()
             stack.append((build, waiting, done))
-            build, waiting, done = opened[0], opened[1][::-1], []
+            build = opened[0]
+            waiting = opened[1][::-1]
+            done = []
         elif stack:
             result = build(done)
             build, waiting, done = stack.pop()

@@ -209,7 +209,8 @@ def map_scalars(data: bytes, change: Callable[[Any], Any], *, keys: bool = True)
             return _expand_collection(part)
         if part.code in (ENUM, MIXED_ENUM):
             return None
-        code, parts = part.code, _parts_in(part.data)
+        code = part.code
+        parts = _parts_in(part.data)
         if code == WIDE_INTEGER:
             return lambda _: change(integer_from_parts(parts)), []
         kept = _DESCRIBING_PARTS.get(code, 0)

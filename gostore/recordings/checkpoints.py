@@ -132,7 +132,8 @@ def checkpoint_app(core: Core, surroundings: ModuleVariables) -> list[Any]:
 
     Raises :class:`UncopyableState`.
     """
-    packer, tasks = _Packer(core, surroundings), core.tasks
+    packer = _Packer(core, surroundings)
+    tasks = core.tasks
     if tasks is not None and tasks.suspended:
         raise UncopyableState(SUSPENDED)
     try:
@@ -294,7 +295,9 @@ class _StateReader:
     def __init__(
         self, rows: list[Any], core: Core, surroundings: ModuleVariables, number: Callable[[int], int]
     ) -> None:
-        self._rows, self._core, self._number = rows, core, number
+        self._rows = rows
+        self._core = core
+        self._number = number
         self._surroundings = surroundings
         self._restored: dict[int, Any] = {}
         self._objects: list[Callable[[], object]] = []

@@ -49,7 +49,8 @@ class _TimeUnpickler(pickle.Unpickler):
 
 def _is_harmless(expression: str) -> bool:
     """Return whether an expression from a recording is a literal, or unpickles a date or time and nothing else."""
-    start, end = "__import__('pickle').loads(", ")"
+    start = "__import__('pickle').loads("
+    end = ")"
     is_pickle = expression.startswith(start) and expression.endswith(end)
     try:
         value = ast.literal_eval(expression[len(start) : -len(end)] if is_pickle else expression)

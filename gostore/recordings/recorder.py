@@ -172,7 +172,10 @@ class RecordingProtocol:
 
         The wrappers are instance attributes, so the rest of the core runs at full speed.
         """
-        event, add, now, started = self._notes.event, self._notes.add, self._now, core.start
+        event = self._notes.event
+        add = self._notes.add
+        now = self._now
+        started = core.start
         message, timer, request, written, meet, refuse = (
             core.message, core.timer, core.request, core.written, core.meet, core.refuse,
         )  # fmt: skip
@@ -314,7 +317,8 @@ def _read_through(clocks: Clock, reads: list[Any], notes: FileInputLog | MemoryI
             reads.append(value)
         return value
 
-    wall_s, steady_s = clocks.wall_s, clocks.steady_s
+    wall_s = clocks.wall_s
+    steady_s = clocks.steady_s
     return Clock(
         lambda: read(wall_s), None if steady_s is None else lambda: read(steady_s), clocks.begun_s, read
     )  # fmt: skip

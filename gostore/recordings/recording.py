@@ -60,7 +60,8 @@ class RecordedStep(NamedTuple):
     """The durations of the timers that the step set, or None if the release that recorded it did not store them."""
 
     def __str__(self) -> str:
-        node, what = self.node, self.what
+        node = self.node
+        what = self.what
         match self.kind:
             case 0:
                 return f"{node} starts" if what[0] == 1 else f"{node} restarts"
@@ -260,7 +261,9 @@ class RecordingWriter(RecordFileWriter):
 class RecordingReader(RecordFileReader):
     """Reads and verifies the recording file of a run: its metadata, then the logged inputs of each node."""
 
-    magic, version, kind = MAGIC, FORMAT_VERSION, "recording"
+    magic = MAGIC
+    version = FORMAT_VERSION
+    kind = "recording"
     older_versions = (1, 2)
     other_version = "open it with the release that made it, or with a later one"
     damaged = "Copy it again, or save the recording once more"

@@ -41,11 +41,13 @@ def run(
     """
     record = None if nodes else read_record(at)
     if record is not None:
-        cluster, secret = str(record["cluster"]), str(record["secret"])
+        cluster = str(record["cluster"])
+        secret = str(record["secret"])
         nodes = {name: at / name for name in record["nodes"] if name not in lost}
         storage = StorageConfig.from_dict(record["settings"].get("storage", {}))
     elif nodes:
-        cluster, secret = os.environ.get(CLUSTER_VARIABLE, "gostore"), os.environ.get(SECRET_VARIABLE, "")
+        cluster = os.environ.get(CLUSTER_VARIABLE, "gostore")
+        secret = os.environ.get(SECRET_VARIABLE, "")
         storage = StorageConfig()
         if not secret:
             raise ConfigError(f"set the secret of the cluster in the variable {SECRET_VARIABLE}")

@@ -116,7 +116,8 @@ async def pass_fence(env: Env, secret: str) -> Fence | None:
     before using any data in the directory. An unused directory gets a fence for the recovery that the secret names.
     Raises ``ConfigError`` on a mismatch, and the errors of :func:`read`.
     """
-    wanted, stored = id_of(secret), read(env.disk)
+    wanted = id_of(secret)
+    stored = read(env.disk)
     if stored is None and wanted is not None:
         if any(env.disk.exists(name) for name in USED):
             raise ConfigError(

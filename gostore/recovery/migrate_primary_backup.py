@@ -80,7 +80,8 @@ class LegacyShardLog:
             latest = configurations[-1]
             self._known = [msgpack.unpackb(latest.payload)[0], 0, latest.index, latest.term]
         members, _, index, generation = self._known or ((), 0, 0, 0)
-        self.members, self.version = tuple(members), (generation, index)
+        self.members = tuple(members)
+        self.version = (generation, index)
 
     @property
     def last(self) -> Point:
@@ -100,15 +101,18 @@ class LegacyShardLog:
             if len(head) != HEAD_FIELDS:
                 raise NotSupported(f"the log of group {self._group} has another format: run the release that wrote it")
             index, term, known, reset = head
-            self._open, self._coming = (Point(index, term), known, reset), []
+            self._open = (Point(index, term), known, reset)
+            self._coming = []
             if self._at_front and not reset:  # the earlier records were dropped, so this snapshot is required
-                self.start, self._whole = Point(index, term), False
+                self.start = Point(index, term)
+                self._whole = False
         elif kind == PIECE:
             self._coming.append(payload)
         elif kind == END and self._open is not None:
             (self.start, self._known, reset), self._open = self._open, None
             self.entries = [entry for entry in self.entries if entry.index > self.start.index and not reset]
-            self.pieces, self._whole = self._coming, True
+            self.pieces = self._coming
+            self._whole = True
         self._at_front = False
 
 

@@ -184,7 +184,8 @@ async def examine(
             raise BadRequest(f"the data directory given for {name} is that of {owner.name}: name it {owner.name}")
     _refuse_other_policies(wals, len(view.founders))
     members = tuple(name for name, member in view.members.items() if member.state is not NodeState.LEFT)
-    repairs, healthy = [], []
+    repairs = []
+    healthy = []
     for number, group, founders in _groups(view):
         candidates = [_standing(_replica(envs[name]), wal, number, founders) for name, wal in wals.items()]
         standings = [standing for standing in candidates if standing is not None]

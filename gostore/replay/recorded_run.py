@@ -81,7 +81,8 @@ class _PeekedCopies:
         The node itself is not affected.
         """
         # An attempt that discovers untracked state raises, and its copies are then not kept.
-        copies, self._copies = self._copies or self._config.rules("growing", Budget()).nodes, None
+        copies = self._copies or self._config.rules("growing", Budget()).nodes
+        self._copies = None
         state = copies.adopt(self._config.names.index(name), driver)
         replies = copies.after(state, Event("request", PEEK)).visible.replies
         self._copies = copies if len(copies.states) < COPIES_MAX else None

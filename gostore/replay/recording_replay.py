@@ -245,7 +245,8 @@ def replay_recording(recording: Recording | str | os.PathLike[str], protocol: An
     ``protocol`` is a specification or a class. ``fields`` are those of :func:`specification_of`. The nodes, their
     channels and their inputs are those of the recording.
     """
-    loaded, spec = as_recording(recording), specification_of(protocol, **fields)
+    loaded = as_recording(recording)
+    spec = specification_of(protocol, **fields)
     if spec.protocol is None:
         raise BadRequest(
             f"a recording needs the class that its nodes ran: gs.replay(recording, {loaded.protocol}). "

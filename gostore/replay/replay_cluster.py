@@ -112,7 +112,9 @@ class _ReplayProgram:
     """Wraps a protocol so that its nodes get the recorded clock readings, random numbers and saved values."""
 
     def __init__(self, program: Runnable, cluster: Callable[[], RecordedCluster], names: tuple[str, ...]) -> None:
-        self._program, self._cluster, self.names = program, cluster, names
+        self._program = program
+        self._cluster = cluster
+        self.names = names
         self.name, self.source = program.name, program.source
         self.user_classes = getattr(program, "user_classes", None)
 
@@ -215,7 +217,8 @@ class RecordedCluster(SimProtocolCluster):
         """
         self._original_programs = dict(programs)
         self.membership = RecordedMembership(steps)
-        self._steps, self._until = steps, until
+        self._steps = steps
+        self._until = until
         self._operations: dict[int, Operation] = {}
         """The operations of the client history, by their index in the recording."""
         self._open: dict[int, tuple[str, int]] = {}
@@ -346,7 +349,8 @@ class RecordedCluster(SimProtocolCluster):
             return event.time_s - MOMENT_S / 2  # a simulation takes the first turn at the same time
         if event.kind != "fault" or event.data["fault"] not in _ENDING:
             return event.time_s
-        node, last_s = event.data["arguments"].get("node"), event.time_s
+        node = event.data["arguments"].get("node")
+        last_s = event.time_s
         for step in self._steps[bisect_right(self._steps, event.time_s, key=attrgetter("time_s")) :]:
             if step.node == node:
                 if step.kind == BEGUN:
@@ -399,7 +403,8 @@ class RecordedCluster(SimProtocolCluster):
     def _replay_step(self, step: RecordedStep) -> None:
         self._step = step
         self.reads.left = deque(step.did[1])
-        name, fields = step.node, step.what
+        name = step.node
+        fields = step.what
         self.latest_step[name] = self.taken = self.taken + 1
         self._replayed.append(step._replace(time_s=self.sim.now))
         self._follow_membership(step)
@@ -453,7 +458,8 @@ class RecordedCluster(SimProtocolCluster):
         return self.played.request_ids()
 
     def _replay_rare_step(self, step: RecordedStep, driver: Driver) -> None:
-        name, what = step.node, step.what
+        name = step.node
+        what = step.what
         match step.kind:
             case recorder.MET:
                 self._post(name, driver.meet, peers_from_wire(what[0]))

@@ -149,14 +149,16 @@ def _refusal(why: str) -> BadRequest:
 
 def violating_step(repeated: RecordingReplay) -> int:
     """Return the step that completes the violation. A client may receive the reply of that step several steps later."""
-    replied, violated_at = repeated.cluster.reply_steps, repeated.violated_at or 0
+    replied = repeated.cluster.reply_steps
+    violated_at = repeated.violated_at or 0
     steps = [replied.get(fact.id) if isinstance(fact, Operation) else None for fact in repeated.about]
     return min(violated_at, max((violated_at if step is None else step for step in steps), default=violated_at))
 
 
 def _step_of(rules: Rules, world: GlobalState, given: RecordedStep) -> Step | None:
     """Return the model checker's step in the global state ``world`` for a recorded message delivery, or None."""
-    names, messages = rules.nodes.names, rules.nodes.messages
+    names = rules.nodes.names
+    messages = rules.nodes.messages
     for step in rules.steps(world):
         if step.kind == StepKind.MESSAGE and names[step.node] == given.node:
             message = messages[step.what]
@@ -170,14 +172,16 @@ def turning_point_of(repeated: RecordingReplay, max_states: int, limit_s: float)
 
     Raises :class:`BadRequest` if the run has no violation, or if the model checker cannot examine the steps before it.
     """
-    last, violation = repeated.violated_at, repeated.violation.partition("\n")[0]
+    last = repeated.violated_at
+    violation = repeated.violation.partition("\n")[0]
     if not last or not violation:
         advice = repeated.reason or "pass another property to check"
         raise BadRequest(f"this run has no violation, so it has no turning point (the step that causes one): {advice}")
     if repeated.spec.channels == SYNCHRONOUS:
         raise _refusal("the model checker cannot start within a round; use the counterexample of gs.explore instead")
     last = violating_step(repeated)
-    steps, membership = repeated.steps, repeated.cluster.membership
+    steps = repeated.steps
+    membership = repeated.cluster.membership
     earliest = min(last, max(membership.first_step[name] for name in membership.founders))
     moments = RecordedTurningPointSearch(repeated, max_states, limit_s)
     step = lost = moments.first_lost(
@@ -186,7 +190,8 @@ def turning_point_of(repeated: RecordingReplay, max_states: int, limit_s: float)
     if all(one.kind == MET or (one.kind == BEGUN and one.what[0] == 1) for one in steps[:lost]):
         if lost == last:
             return TurningPoint(0, "", "", "", 0, "", 0, violation, True, picture=repeated.space_time)
-        step, lost = moments.first_fatal(lost + 1, last), 0
+        step = moments.first_fatal(lost + 1, last)
+        lost = 0
     elif lost in membership.changes:
         raise _refusal(
             f"the violation was unavoidable after step {lost} ({steps[lost - 1]}), and the model checker cannot "

@@ -190,7 +190,8 @@ def simulate(
 
     refuse_misspelled(simulate, settings)
     given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels, byzantine)
-    count, seed = DEFAULT_NODES if given is None else given, choose_seed(seed)
+    count = DEFAULT_NODES if given is None else given
+    seed = choose_seed(seed)
     options = SimOptions(
         seed,
         name,

@@ -168,7 +168,8 @@ class SimulatedCluster(Cluster):
         self._check_running()
         if clients and not self._client_machines:
             raise NotSupported("clients=True needs gs.simulate_hosts; the requests of this cluster bypass its network")
-        rng, machines = self.sim.rng(f"faults from {self.sim.now}"), self._client_machines if clients else ()
+        rng = self.sim.rng(f"faults from {self.sim.now}")
+        machines = self._client_machines if clients else ()
         faults, max_down, broken = self._plan_faults(faults, max_down)
         schedule = self._draw_faults(rng, seconds, faults, max_down, machines)
         warn_of_broken(broken, stacklevel=3)  # the level above this one is the wrapper of renamed_keywords

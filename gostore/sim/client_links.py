@@ -38,10 +38,12 @@ class ClientLinks:
 
         Clients have connections of their own, so a reply waits for other replies, but not for messages to nodes.
         """
-        net, host = self._net, self._net.hosts[node]
+        net = self._net
+        host = self._net.hosts[node]
         if not net.is_limited(net.links.default, host):
             return 0.0
-        now, seconds = net.scheduler.now, size_bytes / host.bandwidth
+        now = net.scheduler.now
+        seconds = size_bytes / host.bandwidth
         host.nic_free_at = max(host.nic_free_at, now) + seconds
         self._replies_free_at[node] = max(self._replies_free_at.get(node, now), now) + seconds
         return self._replies_free_at[node] - now

@@ -171,7 +171,8 @@ class SimRunner:
         self._fail(task, f"{why}; to allow a longer run, use simulate(..., {limit}=...)")
 
     def _fail(self, task: SimTask, why: str) -> NoReturn:
-        world, scheduler = self._world(), self._scheduler
+        world = self._world()
+        scheduler = self._scheduler
         diagnostics = world.trouble() if world is not None else ""
         message = f"waited for {task.get_name().rpartition('/')[2]}: {why}{diagnostics}"
         raise LimitError(message, seed=scheduler.seed, time_s=scheduler.now)

@@ -82,7 +82,8 @@ class SimStamps(NodeHybridClock):
         return (floor(self._clock.wall_s() * 1000.0) << LOGICAL_BITS) + _AHEAD
 
     def received(self, remote: int) -> int:
-        clock, last = self._clock, self.last
+        clock = self._clock
+        last = self.last
         physical = floor((clock._base + (clock._scheduler.now - clock._since) * clock._rate) * 1000.0) << LOGICAL_BITS
         if last < remote < physical + _AHEAD:
             last = remote

@@ -119,7 +119,8 @@ class Machine:
         self._exit(node, f"ended with status {app.status}")
 
     def _exit(self, node: SimNode, why: str) -> None:
-        self.life, self.why = ProcessState.CRASHED, why
+        self.life = ProcessState.CRASHED
+        self.why = why
         self.started.set()
         self.on_exit(self.name, why)
         node.stop_process()
@@ -167,7 +168,9 @@ class SimCluster(SimulatedCluster, Testbed):
     # node configuration
 
     def _add_machine(self, name: str, settings: Mapping[str, Any]) -> Machine:
-        cluster, secret, common = self.name, self._secret, self._settings
+        cluster = self.name
+        secret = self._secret
+        common = self._settings
         addresses = self.sim.net.hosts
 
         def configure(machine: Machine) -> NodeConfig:
@@ -213,7 +216,8 @@ class SimCluster(SimulatedCluster, Testbed):
             await self._wait_started(machine)
 
     def _power_on(self, machine: Machine, join: tuple[str, ...], *, new: bool = False) -> None:
-        machine.join, machine.new = join, new
+        machine.join = join
+        machine.new = new
         machine.life = ProcessState.STARTING
         machine.started.clear()
         machine.on_start = weak_method_callback(self._on_start)
@@ -253,7 +257,8 @@ class SimCluster(SimulatedCluster, Testbed):
 
     def _on_start(self, node: SimNode) -> None:
         node.env.codec = self._codec
-        python, shared = node.env.python, self._shared_classes
+        python = node.env.python
+        shared = self._shared_classes
         node.env.python = lambda: {**python(), ORIGINALS: shared}
         for _, categories, rate in self._subscriptions:
             self._listen(node, categories, rate)
@@ -273,7 +278,8 @@ class SimCluster(SimulatedCluster, Testbed):
         self._listen(self.sim.client(), ("message",), -1.0)
 
     def _listen(self, node: SimNode, categories: Sequence[str], messages_per_s: float) -> None:
-        journal, sim = weakref.ref(self.events), self.sim.scheduler
+        journal = weakref.ref(self.events)
+        sim = self.sim.scheduler
         next_message_s = 0.0
 
         def hear(event: Event) -> None:
@@ -331,7 +337,8 @@ class SimCluster(SimulatedCluster, Testbed):
             raise BadRequest(f"there are {NODES_MAX} nodes already")
         number = len(self._machines) + 1
         while name is None or name in self._machines:
-            name, number = f"n{number}", number + 1
+            name = f"n{number}"
+            number = number + 1
         machine = self._add_machine(name, settings)
         await cover_new_nodes(self.faults)
         self._power_on(machine, tuple(self._joinable(other) for other in self._machines if other != name))

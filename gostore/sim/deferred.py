@@ -12,7 +12,8 @@ class _Deferred:
     __slots__ = ("_arguments", "_create", "_value")
 
     def __init__(self, create: Callable[..., object], arguments: tuple[object, ...]) -> None:
-        self._create, self._arguments = create, arguments
+        self._create = create
+        self._arguments = arguments
         self._value: object = None
 
     def __getattr__(self, name: str) -> Any:

@@ -64,7 +64,8 @@ class _PendingChanges(Generic[_Change]):
     def take(self, number: int) -> list[_Change]:
         """Remove and return the unsynced disk changes whose sequence numbers are below ``number``."""
         count = max(0, number - self.number + len(self.changes))
-        taken, self.changes = self.changes[:count], self.changes[count:]
+        taken = self.changes[:count]
+        self.changes = self.changes[count:]
         return taken
 
 
@@ -307,7 +308,8 @@ class SimDisk:
         return self.free_bytes
 
     async def sync_dir(self, name: str) -> None:
-        node, life = self._find(name), self.life
+        node = self._find(name)
+        life = self.life
         if not isinstance(node, _Directory):
             raise FileNotFoundError(errno.ENOENT, "no such directory", name)
         number = node.pending.number
@@ -385,7 +387,8 @@ class SimDisk:
             self._stalled = []
 
     def resume(self) -> None:
-        stalled, self._stalled = self._stalled or [], None
+        stalled = self._stalled or []
+        self._stalled = None
         for future in stalled:
             if not future.done():
                 future.set_result(None)
@@ -470,7 +473,8 @@ class SimDisk:
 
         Raises ``OSError`` if the node's process ends meanwhile.
         """
-        loop, life = asyncio.get_running_loop(), self.life
+        loop = asyncio.get_running_loop()
+        life = self.life
         begin = max(loop.time(), self._busy_until)
         self._busy_until = begin + (self.sync_s() if self.sync_s is not None else 0.0)
         await asyncio.sleep(max(0.0, self._busy_until - loop.time()))
@@ -576,7 +580,8 @@ def _apply(content: bytearray, change: _Write) -> None:
     offset, data = change
     if data is None:
         del content[offset:]
-        data, offset = bytes(offset - len(content)), len(content)
+        data = bytes(offset - len(content))
+        offset = len(content)
     # If a truncation was lost, a later write may start beyond the end of the file, or inside data that should be gone.
     content.extend(bytes(max(0, offset - len(content))))
     content[offset : offset + len(data)] = data

@@ -84,8 +84,10 @@ class _Search:
         if calm.error is not None and not calm.violation:
             raise calm.error
         yield calm
-        cluster, clients = calm.cluster, calm.cluster._client_machines
-        rng, messages = Random(f"fault search {seed}"), calm.moments("send", "saved", "reply")
+        cluster = calm.cluster
+        clients = calm.cluster._client_machines
+        rng = Random(f"fault search {seed}")
+        messages = calm.moments("send", "saved", "reply")
         draw = partial(cluster._draw_faults, rng, max(calm.duration_s, SCHEDULE_S_MIN), faults, max_down, clients)
         steps = draw()
         kinds = [kind for kind in _CRASH_WEIGHTS if kind in kinds_of(faults)]

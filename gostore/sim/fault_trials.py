@@ -166,7 +166,8 @@ class TrialRunner:
             run.reason = "; ".join(filter(None, reasons))
 
     def _judge(self, run: Trial) -> None:
-        cluster, check = run.cluster, self._check
+        cluster = run.cluster
+        check = self._check
         if inspect.iscoroutinefunction(check):
             result = cluster.run(check(cluster))
         elif check is None:
@@ -181,7 +182,8 @@ class TrialRunner:
             run.violated = names if result.violation else ()
             self.properties = dict.fromkeys(names) | self.properties
         elif result is False:
-            run.violated, run.violation = [_ASSERTIONS], "the check returned False"
+            run.violated = [_ASSERTIONS]
+            run.violation = "the check returned False"
         elif result not in (None, True):
             raise BadRequest(f"the check returned {result!r:.60}; let it assert, or return a result of gs.check")
 

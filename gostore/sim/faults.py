@@ -74,7 +74,8 @@ class SimFaults(Faults):
 
     async def _corrupt(self, name: str, file: str, offset: int | None) -> None:
         sim = self._cluster.sim
-        disk, rng = sim.node(name).disk, sim.rng(f"corrupt {sim.callbacks}" if "*" in file else "corrupt")
+        disk = sim.node(name).disk
+        rng = sim.rng(f"corrupt {sim.callbacks}" if "*" in file else "corrupt")
         file = file.lstrip("/")
         matches = [one for one in disk.files() if fnmatchcase(one, file) and disk.read_bytes(one)]
         if "*" in file and matches:

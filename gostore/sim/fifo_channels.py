@@ -63,7 +63,8 @@ class ReliableChannels:
         self._ties = TieBreaker(net.scheduler, self._arrive)
 
     def send(self, source: Host, target: Host, data: bytes) -> None:
-        net, now = self._net, self._net.scheduler.now
+        net = self._net
+        now = self._net.scheduler.now
         link = net.links.get(source.name, target.name)
         if not self._retransmits and (link.cut or net.loses(link, source, target, data)):
             net.dropped("cut" if link.cut else "loss", source.index, target.index, data)
@@ -113,7 +114,8 @@ class ReliableChannels:
 
     def _arrive(self, queue: _Queue) -> None:
         """Deliver the first message of a queue, which is now due. If the link is cut, try again later."""
-        net, now = self._net, self._net.scheduler.now
+        net = self._net
+        now = self._net.scheduler.now
         if not queue.messages:  # they were lost with their sender
             self._forget(queue)
             return

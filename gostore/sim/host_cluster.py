@@ -168,7 +168,10 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
             world.net.client = "the caller"
         runner = SimRunner(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
         super().__init__(options, world, runner)
-        self.protocol, self.channels, self.classes, self._roles = "asyncio", "lossy", NO_CLASSES, None
+        self.protocol = "asyncio"
+        self.channels = "lossy"
+        self.classes = NO_CLASSES
+        self._roles = None
         self.history = PublishedHistory(model, now=partial(getattr, world.scheduler, "now"))
         self.history.run = self
         self._seed = self.history.seed = world.seed
@@ -216,7 +219,8 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
 
     def _power_on(self, name: str) -> None:
         record = self._hosts[name]
-        record.life, record.has_finished = ProcessState.RUNNING, False
+        record.life = ProcessState.RUNNING
+        record.has_finished = False
         is_known = name in self.sim.nodes
         node = cast("HostNode", self.sim.restart(name) if is_known else self.sim.add_node(name))
         node.on_exit = partial(_on_exit, record, node)
@@ -226,7 +230,8 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
 
     def _observe(self, node: SimNode) -> None:
         """Send the events of a new process to the journal. An observer's error stops the run, not the program."""
-        scheduler, journal = self.sim.scheduler, self.events
+        scheduler = self.sim.scheduler
+        journal = self.events
 
         def append(event: Event) -> None:
             process, scheduler.process = scheduler.process, None  # an observer is no part of the host

@@ -95,7 +95,8 @@ def check_private_package(package: str) -> None:
 
 def modules_used_by(program: object) -> Iterator[str]:
     """Yield the modules of a function, and of the globals and closure variables that it and its helpers use."""
-    pending, seen = [program], {}
+    pending = [program]
+    seen = {}
     while pending:
         if id(value := pending.pop()) in seen:
             continue

@@ -46,7 +46,8 @@ def table_in(given: Any) -> Table | None:
 
 
 def _table_of_frame(frame: Any) -> Table:
-    sources, targets = _distinct_names(frame.index), _distinct_names(frame.columns)
+    sources = _distinct_names(frame.index)
+    targets = _distinct_names(frame.columns)
     if not sources or set(sources) != set(targets):
         raise ConfigError(
             f"latency: the DataFrame has the rows {', '.join(sources):.100} and the columns {', '.join(targets):.100}, "

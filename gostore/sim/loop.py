@@ -203,7 +203,8 @@ class SimLoop(asyncio.AbstractEventLoop):
             self._held.append(timer)
         elif not scheduler.dead:  # Scheduler.at, inlined for speed
             scheduler.seq = seq = scheduler.seq + 1
-            when, now = timer._when, scheduler.now
+            when = timer._when
+            now = scheduler.now
             heappush(scheduler.heap, (when if when > now else now, seq, self._fire, timer))
         return timer
 
@@ -304,8 +305,11 @@ class SimLoop(asyncio.AbstractEventLoop):
         Each callback runs at the virtual time at which the node's simulated CPU becomes free.
         """
         # This loop takes a tenth of a simulation's run time, so it avoids repeated lookups and calls.
-        scheduler, ready, token = self.scheduler, self._ready, self._token
-        marks, callback_s = self._marks, self._callback_s
+        scheduler = self.scheduler
+        ready = self._ready
+        token = self._token
+        marks = self._marks
+        callback_s = self._callback_s
         scheduler.current = self
         scheduler.busy = True
         try:

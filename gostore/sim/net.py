@@ -52,7 +52,8 @@ FRAME_BYTES = 1_500
 # The kernel's overhead per datagram in a receive buffer. Because of it, empty datagrams also fill the buffer.
 DATAGRAM_OVERHEAD_BYTES = 512
 # The range of ports for sockets that do not choose one (RFC 6335, section 6).
-EPHEMERAL_PORT_MIN, EPHEMERAL_PORT_MAX = 49_152, 65_535
+EPHEMERAL_PORT_MIN = 49_152
+EPHEMERAL_PORT_MAX = 65_535
 # The default bandwidth of a network interface in bytes per second, 10 Gbit/s.
 DEFAULT_BANDWIDTH = 1.25e9
 # The number of addresses in 10.0.0.0/8.
@@ -275,7 +276,8 @@ class Network:
         """Create a UDP endpoint, like asyncio's method of this name. ``sock`` may be a bound :class:`SimSocket`."""
         host = loop.host
         if sock is not None:
-            local_addr, remote_addr = sock.name, sock.peer
+            local_addr = sock.name
+            remote_addr = sock.peer
         wanted, port = (None, 0) if local_addr is None else (local_addr[0], int(local_addr[1]))
         remote = None
         if remote_addr is not None:
@@ -314,7 +316,8 @@ class Network:
         self, link: Link, host: Host, source: Host, name: SocketAddress, target: SocketAddress, data: bytes
     ) -> None:
         """Send a datagram on the slow path, which applies loss, duplication, reordering and user-defined latencies."""
-        scheduler, rng = self.scheduler, source.rng
+        scheduler = self.scheduler
+        rng = source.rng
         if link.cut or self.loses(link, source, host, data):
             self.dropped("cut" if link.cut else "loss", source.index, host.index, data)
             return
@@ -396,7 +399,8 @@ class Network:
 
     def _arrive(self, packet: tuple[Host, Host, Link | None, SocketAddress, SocketAddress, bytes]) -> None:
         source, host, link, name, target, data = packet
-        links, address = self.links, host.address
+        links = self.links
+        address = host.address
         if link is None:  # a loopback datagram
             if target[0] == address:
                 name = (address, name[1])

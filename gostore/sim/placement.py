@@ -58,7 +58,8 @@ class NodeSetting:
         self.values: dict[str | None, Any] = {}
         """The values by node or role. The key None stands for all nodes."""
         if isinstance(given, Mapping):
-            known, topology = {*nodes, *roles}, topology_in(nodes)
+            known = {*nodes, *roles}
+            topology = topology_in(nodes)
             for key, value in given.items():
                 name = key if topology is None else topology.name_of(key)
                 if name not in known:

@@ -108,7 +108,8 @@ class PropertyChecks:
 
     def gaps(self) -> list[str]:
         """Return one clause for each property that was not evaluated conclusively."""
-        spec, gaps = self.spec, []
+        spec = self.spec
+        gaps = []
         if not spec.has_property:
             return [NOTHING_CHECKED]
         if spec.check is not None and self.latest is None:

@@ -168,7 +168,9 @@ class ProtocolControl:
             tied = None
             if ties is not None and function == ties._next:
                 # Any of the packets of one moment may take this slot, so they are listed with the moment's time.
-                arrives_s, tied, packet = packet, ties._moments[packet], unseen[packet].pop()
+                arrives_s = packet
+                tied = ties._moments[packet]
+                packet = unseen[packet].pop()
             elif function != self._net._arrive:
                 continue
             source, target, *_, data = packet
@@ -292,7 +294,8 @@ class ProtocolControl:
 
     def send_request(self, node: str, kind: str, args: tuple[Any, ...]) -> None:
         """Put a client's request in flight, and do not wait for the reply. Errors in sending it propagate."""
-        cluster, errors = self.cluster, []
+        cluster = self.cluster
+        errors = []
 
         async def request() -> None:
             try:

@@ -120,7 +120,8 @@ class _Events(Events, MessageStamper):
         return super().subscribe(subscriber, categories)
 
     def sent(self, to: str, number: int, label: str, data: bytes) -> int:
-        stamp, size = self._clock.sent(), len(data)
+        stamp = self._clock.sent()
+        size = len(data)
         content = data if size <= LARGE_BYTES else content_of(data)
         self._seq = seq = self._seq + 1
         self._journal.append_message(
@@ -129,7 +130,8 @@ class _Events(Events, MessageStamper):
         return stamp
 
     def received(self, sender: str, number: int, label: str, size_bytes: int, stamp: int) -> None:
-        merged, now = self._clock.received(stamp), self._scheduler.now
+        merged = self._clock.received(stamp)
+        now = self._scheduler.now
         self._seq = seq = self._seq + 1
         self._journal.append_message(
             (self.node, seq, "recv", merged, now, fields_received, sender, number, label, size_bytes, None)
@@ -207,7 +209,8 @@ class NodeWire:
             self._driver.connect()
         self._loop.set_exception_handler(self._on_error)
         self._node.env.tasks = deferred(NodeWire._new_tasks, self)
-        self._place.driver, self._place.wire = self._driver, self
+        self._place.driver = self._driver
+        self._place.wire = self
         self._place.failed_app = self._place.raised = None
         self._cluster._instances.note_start(self._place)
         self._driver.start(self._node.draw_seed()[0], has_disk=self._node.has_disk)
@@ -231,7 +234,8 @@ class NodeWire:
     # called by the driver
 
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
-        host, source = self._net.hosts.get(to), self._host
+        host = self._net.hosts.get(to)
+        source = self._host
         if host is not None:
             packet = packet_of((number, stamp, self._scheduler.now, label, data))
             carrier = self._mail.carrier

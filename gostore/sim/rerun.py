@@ -280,7 +280,8 @@ def _outcome(cluster: SimProtocolCluster, has_objects: bool) -> list[Any]:
 @contextlib.contextmanager
 def _unlogged_failures() -> Iterator[None]:
     logger = logging.getLogger("gostore.protocol")
-    was_disabled, logger.disabled = logger.disabled, True
+    was_disabled = logger.disabled
+    logger.disabled = True
     try:
         yield
     finally:

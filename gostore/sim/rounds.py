@@ -170,7 +170,8 @@ class SynchronousChannels:
         scheduler.at(max(self._last_arrival_s, scheduler.now), self._begin_turns)
 
     def _begin_turns(self, _: None) -> None:
-        cluster, scheduler = self._cluster, self._net.scheduler
+        cluster = self._cluster
+        scheduler = self._net.scheduler
         if self._is_ending or cluster._unready.has():
             scheduler.after(ROUND_S, self._begin_turns)
             return
@@ -190,7 +191,8 @@ class SynchronousChannels:
 
     def _deliver(self) -> dict[Host, list[RoundMessage]]:
         """Empty the outboxes, and return the inbox of each node that takes a turn."""
-        hosts, history = self._net.hosts, self._cluster.mail.link_history
+        hosts = self._net.hosts
+        history = self._cluster.mail.link_history
         inboxes: dict[str, list[RoundMessage]] = {host.name: [] for host in self._timers}
         self._charged.clear()
         for source in sorted(self._outboxes, key=_index_of):

@@ -247,7 +247,8 @@ class Scheduler:
                     break
         self.predicate = None
         if self.failure is not None:
-            failure, self.failure = self.failure, None
+            failure = self.failure
+            self.failure = None
             raise failure
         if not self.halted and self.count < limit and until < math.inf:
             self.now = max(self.now, until)

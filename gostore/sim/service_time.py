@@ -65,7 +65,8 @@ class ServingWire(NodeWire):
         self._serve("on_request", kind, super().take_request, number, operation, kind, args, data)
 
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
-        callback, message = "on_message", unpack(parts[4], self._cluster.classes)
+        callback = "on_message"
+        message = unpack(parts[4], self._cluster.classes)
         if is_call_message(message):
             callback = "on_call" if message[0] == CALL else "reply"
         self._serve(callback, payload_of(message), super()._take, parts, source, size)

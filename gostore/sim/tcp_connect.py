@@ -157,7 +157,8 @@ class TcpConnector:
         loop = attempt.loop
         if attempt.given_up or loop.dead:
             return
-        net, source = self._net, loop.host
+        net = self._net
+        source = loop.host
         if net.scheduler.now - attempt.since >= net.config.tcp_timeout_s:
             attempt.failed(_os_error(errno.ETIMEDOUT, f"connect to {attempt.target}"))
             return
@@ -180,10 +181,12 @@ class TcpConnector:
         loop, attempt, host = item
         if attempt.given_up or loop.dead:
             return
-        net, source = self._net, loop.host
+        net = self._net
+        source = loop.host
         back_s = net.config.loopback_latency_s
         if host is not source:
-            there, back = net.links.get(source.name, host.name), net.links.get(host.name, source.name)
+            there = net.links.get(source.name, host.name)
+            back = net.links.get(host.name, source.name)
             if host.down or there.cut or back.cut or _lost(back.loss, host):
                 self._retry(attempt)
                 return

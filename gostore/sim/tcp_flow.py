@@ -100,7 +100,8 @@ class Flow:
 
     def _passes(self, reverse: bool = False) -> bool:
         """Return whether the link is not cut and its far end has power. ``reverse`` checks the ACK direction."""
-        source, target = self.source.host, self.target.host
+        source = self.source.host
+        target = self.target.host
         if source is target:
             return True
         if reverse:
@@ -109,7 +110,8 @@ class Flow:
 
     def _depart(self, segment: Segment) -> bool:
         """Put a segment on the network and schedule its arrival. Return False if the segment is lost."""
-        scheduler, host = self.net.scheduler, self.source.host
+        scheduler = self.net.scheduler
+        host = self.source.host
         if self.local:
             when = scheduler.now + self.net.config.loopback_latency_s
         else:
@@ -141,7 +143,9 @@ class Flow:
 
     def _deliver(self, segment: Segment) -> None:
         _, data, fin = segment
-        source, target, scheduler = self.source, self.target, self.net.scheduler
+        source = self.source
+        target = self.target
+        scheduler = self.net.scheduler
         scheduler.trace.message(scheduler.now, b"F" if fin else b"S", source.host.index, target.host.index, data)
         if target.gone:
             self.dead = True
@@ -179,7 +183,8 @@ class Flow:
         """Handle the retransmission timer: resend lost segments, or break the connection if it has timed out."""
         if self.dead or timer != self._timer:
             return
-        config, now = self.net.config, self.net.scheduler.now
+        config = self.net.config
+        now = self.net.scheduler.now
         if self._passes() and self._passes(reverse=True):
             before = len(self.stalled)
             self.stalled = [segment for segment in self.stalled if not self._depart(segment)]
@@ -245,7 +250,8 @@ class Flow:
     def reset(self) -> None:
         """Send a TCP RST to the receiving end of this connection. A lost reset is not retransmitted."""
         self.dead = True
-        scheduler, host = self.net.scheduler, self.source.host
+        scheduler = self.net.scheduler
+        host = self.source.host
         if self.local:
             scheduler.after(self.net.config.loopback_latency_s, self._reset_arrives)
         elif self._passes():

@@ -76,7 +76,8 @@ class SimStream(asyncio.Transport):
         self._lost = False  # whether connection_lost has been called or is about to be
         self._buffer: deque[bytes] = deque()
         self._buffer_bytes = 0
-        self._high_bytes, self._low_bytes = HIGH_WATER_BYTES, LOW_WATER_BYTES
+        self._high_bytes = HIGH_WATER_BYTES
+        self._low_bytes = LOW_WATER_BYTES
         self._protocol_paused = False
         self._received: deque[bytes] = deque()
         self._received_eof = False
@@ -112,7 +113,8 @@ class SimStream(asyncio.Transport):
     # -- called by the network, between the callbacks of the nodes
 
     def arrived(self, data: bytes, fin: bool) -> None:
-        config, rng = self.host.net.config, self.host.rng
+        config = self.host.net.config
+        rng = self.host.rng
         if len(data) > 1 and rng.random() < config.split:
             cut = rng.randrange(1, len(data))
             self._received.append(data[:cut])
@@ -197,7 +199,8 @@ class SimStream(asyncio.Transport):
             return None
 
     def _take_received(self) -> bytes:
-        received, size = self._received, 0
+        received = self._received
+        size = 0
         pieces: list[bytes] = []
         while received and size < READ_BYTES_MAX:
             piece = received.popleft()
@@ -238,7 +241,8 @@ class SimStream(asyncio.Transport):
 
     def _pump(self) -> None:
         """Send buffered bytes as far as the window allows. Once the buffer is empty, send FIN if EOF was requested."""
-        buffer, flow = self._buffer, self.outgoing
+        buffer = self._buffer
+        flow = self.outgoing
         segment_max = self.host.net.config.segment_bytes_max
         while buffer and not flow.dead:
             room = min(flow.room(), segment_max)
@@ -301,7 +305,8 @@ class SimStream(asyncio.Transport):
             low = high // 4
         if not high >= low >= 0:
             raise ValueError(f"high ({high!r}) must be >= low ({low!r}) must be >= 0")
-        self._high_bytes, self._low_bytes = high, low
+        self._high_bytes = high
+        self._low_bytes = low
         if self._buffer_bytes > high and not self._protocol_paused:
             self._protocol_paused = True
             self._tell("pause_writing")

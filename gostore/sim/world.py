@@ -433,7 +433,8 @@ class World:
         done: Callable[[], bool],
     ) -> None:
         scheduler = self.scheduler
-        until, before = scheduler.now + timeout_s, scheduler.count
+        until = scheduler.now + timeout_s
+        before = scheduler.count
         scheduler.drive(until=until, count_max=callbacks_max, predicate=predicate)
         if done():
             return

@@ -185,7 +185,8 @@ class Wal:
         )
 
     async def _replay(self, number: int, *, last: bool) -> None:
-        name, oldest = self._files.name(number), not self._segments
+        name = self._files.name(number)
+        oldest = not self._segments
         if not oldest and number - 1 not in self._segments:
             raise wal_format.corrupt_log_error(self._files.name(number - 1), 0, "because this segment file is missing")
         file = self._files.open(number)
@@ -215,12 +216,14 @@ class Wal:
         """Truncate a torn tail from the log's last segment file, then write a marker that records that the remaining
         records are durable.
         """
-        file, size = self._current_file(), self._current.size
+        file = self._current_file()
+        size = self._current.size
         if file.size() > size:
             file.truncate(size)
             # Sync before appending, so that the truncated bytes cannot reappear between new records.
             await file.sync()
-        self._synced_size, self._noted = size, False
+        self._synced_size = size
+        self._noted = False
         await self._note_synced()
 
     # appending
@@ -249,7 +252,8 @@ class Wal:
             size += RECORD_SIZE_BYTES + len(payload)
         self._check_room(size - RECORD_SIZE_BYTES)
         location = BUFFERED | (self._written + len(self._buffer))
-        append, buffer = self._index.append, self._buffer
+        append = self._index.append
+        buffer = self._buffer
         for term, kind, payload in entries:
             append(group, term, index, len(payload), location)
             buffer.append(RawRecord(wal_format.ENTRY, group, term, index, kind, payload))
@@ -420,7 +424,9 @@ class Wal:
         written: list[bytes] = []
         parts: list[bytes | memoryview] = []
         begin = offset = segment.size
-        unwritten, mark, synced = offset, segment.head.mark, self._synced_size
+        unwritten = offset
+        mark = segment.head.mark
+        synced = self._synced_size
         for record in self._buffer:
             parts += (wal_format.record_header(mark, offset, synced, record), record.payload)
             offset += RECORD_SIZE_BYTES + len(record.payload)
@@ -448,7 +454,8 @@ class Wal:
 
         A sync marker is a record that tells recovery that all earlier records were durable.
         """
-        loop, due_s = self._loop, self._flushed_s + NOTE_AFTER_S
+        loop = self._loop
+        due_s = self._flushed_s + NOTE_AFTER_S
         self._note_timer = None
         if loop.time() < due_s:
             self._note_timer = loop.call_at(due_s, self._on_idle)
@@ -517,8 +524,11 @@ class Wal:
         ``Corrupt`` like :meth:`entry`.
         """
         index = self.first_index(group) if start is None else start
-        number, base, block = 0, 0, memoryview(b"")
-        record_at, groups = wal_format.record_at, self._index.groups
+        number = 0
+        base = 0
+        block = memoryview(b"")
+        record_at = wal_format.record_at
+        groups = self._index.groups
         while (entries := groups.get(group)) is not None and index < entries.next:
             index = max(index, entries.first)
             location = entries.location(index)
@@ -533,7 +543,8 @@ class Wal:
                 record = record_at(head, offset, block, offset - base)
             if record is None:
                 size = RECORD_SIZE_BYTES + entries.length(index - 1)
-                number, base = segment, offset
+                number = segment
+                base = offset
                 block = memoryview(self._read(number, base, max(size, _READ_SIZE_BYTES)))
                 record = record_at(head, offset, block)
                 if record is None:
@@ -621,7 +632,9 @@ class Wal:
         self._statistics["deleted"] += 1
 
     async def _move_entries(self, victim: _Segment) -> None:
-        number, scanned, moved = victim.head.number, 0, 0
+        number = victim.head.number
+        scanned = 0
+        moved = 0
         # Use a separate file handle, because cached handles may be closed while this task waits.
         with contextlib.closing(self._files.open_own(number)) as file:
             for offset, record in Scan(victim.name, victim.head, file.read, victim.size, last=False):

@@ -198,12 +198,17 @@ class Scan:
 
     def __iter__(self) -> Iterator[tuple[int, RawRecord]]:
         # This is the hot loop of recovery: each record costs one unpack and two checksums, and is not copied.
-        mark, size, offset = self.head.mark, self._size, self.end
-        base, view = offset, memoryview(b"")
+        mark = self.head.mark
+        size = self._size
+        offset = self.end
+        base = offset
+        view = memoryview(b"")
         while offset < size:
             at = offset - base
             if at + RECORD_SIZE_BYTES > len(view):
-                base, at, view = offset, 0, memoryview(self._read(offset, BLOCK_SIZE_BYTES))
+                base = offset
+                at = 0
+                view = memoryview(self._read(offset, BLOCK_SIZE_BYTES))
                 if len(view) < RECORD_SIZE_BYTES:
                     break
             fields = _RECORD.unpack_from(view, at)
@@ -216,7 +221,9 @@ class Scan:
                 wanted = RECORD_SIZE_BYTES + length
                 if offset + wanted > size:
                     break
-                base, at, view = offset, 0, memoryview(self._read(offset, max(wanted, BLOCK_SIZE_BYTES)))
+                base = offset
+                at = 0
+                view = memoryview(self._read(offset, max(wanted, BLOCK_SIZE_BYTES)))
             payload = view[at + RECORD_SIZE_BYTES : at + RECORD_SIZE_BYTES + length]
             if len(payload) != length or fields[2] != crc32(payload):
                 break

@@ -223,7 +223,8 @@ class LogIndex:
         The records had consecutive buffer locations from ``buffered`` and are now contiguous on disk from ``location``.
         Records that are not entries, or are no longer live, are skipped.
         """
-        segment, live = location >> _OFFSET_BITS, 0
+        segment = location >> _OFFSET_BITS
+        live = 0
         for type_, group, _, index, _, payload in records:
             size = RECORD_SIZE_BYTES + len(payload)
             if type_ in _ENTRIES:

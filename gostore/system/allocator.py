@@ -35,7 +35,8 @@ async def manage_memory() -> None:
 
     Use it in a process that runs one node. Without glibc, it returns at once.
     """
-    set_option, trim = libc.function("mallopt"), libc.function("malloc_trim")
+    set_option = libc.function("mallopt")
+    trim = libc.function("malloc_trim")
     if set_option is None or trim is None:  # Other allocators lack these functions, and musl does not need them.
         return
     set_option(_M_MMAP_THRESHOLD, MAPPED_FROM_BYTES)

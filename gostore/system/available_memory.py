@@ -32,7 +32,8 @@ def free_bytes(system: Path = _ROOT) -> int:
         import psutil
 
         return int(psutil.virtual_memory().available)
-    candidates, root = [1 << 62], system.as_posix().rstrip("/")
+    candidates = [1 << 62]
+    root = system.as_posix().rstrip("/")
     with contextlib.suppress(OSError, ValueError, IndexError):
         candidates.append(int(_text(f"{root}/proc/meminfo").partition("MemAvailable:")[2].split(maxsplit=1)[0]) << 10)
     for folder in control_groups(system):
@@ -61,7 +62,8 @@ def control_groups(system: Path) -> dict[str, None]:
 
     Inside a container, the container's own cgroup is the root.
     """
-    paths, root = {"": None}, system.as_posix().rstrip("/")
+    paths = {"": None}
+    root = system.as_posix().rstrip("/")
     with contextlib.suppress(OSError):
         for line in _text(f"{root}/proc/self/cgroup").splitlines():
             path = line.split(":", 2)[-1].strip("/")

@@ -157,7 +157,8 @@ class Worker(Generic[Job, Result]):
                 self._in_use.release()
 
     def _close(self) -> None:
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is not None:
             process.close()
 
@@ -275,7 +276,8 @@ class Pool(Generic[Job, Result]):
 def serve() -> None:
     """Run the main loop of a worker process: execute jobs until the input is closed."""
     received, sent = private_streams()
-    questions, answers = os.fdopen(received, "rb", 0), os.fdopen(sent, "wb", 0)
+    questions = os.fdopen(received, "rb", 0)
+    answers = os.fdopen(sent, "wb", 0)
     nothing = os.open(os.devnull, os.O_RDWR)
     for number in (1, 2):
         os.dup2(nothing, number)

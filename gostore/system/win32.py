@@ -11,7 +11,8 @@ if sys.platform == "win32":
     def function(library: str, name: str, result: Any, *arguments: Any) -> Any:
         """Return a function of a system DLL, with the given ctypes types for its result and arguments."""
         found = ctypes.WinDLL(library, use_last_error=True)[name]
-        found.restype, found.argtypes = result, arguments
+        found.restype = result
+        found.argtypes = arguments
         return found
 
     def last_error(path: str | None = None) -> OSError:

@@ -43,7 +43,8 @@ class Client(StoreClient):
 
     async def close(self) -> None:
         """Close the connection. The cluster keeps running. Calling it again has no effect."""
-        attached, self._attached = self._attached, None
+        attached = self._attached
+        self._attached = None
         if attached is not None:
             await attached.stop()
         await super().close()

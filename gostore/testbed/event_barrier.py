@@ -54,7 +54,8 @@ class EventBarrier:
 
     async def flush(self, names: Container[str] | None = None) -> None:
         """Wait for the buffered events of these nodes, by default of all that are running."""
-        connection, running = self._connection(), self._running()
+        connection = self._connection()
+        running = self._running()
         if connection is None or running is None:
             return
         self._overdue = {name: task for name, task in self._overdue.items() if not task.done()}

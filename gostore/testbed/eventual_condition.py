@@ -47,7 +47,8 @@ class ConditionWait:
     async def run(self, within_s: float, poll_share: float = 0.0) -> float | None:
         """Return the seconds after which the condition was met, or None if that has not happened ``within_s``."""
         loop = asyncio.get_running_loop()
-        began_s, poll_s = loop.time(), min(max(POLL_S, within_s / POLLS_MAX), 1.0)
+        began_s = loop.time()
+        poll_s = min(max(POLL_S, within_s / POLLS_MAX), 1.0)
         while not (self._noticed.is_set() or await self._is_met()):
             if (left_s := began_s + within_s - loop.time()) <= 1e-9:
                 return None

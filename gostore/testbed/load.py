@@ -94,7 +94,9 @@ class LoadGenerator:
         if len(cluster.history) + options.expected_requests() > OPERATIONS_MAX:
             raise BadRequest(f"a history holds at most {OPERATIONS_MAX:,} requests; lower the rate or shorten the load")
         self._pandas = import_pandas()
-        self._cluster, self._options, self._prefix = cluster, options, prefix
+        self._cluster = cluster
+        self._options = options
+        self._prefix = prefix
         self._request = _as_function(request, "request")
         self._to = to
         self._choose_node = _as_function(to, "to") if callable(to) else None
@@ -114,7 +116,8 @@ class LoadGenerator:
 
     async def run(self) -> pd.DataFrame:
         """Send all requests, wait for their replies or timeouts, and return the table."""
-        options, error = self._options, None
+        options = self._options
+        error = None
         try:
             async with asyncio.TaskGroup() as group:
                 for index in range(min(options.clients or 0, options.count or OPERATIONS_MAX)):
@@ -154,7 +157,8 @@ class LoadGenerator:
     def _draw(self, index: int) -> dict[str, Any]:
         """Draw the key, the node and the requests that client ``index`` sends next."""
         self._started += 1
-        rng, keys = self._content, self._options.keys
+        rng = self._content
+        keys = self._options.keys
         drawn = {
             "rng": rng,
             "key": rng.choices(range(keys), cum_weights=self._weights)[0] if self._weights else rng.randrange(keys),
@@ -199,7 +203,8 @@ class LoadGenerator:
         return outcome
 
     async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
-        cluster, node = self._cluster, drawn["node"]
+        cluster = self._cluster
+        node = drawn["node"]
         cluster._check_running()
         if node not in cluster.nodes:
             return "unavailable", None
@@ -214,7 +219,8 @@ class LoadGenerator:
             return "unavailable", None
 
     def _table(self) -> pd.DataFrame:
-        warmup_s, end_s = self._options.warmup_s, min(self._options.seconds or math.inf, self._now())
+        warmup_s = self._options.warmup_s
+        end_s = min(self._options.seconds or math.inf, self._now())
         rows = [row for row in self._rows if row["time_s"] >= warmup_s]
         table = self._pandas.DataFrame(rows, columns=COLUMNS)
         table["result"] = self._pandas.Series([row["result"] for row in rows], dtype=object)  # keeps integers exact

@@ -612,7 +612,8 @@ class ProtocolCluster(GraphCluster):
     async def _wait_for_predicate(
         self, predicate: Callable[[Any], Any], within_s: float, peek: str | None
     ) -> float | None:
-        stride, examined = callbacks_between(len(self.nodes)), 0
+        stride = callbacks_between(len(self.nodes))
+        examined = 0
         needs_messages = reads_messages(predicate)
 
         def is_true(nodes: Mapping[str, Any] | None) -> bool:
@@ -770,7 +771,8 @@ class ProtocolCluster(GraphCluster):
         }
 
     def _describe(self, name: str, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
-        life, status = self.process_state(name), self._statuses.get(name, {})
+        life = self.process_state(name)
+        status = self._statuses.get(name, {})
         counters = status.get("figures", {})
         return {
             "name": name,

@@ -49,7 +49,8 @@ class RequestRecorder:
         self._busy.pop(operation.process, None)
 
     def _free_client(self, node: str) -> str:
-        name, number = node, 1
+        name = node
+        number = 1
         while name in self._busy:
             number += 1
             name = f"{node}/{number}"

@@ -40,7 +40,8 @@ async def take_samples(
         raise ConfigError(f"sample({function!r:.60}): expected a function, such as lambda nodes: len(nodes)")
     if not seconds / every_s < SAMPLES_MAX:
         raise BadRequest(f"a table holds at most {SAMPLES_MAX:,} samples; use a larger every_s or fewer seconds")
-    pandas, loop = import_pandas(), asyncio.get_running_loop()
+    pandas = import_pandas()
+    loop = asyncio.get_running_loop()
     begin_s = loop.time()
     rows = []
     for number in range(math.floor(round(seconds / every_s, 9)) + 1):

@@ -136,7 +136,8 @@ class StateHistory:
 
         After a start, a node has only the observed attributes.
         """
-        texts, changed = self._texts.setdefault(node, {}), observation.changed
+        texts = self._texts.setdefault(node, {})
+        changed = observation.changed
         splices: list[Splice] = []
         for name, text in (dict.fromkeys(texts) | changed if is_start else changed).items():
             if text is None:
@@ -218,7 +219,8 @@ class _NodeReplay:
 
     def take(self, step: RecordedStep) -> list[Action] | None:
         """Pass a recorded input to the node, and return its actions; None if the input runs no callback."""
-        core, what = self.core, step.what
+        core = self.core
+        what = step.what
         if step.kind not in (recorder.BEGUN, recorder.COPY):
             self._time_s = step.time_s
             self._reads.left.clear()
@@ -316,7 +318,8 @@ def _splice(name: str, old: str, new: str) -> Splice:
 
 def _longest(most: int, agree: Callable[[int, int], bool]) -> int:
     """Return the greatest length up to ``most`` over which two texts agree, by bisection."""
-    low, high = 0, most
+    low = 0
+    high = most
     while low < high:
         middle = (low + high + 1) // 2
         low, high = (middle, high) if agree(low, middle) else (low, middle - 1)

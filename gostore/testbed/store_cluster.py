@@ -550,9 +550,11 @@ class Testbed(Cluster):
     def _take(self, fresh: Mapping[str, Any]) -> dict[str, Any]:
         facts = []
         for name in self.nodes:
-            life, address = self.process_state(name), self._connection.address(name) if self._connection else None
+            life = self.process_state(name)
+            address = self._connection.address(name) if self._connection else None
             shown = f"{address.host}:{address.tcp_port}" if address else None
-            status, stale = self._statuses.get(name, {}), name not in fresh
+            status = self._statuses.get(name, {})
+            stale = name not in fresh
             facts.append(
                 NodeFacts(
                     name,

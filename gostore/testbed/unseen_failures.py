@@ -40,7 +40,8 @@ class UnseenFailures:
 
     def take(self) -> list[str]:
         """Return the unseen reports, which then count as seen."""
-        reports, self._reports = self._reports, {}
+        reports = self._reports
+        self._reports = {}
         return [report for report, receipt in reports.items() if not receipt.is_read]
 
     def warn(self, cluster_name: str, error: BaseException | None = None) -> None:

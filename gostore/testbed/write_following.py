@@ -138,7 +138,8 @@ async def _plan_file(cluster: Testbed, path: str, content: Any, via: str | None)
         data = await _briefly(fs.read(path, 0, COPY_SIZE_BYTES_MAX))
         what = "a temporary copy of " + ("it" if len(data) == header["size"] else f"its first {len(data):,} bytes")
     except GoStoreError:
-        data, what = sample, "a temporary sample file beside it, because the original could not be read"
+        data = sample
+        what = "a temporary sample file beside it, because the original could not be read"
     note = f"{path} is unchanged: the steps show the write of {what}."
     return _Plan(f"a copy of {path}", lambda: fs.write(copy, data, via=via, if_none_match="*"), note, copy)
 
@@ -148,7 +149,8 @@ async def _plan_key(
 ) -> _Plan:
     note = ""
     if container is None:
-        container, note = CONTAINER, f"Your objects are unchanged: the key is written in the container {CONTAINER}."
+        container = CONTAINER
+        note = f"Your objects are unchanged: the key is written in the container {CONTAINER}."
         try:
             await _briefly(cluster.db.create_container(CONTAINER))
         except GoStoreError as error:

@@ -130,12 +130,14 @@ class Causality:
 
     def happens_before(self, a: Event, b: Event) -> bool:
         """Return whether ``a`` happened before ``b``. If neither did, they are concurrent as far as is known."""
-        first, last = self.position(a), self.position(b)
+        first = self.position(a)
+        last = self.position(b)
         return first < last and first in self._walk(last, first)
 
     def _walk(self, start: int, stop: int) -> list[int]:
         """Return the indexes of event ``start`` and of its causal past, ignoring indexes below ``stop``."""
-        visited, reached = bytearray(start + 1), [start]
+        visited = bytearray(start + 1)
+        reached = [start]
         visited[start] = 1
         for index in reached:  # breadth-first search: the list grows during the loop
             for before in (self._program[index], self._cause[index]):
@@ -207,7 +209,8 @@ class _CauseResolver:
 
 def _is_send_of(send: Event, recv: Event) -> bool:
     """Return whether ``send`` can be the send of ``recv``; another incarnation's send may have the same number."""
-    ours, theirs = recv.data, send.data
+    ours = recv.data
+    theirs = send.data
     # A message that was sent to an address, rather than to a node name, has an empty receiver.
     return (
         theirs.get("to") in (recv.node, "")

@@ -99,7 +99,8 @@ class WriteEvents:
     @staticmethod
     def covers(proposal: Event) -> Callable[[Event], bool]:
         """Return a test of whether an ``entries_synced`` event includes the entry of an ``entry_proposed`` event."""
-        group, entry = proposal.data["group"], [proposal.data["index"], proposal.data["term"]]
+        group = proposal.data["group"]
+        entry = [proposal.data["index"], proposal.data["term"]]
         return lambda event: event.data["group"] == group and entry in event.data["entries"]
 
     def syncs(self, proposal: Event) -> dict[str, Event]:

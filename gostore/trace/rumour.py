@@ -59,7 +59,8 @@ class Rumour:
     @property
     def summary(self) -> str:
         """One sentence on how far the news has spread, and how fast."""
-        informed, took = len(self.arrivals), format_duration(self.arrivals[-1].time_s)
+        informed = len(self.arrivals)
+        took = format_duration(self.arrivals[-1].time_s)
         if not self.uninformed:
             return (
                 f"All {informed} members had the update after {took}."
@@ -137,7 +138,9 @@ def find_rumour(
 
 
 def _trace(decision: Event, decisions: list[Event], reports: list[Event], shared_clock: bool) -> Rumour:
-    member, state, epoch = decision.data["member"], decision.data["state"], decision.data["epoch"]
+    member = decision.data["member"]
+    state = decision.data["state"]
+    epoch = decision.data["epoch"]
     # A node that fetches a whole view reports the change with a later epoch, until the member's next change.
     later = (e.data["epoch"] for e in decisions if e.data["member"] == member and e.data["epoch"] > epoch)
     until = min(later, default=float("inf"))

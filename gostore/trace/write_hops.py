@@ -196,7 +196,8 @@ class _Narrator:
                 reads.append(attempt)
         if not reads:
             return None
-        node, leaders = reads[0].node, list(dict.fromkeys(read.leader for read in reads))
+        node = reads[0].node
+        leaders = list(dict.fromkeys(read.leader for read in reads))
         shards = sorted({read.asked.data["shard"] for read in reads})
         caption = (
             f"{node} first looks up where the write belongs: it reads {_counted('shard', shards)} "
@@ -216,7 +217,9 @@ class _Narrator:
             yield from self._refusal(attempt)
 
     def _refusal(self, attempt: _Attempt) -> Iterator[Hop]:
-        node, leader, shard = attempt.node, attempt.leader, attempt.shard
+        node = attempt.node
+        leader = attempt.leader
+        shard = attempt.shard
         error = attempt.answered.data["error"] if attempt.answered else ""
         reached = node == leader or bool(attempt.at_leader("recv"))
         answered = any(event.data["frame"] in ("response", "error") for event in attempt.at_leader("send"))
@@ -237,7 +240,9 @@ class _Narrator:
         yield self._hop("retry", caption, arrows, {node: "coordinator"}, attempt.asked, attempt.answered)
 
     def _preparation(self, attempt: _Attempt) -> Hop:
-        node, leader, proposal = attempt.node, attempt.leader, attempt.proposal
+        node = attempt.node
+        leader = attempt.leader
+        proposal = attempt.proposal
         commit = self._events.result(proposal, "commit") if proposal else next(iter(attempt.at_leader("commit")), None)
         followers = [name for name in self._events.syncs(proposal) if name != leader] if proposal else []
         what = "a note that new chunks are coming, so that nobody deletes them as unused"
@@ -249,7 +254,9 @@ class _Narrator:
         return self._hop("prepare", caption, arrows, roles, attempt.asked, proposal, commit, attempt.answered)
 
     def _commit(self, attempt: _Attempt, has_chunks: bool) -> Iterator[Hop]:
-        node, leader, shard = attempt.node, attempt.leader, attempt.shard
+        node = attempt.node
+        leader = attempt.leader
+        shard = attempt.shard
         roles = {node: "coordinator", leader: "leader"}
         what = "the file's header, which lists the chunks," if has_chunks else "the change"
         if node == leader:
@@ -275,8 +282,11 @@ class _Narrator:
             yield self._hop("reply", caption, [Arrow(leader, node, "reply")], roles, attempt.answered)
 
     def _consensus(self, proposal: Event) -> Iterator[Hop]:
-        leader, voters, index = proposal.node, proposal.data["voters"], proposal.data["index"]
-        syncs, committed = self._events.syncs(proposal), self._events.result(proposal, "entry_committed")
+        leader = proposal.node
+        voters = proposal.data["voters"]
+        index = proposal.data["index"]
+        syncs = self._events.syncs(proposal)
+        committed = self._events.result(proposal, "entry_committed")
         followers = [name for name in voters if name != leader]
         acknowledged = [name for name in followers if committed and name in committed.data["followers"]]
         holders = [name for name in followers if name in syncs or name in acknowledged]
@@ -330,7 +340,8 @@ class _Narrator:
     # chunks
 
     def _chunks(self, sent: Event, position: int) -> Iterator[Hop]:
-        node, lists = sent.node, sent.data["owners"]
+        node = sent.node
+        lists = sent.data["owners"]
         ends = (e for e in self._own[position:] if e.kind == "chunks_acknowledged" and e.node == node)
         end = next(ends, None)
         stored: Mapping[str, Sequence[str]] = end.data["stored"] if end else {}

@@ -60,7 +60,9 @@ def _assigned_in_functions(text: str) -> AssignedNames:
 
 def _assigned(nodes: Iterable[ast.AST]) -> AssignedNames:
     """Collect the names from ``nodes``, in which each parent comes before its children."""
-    owners, variables, escaping = set[str](), set[str](), set[str]()
+    owners = set[str]()
+    variables = set[str]()
+    escaping = set[str]()
     only_read: set[ast.AST] = set()
     for node in nodes:
         only_read.update(_read_by(node))

@@ -113,7 +113,8 @@ def _classes_of_copies(function: Callable[..., object], node: Any, nodes: Iterab
     others = [other for other in nodes if other is not node and not is_foreign(type(other).__module__)]
     if is_foreign(type(node).__module__) or not others:
         return None
-    uses, methods = _Uses(function), _functions_used_by(type(node))
+    uses = _Uses(function)
+    methods = _functions_used_by(type(node))
     names = {type(node).__name__, *(name for method in methods for name in _names_in(method))}
     own = {path: cls for path, cls in definitions_seen_by(type(node)) if path.rpartition(".")[2] in names}
     theirs = [dict(definitions_seen_by(cls)) for cls in dict.fromkeys(map(type, others))]
@@ -264,16 +265,22 @@ class _Uses:
     ) -> Iterator[tuple[Any, str]]:
         """Yield the value of each dotted name, such as ``Role.LEADER``, that ``code`` loads."""
         self._tests_types |= not _TYPE_TESTS.isdisjoint(code.co_names)
-        value, name, before, attribute = NOTHING, "", "", ""
+        value = NOTHING
+        name = ""
+        before = ""
+        attribute = ""
         for instruction in dis.get_instructions(code):
-            operation, argument = instruction.opname, instruction.argval
+            operation = instruction.opname
+            argument = instruction.argval
             self._tests_types |= operation == "MATCH_CLASS"
             self._tests_identity |= operation == "IS_OP" and before not in _CONSTANTS
             if operation == "IS_OP" and attribute:
                 self.identical_attributes.add(attribute)
-            before, attribute = operation, argument if operation in _ATTRIBUTES and not _is_namespace(value) else ""
+            before = operation
+            attribute = argument if operation in _ATTRIBUTES and not _is_namespace(value) else ""
             if operation in _ATTRIBUTES and _is_namespace(value):
-                value, name = getattr(value, argument, NOTHING), f"{name}.{argument}"
+                value = getattr(value, argument, NOTHING)
+                name = f"{name}.{argument}"
             elif operation != "EXTENDED_ARG":
                 is_used = operation not in _ATTRIBUTES or isinstance(value, dict | tuple | list)
                 if value is not NOTHING and is_used:

@@ -59,7 +59,8 @@ def read(source: str) -> Iterator[BundledModule]:
         if line.startswith("#: "):
             if head:
                 yield BundledModule(*head, "\n".join(lines))
-            head, lines = ast.literal_eval(line[3:]), []
+            head = ast.literal_eval(line[3:])
+            lines = []
         else:
             lines.append(line.removeprefix(_LINE))
 
@@ -74,7 +75,8 @@ class _Finder:
         module = self.arrived.get(name)
         if module is None:
             return None
-        inside, loader = [module.folder] if module.folder else None, cast("Any", self)
+        inside = [module.folder] if module.folder else None
+        loader = cast("Any", self)
         if not module.file:  # a namespace package, without __init__.py
             return importlib.util.spec_from_loader(name, loader, is_package=True)
         return importlib.util.spec_from_file_location(

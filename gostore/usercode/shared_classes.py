@@ -101,7 +101,8 @@ def _is_defined_without_hooks(cls: type) -> bool:
 
 def is_constant_table(scope: Mapping[str, Any], name: str, assigned: AssignedNames | None = None) -> bool:
     """Return whether a global variable holds a container of immutable values that its code only reads."""
-    value, assigned = scope.get(name), (assigned or AssignedNames()) | assigned_in_module(scope.get("__name__"))
+    value = scope.get(name)
+    assigned = (assigned or AssignedNames()) | assigned_in_module(scope.get("__name__"))
     if not isinstance(value, list | set | dict) or name in assigned.variables | assigned.escaping:
         return False
     return type(value) in (list, set, dict) and is_fixed(_items_of(value))
@@ -150,7 +151,8 @@ class _Traversal:
 
     def __init__(self, assigned: AssignedNames, in_source: Collection[object]) -> None:
         self.visited: set[Any] = set()
-        self._assigned, self._in_source = assigned, in_source
+        self._assigned = assigned
+        self._in_source = in_source
 
     def value(self, value: Any, names: Collection[str] = (), *, of_enum: bool = False) -> None:
         """Visit an immutable value or a definition. ``names`` are the attributes that may be looked up on it."""
@@ -190,7 +192,8 @@ class _Traversal:
         if cls in self.visited:
             return
         self.visited.add(cls)
-        is_enum, is_in_source = issubclass(cls, enum.Enum), cls in self._in_source
+        is_enum = issubclass(cls, enum.Enum)
+        is_in_source = cls in self._in_source
         owners = self._assigned.owners if is_in_source else assigned_in_module(cls.__module__).owners - {""}
         is_known = is_in_source or (is_protocol_code(cls.__module__) and "<locals>" not in cls.__qualname__)
         if not is_known or cls.__name__ in owners or ("" in owners and not is_enum):
@@ -216,7 +219,8 @@ class _Traversal:
         if function in self.visited:
             return
         self.visited.add(function)
-        code, scope = function.__code__, function.__globals__
+        code = function.__code__
+        scope = function.__globals__
         if code.co_filename == "<string>" or is_foreign(scope.get("__name__")):
             if is_replaced_on_node(home_of(function), (function.__name__,)):
                 raise _NotShareable

@@ -180,9 +180,12 @@ def _retried(function: Callable[[], _Result], frames: Callable[[], int]) -> _Res
 
 def _deepest(tree: ast.AST) -> tuple[int, int]:
     """Return the depth of a tree, and the line number of its deepest node."""
-    depth, line, level = 0, 1, [tree]
+    depth = 0
+    line = 1
+    level = [tree]
     while level:
-        depth, line = depth + 1, next((getattr(node, "lineno", 0) for node in level if hasattr(node, "lineno")), line)
+        depth = depth + 1
+        line = next((getattr(node, "lineno", 0) for node in level if hasattr(node, "lineno")), line)
         level = [child for node in level for child in ast.iter_child_nodes(node)]
     return depth, line
 

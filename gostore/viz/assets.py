@@ -65,7 +65,8 @@ def link_modules(source: str, folder: Path) -> str:
                 raise ValueError(f"cannot link {match[0]!r}: remove the cycle or the alias")
             if path not in linked:
                 module = resolve(path.read_text(encoding="utf-8"), path.parent, (*importers, path))
-                body, exported = _EXPORT.sub("", module), ", ".join(_EXPORT.findall(module))
+                body = _EXPORT.sub("", module)
+                exported = ", ".join(_EXPORT.findall(module))
                 if unsupported := _UNSUPPORTED.search(body):
                     raise ValueError(f"cannot link {unsupported[0]!r} in {path.name}: use named imports and exports")
                 linked[path] = f"const ${path.stem} = (() => {{\n{body}return {{ {exported} }};\n}})();\n"

@@ -78,7 +78,8 @@ class HistoryDiagram:
         title = f"{self.title} ({omitted:,} earlier operations are not shown)" if omitted else self.title
         heading = textwrap.wrap(title, int((width - 2 * _MARGIN_PX) / _CHARACTER_PX), max_lines=6, placeholder=" …")
         parts = [_text(_MARGIN_PX, 26 + _LINE_PX * row, line, "ink") for row, line in enumerate(heading)]
-        top, boxes = 26.0 + _LINE_PX * len(heading) + _MARGIN_PX, {}
+        top = 26.0 + _LINE_PX * len(heading) + _MARGIN_PX
+        boxes = {}
         above: list[str] = []
         for client in clients:
             own = [operation for operation in self._shown if operation.process == client]
@@ -157,29 +158,36 @@ def _operation(operation: Operation, box: _Box) -> Iterator[str]:
 
 def _arrow(link: Link, boxes: dict[int, _Box], links: Sequence[Link]) -> Iterator[str]:
     """Yield an arrow between two operations: an arc within a row or back along a cycle, and otherwise straight."""
-    source, target = boxes[link.source], boxes[link.target]
+    source = boxes[link.source]
+    target = boxes[link.target]
     (x1, _), (x2, _) = source.centre, target.centre
     if source.top == target.top:
         y1, bend = (source.top, -_ROW_GAP_PX) if x1 < x2 else (source.bottom, _ROW_GAP_PX)
-        y2, via, anchor = y1, ((x1 + x2) / 2, y1 + 0.8 * bend), "middle"
+        y2 = y1
+        via = ((x1 + x2) / 2, y1 + 0.8 * bend)
+        anchor = "middle"
         label_at = via[0], y1 + 0.6 * bend + 4
     elif link.label and any(target.top < box.top < source.top for box in boxes.values()):
         (x1, y1), (x2, y2) = ((box.right, box.centre[1]) for box in (source, target))
         right = max(box.right for box in boxes.values() if target.top <= box.top <= source.top) + _GAP_PX
-        via, anchor = (2 * right - (x1 + x2) / 2, (y1 + y2) / 2), "start"
+        via = (2 * right - (x1 + x2) / 2, (y1 + y2) / 2)
+        anchor = "start"
         label_at = right + 8, via[1] - 8
     else:
         is_down = source.top < target.top
         y1, y2 = (source.bottom, target.top) if is_down else (source.top, target.bottom)
         is_mutual = any((other.target, other.source) == link[:2] for other in links)
         shift = (-24 if is_down else 24) * is_mutual
-        x1, x2 = x1 + shift, x2 + shift
-        via, anchor = ((x1 + x2) / 2, (y1 + y2) / 2), "end" if shift < 0 else "start"
+        x1 = x1 + shift
+        x2 = x2 + shift
+        via = ((x1 + x2) / 2, (y1 + y2) / 2)
+        anchor = "end" if shift < 0 else "start"
         label_at = via[0] + (-14 if shift < 0 else 14), via[1] + (4 if is_mutual else -2)
     curve = f"M{x1:.1f} {y1:.1f}Q{via[0]:.1f} {via[1]:.1f} {x2:.1f} {y2:.1f}"
     yield f'<path d="{curve}" stroke-width="1.5" {ink("s-drop")}/>'
     length = hypot(x2 - via[0], y2 - via[1])
-    dx, dy = (x2 - via[0]) / length, (y2 - via[1]) / length
+    dx = (x2 - via[0]) / length
+    dy = (y2 - via[1]) / length
     corners = "".join(f"L{x2 - 10 * dx + side * dy:.1f} {y2 - 10 * dy - side * dx:.1f}" for side in (4, -4))
     yield f'<path d="M{x2:.1f} {y2:.1f}{corners}Z" {ink("drop")}/>'
     yield _text(*label_at, link.label, "drop", anchor)

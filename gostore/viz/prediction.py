@@ -49,7 +49,8 @@ class Prediction(FallbackWidget):
         run: Callable[[], Any] | None = None,
         answer: str | Callable[[Any], str] | None = None,
     ) -> None:
-        self._run, self._answer = run, answer
+        self._run = run
+        self._answer = answer
         self.result: Any = None
         self._task: asyncio.Future[None] | None = None
         super().__init__(question=question, choices=list(choices))

@@ -118,7 +118,8 @@ class _SvgRenderer:
         from matplotlib.colors import to_rgba
         from matplotlib.patches import PathPatch
 
-        fill, stroke = own["fill"], own.get("stroke", "none")
+        fill = own["fill"]
+        stroke = own.get("stroke", "none")
         if fill.startswith("url(#"):
             self._texture(outline, fill[5:-1], transform)
             return
@@ -167,7 +168,8 @@ class _SvgRenderer:
             parts += [(part.text or "", {**own, **part.attrib}), (part.tail or "", own)]
         size = float(own["font-size"]) * self._point
         side = {"middle": "center", "end": "right"}.get(own.get("text-anchor", ""), "left")
-        x, y = float(element.attrib["x"]), float(element.attrib["y"])
+        x = float(element.attrib["x"])
+        y = float(element.attrib["y"])
         for text, style in parts:
             if not text:
                 continue
@@ -192,7 +194,8 @@ def _outline(shape: ElementTree.Element) -> Outline:
         "curveTo": Outline.CURVE4,
         "closePath": Outline.CLOSEPOLY,
     }
-    reader, pen = SVGPath(), RecordingPen()
+    reader = SVGPath()
+    pen = RecordingPen()
     reader.root = shape
     reader.draw(pen)
     steps = [(codes[step], point) for step, points in pen.value if step in codes for point in points or [(0.0, 0.0)]]

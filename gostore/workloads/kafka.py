@@ -69,13 +69,15 @@ class Kafka(Workload):
         self._last: dict[int, dict[str, int]] = {}
 
     def next(self, worker: int, process: int) -> Request:
-        client, rng = self._clients[worker], self.rng
+        client = self._clients[worker]
+        rng = self.rng
         if client.process != process:
             # The worker continues as a new process, which has not read anything yet.
             client = self._clients[worker] = Consumer()
             client.process = process
         if client.to_commit:
-            offsets, client.to_commit = client.to_commit, {}
+            offsets = client.to_commit
+            client.to_commit = {}
             return Request("commit_offsets", {"offsets": offsets}, argument=offsets)
         if not client.next or rng.random() < ASSIGN:
             return self._list_committed(sorted(rng.sample(self._keys, rng.randint(1, len(self._keys)))), last=False)

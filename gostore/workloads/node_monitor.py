@@ -43,7 +43,8 @@ class NodeMonitor:
 
     def watch(self, node: str) -> Callable[[], bool]:
         """Return a function that reports whether the node has been unable to answer at any time since this call."""
-        was_serving, faults = self.is_serving(node), self._process_faults[node]
+        was_serving = self.is_serving(node)
+        faults = self._process_faults[node]
         return lambda: not (was_serving and self.is_serving(node) and self._process_faults[node] == faults)
 
     async def wait_initialized(self) -> None:

@@ -73,7 +73,8 @@ class Registers(Workload):
     def _key(self, group: int, process: int) -> int:
         key, processes = self._keys.get(group, (-1, {}))
         if key < 0 or (process not in processes and len(processes) >= PROCESSES_EACH_KEY):
-            key, processes = self._next_key, {}
+            key = self._next_key
+            processes = {}
             self._next_key += 1
             self._keys[group] = key, processes
         processes[process] = None

@@ -209,7 +209,8 @@ def _perform(cluster: Any, kind: type[Workload], plan: WorkloadPlan) -> Result:
         for pair in (("client", node), (node, "client")):
             cluster.sim.net.links.put(*pair, Link())
     run = WorkloadRun(cluster, kind, plan)
-    broken, totals = "", {}
+    broken = ""
+    totals = {}
     try:
         cluster.start_sync()
         cluster.run(run.main())
@@ -406,7 +407,9 @@ class WorkloadRun:
 
         ``broken`` says why the run ended early, if it did. ``totals`` holds the counters summed over all nodes.
         """
-        cluster, workload, plan = self._cluster, self._workload, self._plan
+        cluster = self._cluster
+        workload = self._workload
+        plan = self._plan
         judgement = Judgement()
         judge_processes(judgement, cluster.failures, self._monitor.invalid_lines)
         if broken and broken not in judgement.unknown:
@@ -434,7 +437,8 @@ class WorkloadRun:
         )  # fmt: skip
 
     def _figures(self, verdict: str, totals: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
-        cluster, operations = self._cluster, len(self.history)
+        cluster = self._cluster
+        operations = len(self.history)
         outcomes = Counter(operation.outcome for operation in self.history)
         programs = [cluster.programs()[name].kept for name in cluster.nodes]
         sent = int(totals.get("sent", 0))

@@ -58,7 +58,9 @@ class Broadcast(Sets):
 
     name = "broadcast"
     title = "broadcast every message to all nodes"
-    add, value, values = "broadcast", "message", "messages"
+    add = "broadcast"
+    value = "message"
+    values = "messages"
     kinds = ("broadcast", "read")
     requirements = ("topology", *Sets.requirements)
 
@@ -73,7 +75,9 @@ class GrowOnlySet(Sets):
 
     name = "g-set"
     title = "a grow-only set"
-    add, value, values = "add", "element", "value"
+    add = "add"
+    value = "element"
+    values = "value"
     kinds = ("add", "read")
 
 
@@ -134,7 +138,8 @@ class _SetChecker:
         seen: set[FrozenValue] = set()
         for read in sorted(self._reads, key=lambda operation: operation.returned or 0):
             for value in sorted(self._values[read.id] - seen, key=repr):
-                add, time_s = self._adds.get(value), read.returned_s or 0.0
+                add = self._adds.get(value)
+                time_s = read.returned_s or 0.0
                 text = f"process {read.process} read {show_value(thaw(value))}"
                 if add is None or add.invoked > (read.returned or 0):
                     self._judgement.violate("no-invented-values", f"{text}, which no client had added", time_s)

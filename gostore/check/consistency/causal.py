@@ -47,7 +47,8 @@ class ForcedOrder:
     def __init__(self, found: ReadsFrom, assignment: Assignment) -> None:
         if len(found.entries) > OPERATIONS_MAX:
             raise OutOfStepsError(f"this check is limited to {OPERATIONS_MAX:,} operations; check a shorter run")
-        self._found, self._assignment = found, assignment
+        self._found = found
+        self._assignment = assignment
         self.before: list[int] = []
         self._sorted: list[int] = []
         self._direct = [set() if entry.previous is None else {entry.previous} for entry in found.entries]
@@ -89,7 +90,8 @@ class ForcedOrder:
 
         Return None if a read misses a preceding update that nothing can have overwritten.
         """
-        before, added = self.before, 0
+        before = self.before
+        added = 0
         for read in reads:
             seen, base, ordered = self._assignment[read]
             missed = self.updates[read.cell] & before[read.entry] & ~self._seen[read]
@@ -109,7 +111,8 @@ class ForcedOrder:
 
     def order_reads(self) -> int:
         """Put each read before the updates that it lacks although they follow its overwrite. Return their number."""
-        after, added = [0] * len(self._direct), 0
+        after = [0] * len(self._direct)
+        added = 0
         for index in reversed(self._sorted):
             for earlier in self._direct[index]:
                 after[earlier] |= after[index] | 1 << index
@@ -186,12 +189,14 @@ class _CausalSearch:
 
     def _sums(self, read: Read, total: int) -> Iterator[Explanation]:
         """Yield the explanations of a counter's read: its causal past plus a prefix of each client's additions."""
-        found, past = self._found, self._order.before[read.entry] & self._order.updates[read.cell]
+        found = self._found
+        past = self._order.before[read.entry] & self._order.updates[read.cell]
         reader = found.entries[read.entry].operation.process
         known = [index for index in read.cell.updates if past >> index & 1]
         chains: dict[tuple[int | str, int | None], list[int]] = defaultdict(list)
         for index in read.cell.updates:
-            client, is_required = found.entries[index].operation.process, found.entries[index].required
+            client = found.entries[index].operation.process
+            is_required = found.entries[index].required
             if not past >> index & 1 and not (client == reader and index >= read.entry):
                 chains[client, None if is_required else index].append(index)
         groups = [

@@ -97,7 +97,8 @@ def check_consistency(
         tried = candidates_without_time(model, operations)
     else:
         tried = [(initial, model if initial is MODELS_OWN else with_initial_value(model, initial))]
-    checks, doubt = [_Check(started, operations, consistency, steps_max) for _, started in tried], ""
+    checks = [_Check(started, operations, consistency, steps_max) for _, started in tried]
+    doubt = ""
     for (first, _), check in zip(tried, checks, strict=True):
         try:
             if check.holds():
@@ -158,7 +159,8 @@ class _Check:
             with suppress(OutOfStepsError):
                 found = ReadsFrom(self.model, session_entries(self.operations), StepCounter(self.steps_max // 4))
                 if not _CHECKS[name](found):
-                    self._found, self._refuted = found, name
+                    self._found = found
+                    self._refuted = name
                     return False
         with suppress(OutOfStepsError):
             steps = StepCounter(self.steps_max // 4)
@@ -201,7 +203,8 @@ class _Check:
         """Return (update, read) for each update that a read of the counterexample certainly includes."""
         if self._found is None:
             return ()
-        entries, ids = self._found.entries, {operation.id for operation in kept}
+        entries = self._found.entries
+        ids = {operation.id for operation in kept}
         return tuple(
             (entries[index].operation, entries[read.entry].operation)
             for read in self._found.reads
@@ -214,7 +217,8 @@ class _Check:
 
         Each lifted addition to a counter would double the orders to try, so it loses only its result.
         """
-        ordered, required = sorted(operations, key=lambda o: o.invoked), {operation.id for operation in subset}
+        ordered = sorted(operations, key=lambda o: o.invoked)
+        required = {operation.id for operation in subset}
         if not _is_counter(self.model) or self._refuted in (READ_YOUR_WRITES, MONOTONIC_READS):
             return ordered, required
         kept = [o for o in ordered if o.id in required or not self.model.call(o).reads]

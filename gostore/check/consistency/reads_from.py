@@ -83,7 +83,9 @@ class ReadsFrom:
 
     def __init__(self, model: Model, entries: Sequence[SessionEntry], steps: StepCounter) -> None:
         assert isinstance(model, BuiltinModel), "the caller has tested the model's name"
-        self.entries, self.steps, self._model = entries, steps, model
+        self.entries = entries
+        self.steps = steps
+        self._model = model
         self.updates: dict[int, Update] = {}
         self.reads: list[Read] = []
         self.cells: dict[Hashable, Cell] = defaultdict(Cell)
@@ -119,22 +121,30 @@ class ReadsFrom:
         return elements
 
     def _add_update(self, index: int) -> None:
-        call, key = self._calls[index], self._keys[index]
+        call = self._calls[index]
+        key = self._keys[index]
         name: Hashable = (key,)
         value: Any
         match self._model.name, call.kind:
             case "set", kind if call.argument in self._elements[key]:
-                name, value, overwrites = (key, call.argument), kind == "add", True
+                name = (key, call.argument)
+                value = kind == "add"
+                overwrites = True
             case "set", _:
-                value, overwrites = call.argument, False
+                value = call.argument
+                overwrites = False
             case "counter", _:
-                value, overwrites = 1 if call.argument is None else call.argument, False
+                value = 1 if call.argument is None else call.argument
+                overwrites = False
             case "log", _:
-                value, overwrites = (call.argument,), False
+                value = (call.argument,)
+                overwrites = False
             case _, "cas":
-                value, overwrites = call.argument[2], True
+                value = call.argument[2]
+                overwrites = True
             case _, kind:
-                value, overwrites = None if kind == "delete" else call.argument, kind != "append"
+                value = None if kind == "delete" else call.argument
+                overwrites = kind != "append"
         if overwrites or value or self._model.name == "set":  # adding 0 or "" has no effect
             cell = self.cells[name]
             self.updates[index] = Update(cell, value, overwrites)
@@ -144,7 +154,9 @@ class ReadsFrom:
     # reads
 
     def _add_reads(self, index: int) -> None:
-        call, key, initial = self._calls[index], self._keys[index], self._model.initial
+        call = self._calls[index]
+        key = self._keys[index]
+        initial = self._model.initial
         cell = self.cells[key,]
         match self._model.name, call.kind:
             case "set", "contains":
@@ -232,7 +244,8 @@ def _splits(
             yield from ((index, end) for index in cell.additions.get(result[position:end], ()) if index not in used)
 
     used: dict[int, None] = {}
-    stack, free = [pieces(start)], len(result)
+    stack = [pieces(start)]
+    free = len(result)
     if start == len(result):
         yield ()
     while stack:

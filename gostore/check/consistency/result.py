@@ -95,7 +95,8 @@ class Consistency:
 
     def counts(self) -> dict[str, int]:
         """Return the numbers of keys and of clients."""
-        keys, clients = {freeze(o.key) for o in self.operations}, {o.process for o in self.operations}
+        keys = {freeze(o.key) for o in self.operations}
+        clients = {o.process for o in self.operations}
         return {"keys": len(keys), "clients": len(clients)}
 
     def figures(self) -> dict[str, Any]:

@@ -96,7 +96,9 @@ class SequentialSearch:
             model = fitted = model.fitted(operations)
             operations = fitted.expanded(operations)
         operations = [operation for operation in operations if operation.outcome is not Outcome.FAIL]
-        self._model, self._steps, self._guide = model, steps, guide
+        self._model = model
+        self._steps = steps
+        self._guide = guide
         self._calls = [model.call(operation) for operation in operations]
         in_session = (replace(o, outcome=Outcome.OK) if o.id in lifted else o for o in operations)
         self._entries: Sequence[SessionEntry] = session_entries(in_session, completed - lifted)
@@ -112,7 +114,8 @@ class SequentialSearch:
         """Return whether a sequential order exists. Raises :class:`OutOfStepsError`."""
         first = _Configuration(tuple(self._next.get(None, ())), (self._model.initial,) * self._key_count, 0)
         visited: set[tuple[tuple[int, ...], tuple[State, ...]]] = set()
-        stack, memory_bytes = [iter([first])], 0
+        stack = [iter([first])]
+        memory_bytes = 0
         while stack:
             if (configuration := next(stack[-1], None)) is None:
                 stack.pop()
@@ -143,7 +146,8 @@ class SequentialSearch:
         """Execute every read that may come next and leaves the state as it is, and then those that follow it."""
         waiting = list(configuration.ready)
         for index in waiting:
-            call, state = self._calls[index], configuration.states[self._keys[index]]
+            call = self._calls[index]
+            state = configuration.states[self._keys[index]]
             if call.reads and (not call.known or self._model.step(state, call) == state):
                 configuration = self._placed(configuration, index, state)
                 waiting += self._next.get(index, ())
@@ -158,7 +162,8 @@ class SequentialSearch:
             return (entry.operation.returned or 0) if entry.completed else sys.maxsize
 
         for index in sorted(configuration.ready, key=position):
-            entry, state = self._entries[index], configuration.states[self._keys[index]]
+            entry = self._entries[index]
+            state = configuration.states[self._keys[index]]
             if entry.completed and not entry.required:
                 yield self._placed(configuration, index, state)
             if self._guide is None or self._guide.allows(index, configuration.placed):

@@ -94,7 +94,8 @@ def _has_order(found: ReadsFrom, observations: Sequence[Observation]) -> bool:
     # For each client: its latest completed overwrite, followed by its completed additions since then.
     recent: dict[int | str, list[int]] = defaultdict(list)
     for index in sorted(visible):
-        own, overwrites = recent[entries[index].operation.process], found.updates[index].overwrites
+        own = recent[entries[index].operation.process]
+        overwrites = found.updates[index].overwrites
         before[index].update(own if overwrites else [first for first in own[:1] if found.updates[first].overwrites])
         if entries[index].completed:
             if overwrites:

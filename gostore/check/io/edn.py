@@ -121,7 +121,8 @@ class Reader:
                 if end:
                     raise EdnSyntaxError(f"a closing {end} is missing", len(self._text) - 1)
                 return _END
-            kind, at = match.lastgroup, match.start(match.lastgroup or 0)
+            kind = match.lastgroup
+            at = match.start(match.lastgroup or 0)
             text = match[kind or 0]
             self._at = match.end()
             if outermost:

@@ -369,7 +369,8 @@ def _take_keyword(entry: HistoryLine, operation: Operation, has_keywords: bool, 
 
 
 def _misfit(entry: HistoryLine, model: str) -> str:
-    kind, value = entry.f, entry.value
+    kind = entry.f
+    value = entry.value
     if model == "key_value" and not (isinstance(entry.key, str) and (value is None or isinstance(value, str))):
         return MAP_LINE
     if kind == "cas" and entry.type in ("invoke", "ok") and not (isinstance(value, list) and len(value) == 2):
@@ -382,7 +383,9 @@ def _misfit(entry: HistoryLine, model: str) -> str:
 
 
 def _finish(history: History, operation: Operation, entry: HistoryLine, model: str, reading: HistoryReadOptions) -> str:
-    kind, value, reads = entry.f, entry.value, entry.f in _READS
+    kind = entry.f
+    value = entry.value
+    reads = entry.f in _READS
     if (operation.kind, operation.key) != (kind, entry.key):
         return _expected_return(operation)
     if not reads and model != "lock" and value is not None and value != operation.argument:

@@ -102,7 +102,8 @@ def _writers(
         for key, value in ((key, value) for kind, key, value in steps if kind == "append"):
             element = (freeze(key), freeze(value))
             if element in writers:
-                entry, earlier = first_lines[operation.id], first_lines[writers[element].id]
+                entry = first_lines[operation.id]
+                earlier = first_lines[writers[element].id]
                 expected = f"every value to be appended to a key once; line {earlier.line} appends {value!r} to {key!r}"
                 raise line_error(name, entry.line, expected, entry.text)
             writers[element] = operation
@@ -187,7 +188,8 @@ class _ListVersions:
         me = f"T{operation.id}"
         for kind, raw, value in steps:
             key = freeze(raw)
-            label, versions = self.labels[key], self.versions.get(key, {})
+            label = self.labels[key]
+            versions = self.versions.get(key, {})
             if kind == "append":
                 item = freeze(value)
                 own.setdefault(key, []).append(item)
@@ -220,7 +222,8 @@ class _ListVersions:
 
     def _interleaved(self, me: str, key: FrozenValue, mine: list[FrozenValue]) -> list[list[str]]:
         """Check that a transaction's appends to a key are adjacent and in order, the unread ones after all others."""
-        longest, versions = self.longest.get(key, []), self.versions.get(key, {})
+        longest = self.longest.get(key, [])
+        versions = self.versions.get(key, {})
         read = [item for item in mine if item in versions]
         if not read:
             return []
@@ -265,7 +268,8 @@ class _ListVersions:
         """
         found: dict[str, str] = {}
         for number, run in groupby(items, lambda item: self.writers[key, item].id):
-            together, whole = list(run), self.appended[key, number]
+            together = list(run)
+            whole = self.appended[key, number]
             if self.writers[key, together[0]].outcome is Outcome.FAIL:
                 found.setdefault("G1a", f"the aborted T{number} appended {together[0]!r}")
             elif in_order and together != whole:

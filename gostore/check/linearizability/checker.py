@@ -173,7 +173,8 @@ def _check_keys(model: Model, keys: Iterable[list[Operation]], budget: Budget) -
             steps = min(pass_steps, budget.steps, SETTLED_STEPS if violated else budget.steps)
             if number in verdicts and verdicts[number].steps >= steps:
                 continue
-            part, explains = budget.part(steps), explained < EXPLAINED_MAX
+            part = budget.part(steps)
+            explains = explained < EXPLAINED_MAX
             verdicts[number] = check_key(model, operations, part, explained=explains, share=1 + explained)
             explained += verdicts[number].counterexample is not None
     return tuple(verdicts[number] for number in range(len(keys)))

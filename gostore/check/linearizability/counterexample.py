@@ -131,7 +131,8 @@ def explain(key: Any, problem: Problem, stuck: int, budget: Budget) -> Counterex
 
 
 def _shortest_prefix(problem: Problem, stuck: int, left: Budget) -> Problem:
-    low, high = stuck, len(problem.items) - 1
+    low = stuck
+    high = len(problem.items) - 1
     while low < high:
         # The prefix usually ends where the search got stuck. It ends later if results of later operations are the
         # cause.
@@ -177,7 +178,8 @@ def _cuts(items: Sequence[Item]) -> Iterator[int]:
     points. The last index is 0.
     """
     count = len(items)
-    earliest, tried = items[-1].invoked, 0
+    earliest = items[-1].invoked
+    tried = 0
     for cut in range(count - 1, max(count - WINDOW_MAX, 0), -1):
         earliest = min(earliest, items[cut].invoked)
         if items[cut - 1].returned < earliest and tried < CUTS_MAX:

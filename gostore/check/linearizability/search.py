@@ -187,7 +187,9 @@ class Search:
         """Return the indices of the later-returning operations concurrent with completed operation ``first``."""
         window = self._windows.get(first)
         if window is None:
-            window, returned, index = [], self.items[first].returned, first + 1
+            window = []
+            returned = self.items[first].returned
+            index = first + 1
             while self._earliest_behind[index] < returned:
                 if self.items[index].invoked < returned:
                     window.append(index)

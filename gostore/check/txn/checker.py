@@ -328,7 +328,8 @@ def _anomaly(graph: Dependencies, cycle: list[Edge]) -> Anomaly:
 
 
 def _words(names: list[str], edge: Edge) -> str:
-    source, target = names[edge.source], names[edge.target]
+    source = names[edge.source]
+    target = names[edge.target]
     if edge.why:
         return f"{source} is before {target} ({edge.kind}): {edge.why}"
     match edge.kind:

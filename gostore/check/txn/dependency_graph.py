@@ -214,7 +214,8 @@ class _Builder:
                     yield Access(key, 0)
 
     def _add_read(self, node: int, read: Access, *, phantom: bool) -> None:
-        key, version = read.key, read.version or 0
+        key = read.key
+        version = read.version or 0
         if version == 0 and key in self.deleted:
             # The key was absent, either before its first write or after a deletion. The history does not show which.
             self.result.doubts.append(f"{self.result.names[node]} read {key} as absent, perhaps after a deletion")

@@ -195,7 +195,9 @@ def _split(history: History) -> History:
     """Return the history that is serializable if and only if ``history`` satisfies snapshot isolation."""
     parts: list[Operation] = []
     for operation in (operation for operation in history if operation.outcome is not Outcome.FAIL):
-        reads, writes, written = [], [], {}
+        reads = []
+        writes = []
+        written = {}
         for kind, key, value in operation.result if operation.known else operation.argument or ():
             if kind == "write":
                 written[freeze(key)] = key
@@ -223,7 +225,8 @@ def _shrunk(history: History, result: Serializability, first: Any, steps_max: in
     writes = {o.id: set(_accesses(o, "write")) for o in history if o.outcome is not Outcome.FAIL}
 
     def with_sources(subset: Sequence[Operation]) -> list[Operation]:
-        ids, read = {o.id for o in subset}, {access for o in subset for access in _accesses(o, "read")}
+        ids = {o.id for o in subset}
+        read = {access for o in subset for access in _accesses(o, "read")}
         sources = {number for number, values in writes.items() if not read.isdisjoint(values)}
         return [o if o.id in ids else lifted.get(o.id, o) for o in history if o.id in ids or o.id in sources]
 

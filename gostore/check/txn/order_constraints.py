@@ -63,7 +63,8 @@ class OrderConstraints:
 
     def _extend(self) -> bool:
         """Add the constraints that follow from competing writers of each register. Return whether any were added."""
-        sources, new = self.found, 0
+        sources = self.found
+        new = 0
         writes = {key: sum(1 << number for number in writers) for key, writers in sources.writers.items()}
         for (key, writer), readers in sources.readers.items():
             others = writes.get(key, 0)
@@ -72,7 +73,8 @@ class OrderConstraints:
             for reader in readers:
                 rivals = others & ~(1 << reader)
                 if writer is None:
-                    later, earlier = rivals, 0
+                    later = rivals
+                    earlier = 0
                 else:
                     later = rivals & self._behind[writer]
                     earlier = rivals & self._before[reader] & ~self._before[writer]

@@ -52,7 +52,8 @@ def txn_of(operation: Operation) -> Txn:
     known = operation.outcome is Outcome.OK
     txn = Txn(f"T{operation.id}", operation.outcome, operation.invoked, operation.returned if known else None)
     for kind, raw, raw_value in operation.result if known else operation.argument or ():
-        key, value = freeze(raw), freeze(raw_value)
+        key = freeze(raw)
+        value = freeze(raw_value)
         if kind == "write":
             if key in txn.writes:
                 txn.passing.add((key, txn.writes[key]))

@@ -110,7 +110,8 @@ class _RegisterChecker:
                 anomalies = self._search() if reads_from.exact else self._search_values()
                 verdict = Serializable.NOT if anomalies else Serializable.SERIALIZABLE
             except _OutOfStepsError as error:
-                verdict, doubts = Serializable.UNKNOWN, (str(error),)
+                verdict = Serializable.UNKNOWN
+                doubts = (str(error),)
         return Serializability(verdict, self._count, graph.edges, tuple(anomalies), doubts, checker_input=given)
 
     def _replays(self) -> bool:

@@ -88,9 +88,11 @@ def _propagate(
     reach: _Reach, bits: Mapping[int, int], pairs: list[Edge], chosen: list[Edge], budget: Budget
 ) -> tuple[list[Edge], list[Edge], Edge | None]:
     """Order each pair that has one possible order. Return the other pairs, all choices, and a pair without any."""
-    chosen, count = list(chosen), len(pairs) + 1
+    chosen = list(chosen)
+    count = len(pairs) + 1
     while len(pairs) < count:
-        count, undecided = len(pairs), []
+        count = len(pairs)
+        undecided = []
         budget.steps -= count
         for pair in pairs:
             possible = [
@@ -112,7 +114,8 @@ def _with_edge(reach: _Reach, bits: Mapping[int, int], edge: Edge, budget: Budge
     budget.steps -= len(reach)
     if budget.steps < 0:
         raise OutOfSteps
-    commit, following = bits[2 * edge.source + 1], reach[2 * edge.target]
+    commit = bits[2 * edge.source + 1]
+    following = reach[2 * edge.target]
     for event, mask in reach.items():
         if mask & commit:
             reach[event] = mask | following

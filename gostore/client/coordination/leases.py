@@ -105,7 +105,8 @@ class Lease(SyncTwins):
 
     async def stop_renewing(self) -> None:
         """End the renewal in the background, so that the lease expires as if its holder had failed."""
-        renewing, self._renewing = self._renewing, None
+        renewing = self._renewing
+        self._renewing = None
         if renewing is not None:
             renewing.cancel()
 

@@ -164,7 +164,8 @@ class _Contender(SyncTwins):
                         await watch.poll(min(left_s, self._ttl_s))
 
     async def _give_up(self, *, is_urgent: bool = True) -> None:
-        lease, self.lease = self.lease, None
+        lease = self.lease
+        self.lease = None
         if lease is not None:
             await lease._close(is_urgent=is_urgent)
 

@@ -54,13 +54,15 @@ def problems(
     because they are offline. ``running`` maps those of them whose process replies nevertheless to its incarnation, or
     to None while it is starting.
     """
-    newest_node, running = newest_reporter(dict(answers)), running or {}
+    newest_node = newest_reporter(dict(answers))
+    running = running or {}
     if newest_node is None and running:
         return [_not_joined(name) for name in running]
     if newest_node is None:  # No member has replied, so the cluster's state is unknown.
         action = "check that the nodes are running and that no firewall blocks their ports"
         return [Problem("silent", "no node answers", action, passing=True)]
-    about, silent = answers[newest_node], list(silent)
+    about = answers[newest_node]
+    silent = list(silent)
     offline = [name for name, member in about["members"].items() if member["state"] == "offline"]
     down = [
         name

@@ -44,7 +44,8 @@ def not_ready(statuses: Statuses) -> Missing:
 
 
 def _not_online(statuses: Statuses) -> Missing:
-    missing, replies = silent(statuses), successful_statuses(statuses)
+    missing = silent(statuses)
+    replies = successful_statuses(statuses)
     newest_node = newest_reporter(replies)
     epoch = replies[newest_node]["epoch"] if newest_node is not None else 0
     for name, status in replies.items():
@@ -84,7 +85,8 @@ def not_settled(statuses: Statuses, gone: Iterable[str]) -> Missing:
     The cluster has settled when it is ready (all nodes are online and agree on the membership; see :func:`not_ready`),
     no node sees a node of ``gone`` as online, and no node has background work left.
     """
-    missing, gone = _not_online(statuses) or _not_voting(statuses), list(gone)
+    missing = _not_online(statuses) or _not_voting(statuses)
+    gone = list(gone)
     for name, status in successful_statuses(statuses).items():
         missing += [(name, f"still sees {other} as online") for other in gone if _state_seen(status, other) == "online"]
         missing += [(name, reason) for reason in status["unsettled"]]

@@ -68,7 +68,8 @@ def batch_small_files(items: Iterable[T], place: Callable[[T], tuple[str, int] |
     ``place`` returns the directory and size of an item, or None if the item cannot be batched.
     """
     group: list[T] = []
-    folder, size = "", 0
+    folder = ""
+    size = 0
     for item in items:
         where = place(item)
         if where is None or where[1] > SMALL_SIZE_BYTES:
@@ -81,7 +82,8 @@ def batch_small_files(items: Iterable[T], place: Callable[[T], tuple[str, int] |
             yield group
             group = []
         if not group:
-            folder, size = where[0], 0
+            folder = where[0]
+            size = 0
         group.append(item)
         size += where[1]
     if group:

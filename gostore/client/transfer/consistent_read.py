@@ -34,7 +34,8 @@ async def read_verified(
     :class:`Conflict` if the content differs.
     """
     pieces = []
-    low, end = 0, offset + size
+    low = 0
+    end = offset + size
     for checksum, length in known["chunks"] or [(known["checksum"], known["size"])]:
         if low < end and low + length > offset:
             data = await read(low, length)

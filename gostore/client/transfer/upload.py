@@ -195,7 +195,9 @@ class FileWriter:
         retries.
         """
         loop = asyncio.get_running_loop()
-        deadline_s, pause_s, attempt = loop.time() + TIMEOUT_S, BACKOFF_S[0], 0
+        deadline_s = loop.time() + TIMEOUT_S
+        pause_s = BACKOFF_S[0]
+        attempt = 0
         while True:
             node = via or connection.pick()
             patience_s = None if via or attempt == UPLOAD_ATTEMPTS_MAX else PATIENCE_S

@@ -172,7 +172,8 @@ def plan(
         )
 
     for path, entry in source.items():
-        kind, existing = entry.kind, target.get(path)
+        kind = entry.kind
+        existing = target.get(path)
         if _below(path, steps.blocked):
             continue
         if existing is not None and existing.kind != kind:

@@ -88,14 +88,16 @@ def run_on_dask(
     threads = max(1, sum(client.nthreads().values()))
     size = max(1, min(JOBS_MAX, len(jobs) // (threads * TASKS_EACH)))
     batches = [list(jobs[start : start + size]) for start in range(0, len(jobs), size)]
-    fruitless, any_succeeded = 0, False
+    fruitless = 0
+    any_succeeded = False
     while batches:
         fruitless += 1
         again = []
         with contextlib.closing(_run_round(client, parcel, batches, timeout_s)) as results:
             for batch, result in results:
                 if not isinstance(result, BaseException):
-                    fruitless, any_succeeded = 0, True
+                    fruitless = 0
+                    any_succeeded = True
                     yield from result
                 elif isinstance(result, GoStoreError) and not any_succeeded:
                     raise result  # the function cannot be loaded on the cluster

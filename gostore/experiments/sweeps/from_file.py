@@ -80,7 +80,8 @@ def _errors(tables: list[Any]) -> list[str]:
 @contextlib.contextmanager
 def _in_folder(path: Path) -> Iterator[None]:
     """Temporarily make the folder of ``path`` the working directory and the first entry of ``sys.path``."""
-    folder, saved_path = str(path.resolve().parent), sys.path.copy()
+    folder = str(path.resolve().parent)
+    saved_path = sys.path.copy()
     sys.path.insert(0, folder)
     try:
         with contextlib.chdir(folder):
@@ -98,7 +99,8 @@ def _run_toml(path: Path) -> None:
     name = values.pop("function", None)
     context = f"{path}: function = {name!r}"
     _, function = load_reference(name, "function", context=context, error=ConfigError, importable=True)
-    settings, figure = values.pop("settings", {}), values.pop("plot", None)
+    settings = values.pop("settings", {})
+    figure = values.pop("plot", None)
     if not isinstance(settings, dict):
         raise ConfigError(f"{path}: settings = {settings!r}: expected a table")
     if figure is not None:  # validate it before computing the rows, which may take days

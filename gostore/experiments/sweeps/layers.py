@@ -124,9 +124,11 @@ def categories_of(layers: Sequence[Layer]) -> list[Any] | None:
 
 def add_layer(ax: Axes, layer: Layer) -> list[Layer]:
     """Draw ``layer`` on ``ax``, and return all layers of ``ax``. If that fails, the axes keep their earlier content."""
-    earlier, shared = layers_on(ax), layers_sharing_x(ax)
+    earlier = layers_on(ax)
+    shared = layers_sharing_x(ax)
     layer.sequence = len(shared)
-    before, after = categories_of(shared), categories_of([*shared, layer])
+    before = categories_of(shared)
+    after = categories_of([*shared, layer])
     if after is not None and not shared:
         _check_foreign_labels(ax, after)
     layers = [*earlier, layer]
@@ -172,12 +174,14 @@ def _render(ax: Axes, layers: Sequence[Layer], categories: list[Any] | None) -> 
     numbers = None if categories is None else {value: float(number) for number, value in enumerate(categories)}
     places = {layer: _places(layer, numbers) for layer in layers}
     slots = _slots(layers, places, numeric=categories is None)
-    first_style, stale = 0, False
+    first_style = 0
+    stale = False
     for layer in layers:
         geometry = (places[layer], [slots[series] for series in layer.series])
         if stale := stale or geometry != layer.geometry:  # the layers above are redrawn too, to stay above
             _erase(ax, layer)
-            children, containers = set(ax.get_children()), len(ax.containers)
+            children = set(ax.get_children())
+            containers = len(ax.containers)
             try:
                 _draw(ax, layer, places[layer], slots, first_style)
             finally:
@@ -225,7 +229,9 @@ def _erase(ax: Axes, layer: Layer) -> None:
     for artist in set(layer.artists).intersection(ax.get_children()):
         artist.remove()
     ax.containers[:] = [each for each in ax.containers if not any(each is own for own in layer.containers)]
-    layer.artists, layer.containers, layer.geometry = [], [], None
+    layer.artists = []
+    layer.containers = []
+    layer.geometry = None
 
 
 def _draw(ax: Axes, layer: Layer, places: dict[Any, float], slots: dict[Series, _Slots], first_style: int) -> None:
@@ -242,9 +248,11 @@ def _draw(ax: Axes, layer: Layer, places: dict[Any, float], slots: dict[Series, 
             points = sorted((places[value], predicted) for value, predicted in series.theory.items())
             _draw_theory(ax, layer, curve, points, coloured=layer.theory_per_series or first_style > 0)
     for value, owner, published in layer.published:
-        at, color = places[value], choose_foreground_colors(ax)[0]
+        at = places[value]
+        color = choose_foreground_colors(ax)[0]
         if owner is not None:
-            at, color = curves[owner].beside(at)[0], curves[owner].pen.theory
+            at = curves[owner].beside(at)[0]
+            color = curves[owner].pen.theory
         elif len(curves) == 1:
             at = curves[layer.series[0]].beside(at)[0]
         _draw_cross(ax, at, published, color, layer.look)

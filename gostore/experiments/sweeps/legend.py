@@ -29,7 +29,8 @@ def add_legend(ax: Axes, look: PlotDimensions) -> None:
         figure.set_figheight(look.height)
     # An earlier legend may have made the axes smaller, so measure the place that they were given.
     place = spec.get_position(figure) if (spec := ax.get_subplotspec()) is not None else ax.get_position()
-    width, height = place.width * figure.bbox.width, place.height * figure.bbox.height
+    width = place.width * figure.bbox.width
+    height = place.height * figure.bbox.height
 
     def draw(wrap: int | None, **options: Any) -> Any:
         texts = [textwrap.fill(label, wrap) if wrap and "$" not in label else label for label in labels]

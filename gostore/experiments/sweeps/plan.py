@@ -48,7 +48,8 @@ class Plan:
     """One row for each combination of settings and seed. ``keys`` identifies the ``rows`` in a results file."""
 
     def __init__(self, function: Callable[..., Any], settings: Mapping[str, Any], seeds: Sequence[int]) -> None:
-        self.function, self.settings = function, settings
+        self.function = function
+        self.settings = settings
         self.name = str(getattr(function, "__qualname__", type(function).__name__))
         self._home = str(getattr(function, "__module__", None))
         self.identity = ValueIdentity(function, self._home)

@@ -14,7 +14,9 @@ class Progress:
     """
 
     def __init__(self, total: int, done: int, *, shown: bool | None) -> None:
-        self._total, self._done, self._failed = total, done, 0
+        self._total = total
+        self._done = done
+        self._failed = 0
         self._shown = is_interactive() if shown is None else shown
         self._bar: Any = None
         self._task: Any = None

@@ -329,7 +329,8 @@ def rerun(
 @contextlib.contextmanager
 def _call_copy(plan: Plan) -> Iterator[Any]:
     """Call a copy of the function for a plan's only row. Within the block, ``__main__`` is that of the copy."""
-    main, job = sys.modules["__main__"], plan.job(0)
+    main = sys.modules["__main__"]
+    job = plan.job(0)
     try:
         function, arguments = job.load(plan.parcel)
         if hasattr(main, "__file__"):  # the source of a script's classes is found through it

@@ -137,7 +137,9 @@ def draw_dots(ax: Axes, group: Curve, column: str) -> None:
 
 def draw_boxes(ax: Axes, group: Curve, column: str) -> None:
     """Draw a series as box plots: quartiles, whiskers and outliers."""
-    pen, boxes, slots = group.pen, [], []
+    pen = group.pen
+    boxes = []
+    slots = []
     for position in group.places:
         samples = group.samples(position)
         low, median, high = (percentile_of(samples, percent) for percent in (25, 50, 75))
@@ -167,7 +169,8 @@ def draw_cdf(ax: Axes, group: Curve, column: str) -> None:
     (runs,) = group.runs.values()
     steps = sorted((sample, 1 / len(run) / len(runs)) for run in runs for sample in run if math.isfinite(sample))
     if steps:
-        xs, heights = [x for x, _ in steps], accumulate((height for _, height in steps), initial=0.0)
+        xs = [x for x, _ in steps]
+        heights = accumulate((height for _, height in steps), initial=0.0)
         ax.plot(
             [xs[0], *xs],
             [round(height, 12) for height in heights],

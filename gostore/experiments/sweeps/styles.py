@@ -69,7 +69,8 @@ def choose_series_style(number: int, ax: Axes, look: PlotDimensions) -> SeriesSt
     from matplotlib.colors import to_hex
 
     paper = to_hex(ax.get_facecolor())
-    color, turn = COLORS[number % len(COLORS)], number // len(COLORS)
+    color = COLORS[number % len(COLORS)]
+    turn = number // len(COLORS)
     if color == "#000000" and is_dark(paper):
         color = "#ffffff"
     marker = MARKERS[(number + turn) % len(MARKERS)]

@@ -29,7 +29,8 @@ class FailureTrace:
 
     @classmethod
     def of(cls, rules: Rules, encoded: Sequence[TokenStep]) -> FailureTrace:
-        walk, course = Walk(rules), cls(rules, encoded)
+        walk = Walk(rules)
+        course = cls(rules, encoded)
         senders: list[list[tuple[int, int]]] = [[(-1, 0)] * len(sent) for sent in walk.sent]
         latest: dict[int, int] = {}
         for index, token_step in enumerate(encoded):
@@ -42,7 +43,8 @@ class FailureTrace:
                 course.sources[index] = source = senders[sender][number]
                 causes += source[:1] if source[0] >= 0 else ()
             if step.kind == StepKind.WAIT:  # time passes on all nodes
-                causes, latest = list(latest.values()), dict.fromkeys(range(rules.count), index)
+                causes = list(latest.values())
+                latest = dict.fromkeys(range(rules.count), index)
             latest[step.node] = index
             course.states.append(walk.state)
             course.steps.append(step)

@@ -37,7 +37,8 @@ class ModelStates:
 
     def _observe(self, node: int, number: int, time_s: float, lines: list[int]) -> None:
         nodes = self._rules.nodes
-        state, is_start = nodes.states[number], node not in self._trackers
+        state = nodes.states[number]
+        is_start = node not in self._trackers
         if not state.is_up:
             return
         tracker = self._trackers.setdefault(node, StateTracker())

@@ -75,7 +75,8 @@ class RecoverabilitySearch:
             return True
         if any(not self.breaks(state) for _ in range(GLANCES)):
             return False
-        waiting, seen = [state], {state}
+        waiting = [state]
+        seen = {state}
         while waiting:
             if self.is_over():
                 return None
@@ -102,7 +103,8 @@ class RecoverabilitySearch:
     def is_fatal(self, state: GlobalState, step: Step) -> bool:
         """Return whether ``step`` makes a violation unavoidable, however long it is delayed while other nodes run."""
         state = state._replace(left=NO_MORE)
-        waiting, seen = [state], {state}
+        waiting = [state]
+        seen = {state}
         while waiting:
             if self.is_over():
                 return all(self._breaks_late(state, step) for _ in range(DRAWN))
@@ -156,7 +158,8 @@ class RecoverabilitySearch:
 
     def steps(self, state: GlobalState) -> list[Step]:
         """Return the steps that are enabled in the global ``state``, except new requests, losses and waits."""
-        rules, optional = self.rules, ("request", "lose", "wait")
+        rules = self.rules
+        optional = ("request", "lose", "wait")
         return [step for step in rules.steps(state) if step.kind not in optional or rules.is_round_step(state, step)]
 
     def after(self, state: GlobalState, step: Step) -> GlobalState | None:

@@ -80,7 +80,8 @@ class _Shortener:
     def __init__(
         self, rules: Rules, steps: Sequence[Step], is_target: Callable[[GlobalState], object] | str, steps_max: int
     ) -> None:
-        self._rules, self._is_target = rules, is_target
+        self._rules = rules
+        self._is_target = is_target
         self._steps, self._states = list(steps), [rules.first()]
         self._executed = 0
         self._steps_max = steps_max if rules.timing is None else min(steps_max, TIMED_STEPS_MAX)
@@ -103,8 +104,10 @@ class _Shortener:
 
     def _attempt(self, kept: int, rest: Iterable[Step]) -> bool:
         """Execute the enabled steps of ``rest`` after the first ``kept`` steps; adopt them if they reach a target."""
-        rules, is_target = self._rules, self._is_target
-        steps, states = self._steps[:kept], self._states[: kept + 1]
+        rules = self._rules
+        is_target = self._is_target
+        steps = self._steps[:kept]
+        states = self._states[: kept + 1]
         is_reached = not kept and callable(is_target) and is_target(states[0])
         for step in rest if self._executed < self._steps_max else ():
             if is_reached:
@@ -119,5 +122,6 @@ class _Shortener:
                     break
                 is_reached = callable(is_target) and is_target(states[-1])
         if is_reached:
-            self._steps, self._states = steps, states
+            self._steps = steps
+            self._states = states
         return bool(is_reached)

@@ -33,7 +33,8 @@ class StepEvents:
         self.now_s = 0.0
         self.contents: dict[int, bytes] = {}
         """Maps the ``id`` of each ``send`` event to its complete message."""
-        self._rules, self._loss = rules, loss
+        self._rules = rules
+        self._loss = loss
         self._sends: list[list[Event | None]] = [[] for _ in rules.nodes.names]
         """The event of each message that a node has sent, in the order of a token's indexes; None if it is unknown."""
         self._stamp = 0
@@ -43,7 +44,8 @@ class StepEvents:
 
     def take(self, state: GlobalState, step: Step, encoded: TokenStep) -> None:
         """Add the events of ``step``, which is taken in the global ``state``. ``encoded`` is its token's form."""
-        rules, name = self._rules, self._rules.nodes.names[step.node]
+        rules = self._rules
+        name = self._rules.nodes.names[step.node]
         match step.kind:
             case StepKind.MESSAGE | StepKind.DOUBLE | StepKind.LOSE:
                 self._arrive(step, self._sends[encoded[2][0]][encoded[2][1]])
@@ -76,8 +78,11 @@ class StepEvents:
             self._starts[event.node] += 1
 
     def _arrive(self, step: Step, sent: Event | None) -> None:
-        names, message = self._rules.nodes.names, self._rules.nodes.messages[step.what]
-        sender, receiver, size = names[message.sender], names[message.to], len(message.data)
+        names = self._rules.nodes.names
+        message = self._rules.nodes.messages[step.what]
+        sender = names[message.sender]
+        receiver = names[message.to]
+        size = len(message.data)
         if step.kind != StepKind.LOSE:
             fields = fields_received(sender, sent.data["message"] if sent else 0, message.label, size)
             self._add(receiver, "recv", sent and sent.id, **fields)
@@ -92,7 +97,8 @@ class StepEvents:
         return self._add(TESTBED, "fault", fault="power_cut", arguments={"node": name})
 
     def _outcome(self, node: int, outcome: Outcome) -> None:
-        nodes, name = self._rules.nodes, self._rules.nodes.names[node]
+        nodes = self._rules.nodes
+        name = self._rules.nodes.names[node]
         for text in outcome.notes:
             self._add(name, "note", text=text)
         for message in map(nodes.messages.__getitem__, outcome.sent):

@@ -61,7 +61,8 @@ def _round_text(rules: Rules, taken: Sequence[tuple[GlobalState, Step]]) -> str:
     names = rules.nodes.names
     turns = []
     for node, turn in groupby(taken, key=lambda pair: pair[1].node):
-        received, reactions = [], []
+        received = []
+        reactions = []
         for state, step in turn:
             outcome = rules.outcome(state, step)
             if step.kind == StepKind.MESSAGE:
@@ -175,7 +176,8 @@ def describe_step(rules: Rules, state: GlobalState, step: Step) -> str:
 
 def describe_earlier_crash(rules: Rules, state: GlobalState, step: Step) -> str:
     """Describe an earlier crash that led to a later step: ``n2 had crashed, and forgotten copies = {...}``."""
-    name, forgotten = rules.nodes.names[step.node], _forgotten(rules, state, step)
+    name = rules.nodes.names[step.node]
+    forgotten = _forgotten(rules, state, step)
     return f"{name} had crashed{f', and forgotten {forgotten}' if forgotten else ''}"
 
 
@@ -185,7 +187,8 @@ def describe_stale_overwrite(rules: Rules, step: Step, newer: tuple[int, ...]) -
     ``newer`` holds the messages with which the node would have replied before the step. Example: ``n1 received "put
     old" from n2; until then, n1 would have answered "got new"``.
     """
-    names, message = rules.nodes.names, rules.nodes.messages[step.what]
+    names = rules.nodes.names
+    message = rules.nodes.messages[step.what]
     return (
         f'{names[step.node]} received "{_quoted(message.data)}" from {names[message.sender]}; '
         f'until then, {names[step.node]} would have answered "{_quoted(rules.nodes.messages[newer[0]].data)}"'
@@ -198,7 +201,8 @@ def _quoted(data: bytes) -> str:
 
 
 def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
-    names, messages = rules.nodes.names, rules.nodes.messages
+    names = rules.nodes.names
+    messages = rules.nodes.messages
     asker = messages[step.what].sender if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE) else None
     sent: dict[str, dict[int, None]] = {}
     for number in outcome.sent:

@@ -102,7 +102,8 @@ class JournalContinuation(StepEvents):
 
     def _find_sends(self, walk: Walk) -> None:
         """Find the ``send`` event of each message that is in flight when the search begins."""
-        nodes, events = self._rules.nodes, [*self._earlier, *self.events]
+        nodes = self._rules.nodes
+        events = [*self._earlier, *self.events]
         arrived = {event.cause for event in events if event.kind in ("recv", "drop")}
         travelling = defaultdict[tuple[str, str, bytes], deque[Event]](deque)
         for event in events:

@@ -229,7 +229,8 @@ def _is_asked_in_vain(course: FailureTrace, index: int) -> bool:
 
     Such a step is not blamed for the missing reply.
     """
-    clients, step = course.rules.clients, course.steps[index]
+    clients = course.rules.clients
+    step = course.steps[index]
     if step.kind != StepKind.REQUEST:
         return False
     asked = clients.request(course.states[index].clients, step.what)
@@ -271,7 +272,8 @@ def turning_point(
             index = len(course.steps) - 1
         if index < 0:
             return TurningPoint(0, "", "", "", 0, "", 0, what, True, picture=picture)
-        state, step = course.states[index], course.steps[index]
+        state = course.states[index]
+        step = course.steps[index]
         # State lost in a crash becomes visible only later, in the node's subsequent messages.
         past = course.pasts[index] - {index}
         cuts = (before for before in past if cuts_power(rules, course.states[before], course.steps[before]))
@@ -283,7 +285,8 @@ def turning_point(
         line, source = line_of(rules, state, step, needed)
         undone = None if rules.rounds else find_stale_overwrite(course, index)
         if undone is not None:
-            old_state, old = course.states[undone.place], course.steps[undone.place]
+            old_state = course.states[undone.place]
+            old = course.steps[undone.place]
             text += f" (in step {undone.place + 1}, {describe_stale_overwrite(rules, old, undone.newer)})"
             line, source = line_of(rules, old_state, old, None, saves=True)
         low = 1.0 if search.complete else proportion_interval([1.0], DRAWN)[1]

@@ -41,7 +41,8 @@ STOPPED_CLOCK: Final = "no time passed while messages were in flight"
 
 def doubt_about(model: FairModel, first: FairState, cycle: Sequence[Step], *, fair_draws: bool = False) -> str:
     """Return the abstraction on which the steps ``cycle`` from ``first`` rely, or "" if the cycle is confirmed."""
-    transitions, rng = model.rules.nodes, Random(1)
+    transitions = model.rules.nodes
+    rng = Random(1)
     states = [first]
     for step in cycle:
         states.append(model.after(states[-1], step))
@@ -97,10 +98,13 @@ def _fits_durations(model: FairModel, states: Sequence[FairState], cycle: Sequen
 
 def _escapes(model: FairModel, state: FairState, rng: Random) -> bool:
     """Return whether one run in which the timers expire when they are due reaches the goal."""
-    deadlines_s, now_s, urgent_in_a_row = model.time_left(state), 0.0, 0
+    deadlines_s = model.time_left(state)
+    now_s = 0.0
+    urgent_in_a_row = 0
 
     def choose(state: FairState) -> Step | None:
-        urgent, expiries = model.urgent_steps(state), model.expiries(state)
+        urgent = model.urgent_steps(state)
+        expiries = model.expiries(state)
         if expiries and (not urgent or urgent_in_a_row >= URGENT_STEPS_MAX):
             return min(expiries, key=lambda one: deadlines_s[one.node, one.what])
         return rng.choice(urgent) if urgent else None
@@ -114,7 +118,8 @@ def _escapes(model: FairModel, state: FairState, rng: Random) -> bool:
             yield is_true
             urgent_in_a_row += 1
             if step.kind == StepKind.TIMER:
-                now_s, urgent_in_a_row = max(now_s, deadlines_s[step.node, step.what]), 0
+                now_s = max(now_s, deadlines_s[step.node, step.what])
+                urgent_in_a_row = 0
             deadlines_s |= {(step.node, name): now_s + seconds for name, seconds in outcome.timers_set}
 
     with suppress(ViolationFound):

@@ -73,7 +73,8 @@ def _states_along(rules: Rules, steps: Sequence[Step]) -> list[GlobalState]:
 
 def _with_duplicates(rules: Rules, stem: Sequence[Step], root: FairState) -> list[Step]:
     """Mark each delivery as a duplicate whose message is needed again, by a later step or in ``root``."""
-    steps, states = list(stem), [rules.first()]
+    steps = list(stem)
+    states = [rules.first()]
     while True:  # each round takes a step or marks one
         index = len(states) - 1
         needed = (

@@ -76,7 +76,9 @@ class CycleSearch:
         self, model: FairModel, visit: Callable[[], None], *, shallow: bool = False, fair_draws: bool = False
     ) -> None:
         self._fair_draws = fair_draws
-        self.model, self.visit, self.shallow = model, visit, shallow
+        self.model = model
+        self.visit = visit
+        self.shallow = shallow
         self.undecided = ""
         self.states = 0
         self._passed: set[FairState] = set()
@@ -102,10 +104,14 @@ class CycleSearch:
         return self._failed.get(root)
 
     def _search(self, root: FairState) -> None:
-        edges, passed = self._edges, self._passed
-        open_states, places, boundaries = [root], {root: 0}, [0]
+        edges = self._edges
+        passed = self._passed
+        open_states = [root]
+        places = {root: 0}
+        boundaries = [0]
         path: dict[FairState, Iterator[Edge]] = {root: self._expand(root, root)}
-        end, early_tests = self.states + SHALLOW_STATES, 0
+        end = self.states + SHALLOW_STATES
+        early_tests = 0
         while path:
             state = next(reversed(path))
             _, target = next(path[state], (None, None))
@@ -140,7 +146,8 @@ class CycleSearch:
     def _expand(self, root: FairState, state: FairState) -> Iterator[Edge]:
         self.states += 1
         self.visit()
-        model, edges = self.model, self._edges.setdefault(state, [])
+        model = self.model
+        edges = self._edges.setdefault(state, [])
         steps = model.steps(state, circulating=self._circulating)
         # With time, a state that has no step although one is pending has no real time in its zone.
         is_stuck = not steps and not (model.rules.timing and model.pending(state))
@@ -214,7 +221,8 @@ class CycleSearch:
 
     def _fair_cycle(self, entry: FairState, members: Graph) -> list[Step] | None:
         """Return a cycle through ``entry`` in which no step stays pending, or None if the ``members`` have none."""
-        model, state = self.model, entry
+        model = self.model
+        state = entry
         cycle: list[Step] = []
         waiting = model.pending(entry)
         while waiting:
@@ -240,7 +248,8 @@ class CycleSearch:
         queue = [first]
         for state in queue:
             if state in targets:
-                steps, earlier = [], state
+                steps = []
+                earlier = state
                 while earlier != first:
                     step, earlier = came_from[earlier]
                     steps.append(step)

@@ -135,7 +135,9 @@ class FairModel(Continuations):
         return self._circulates[first[:3]]
 
     def _leads_back(self, first: FairState) -> bool:
-        model, first, leads_back = Continuations(self.rules), first._replace(timers=0), False
+        model = Continuations(self.rules)
+        first = first._replace(timers=0)
+        leads_back = False
 
         def successors(state: FairState) -> Iterator[FairState]:
             nonlocal leads_back
@@ -176,7 +178,9 @@ class FairModel(Continuations):
         number = self._next_orders.get((order, outcome))
         if number is not None:
             return number
-        node, timers, bounds = step.node, list(self._orders[order][0]), self._orders[order][1]
+        node = step.node
+        timers = list(self._orders[order][0])
+        bounds = self._orders[order][1]
         if step.kind == StepKind.TIMER:
             bounds = after_expiry(bounds, timers.index((node, step.what)))
             timers.remove((node, step.what))

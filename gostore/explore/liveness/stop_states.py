@@ -56,7 +56,9 @@ class LivenessSearch:
         self.covered = ""
         self.has_passed_start = False
         """Whether the executions without any fault have been searched."""
-        self._model, self._name, self._limits = model, name, limits
+        self._model = model
+        self._name = name
+        self._limits = limits
         rules = model.rules
         self._checked: dict[AnySearch, int] = {}
         """Maps each running search to the number of its states that have been checked."""
@@ -114,7 +116,8 @@ class LivenessSearch:
         if self.cycles.counterexample(root) is not None:
             return build_counterexample(self.cycles, [], root, self._name)
         self.has_passed_start = True
-        looks, end = list(CIRCULATION_STATES), allowance
+        looks = list(CIRCULATION_STATES)
+        end = allowance
         while not self.covered and self._limits.states < end:
             for search in self.searches:
                 if search in self._checked and not self.covered and (found := self._take_turn(search, looks)):
@@ -144,7 +147,8 @@ class LivenessSearch:
         return None
 
     def _advance(self, search: AnySearch) -> None:
-        transitions, before = search.rules.nodes, search.states
+        transitions = search.rules.nodes
+        before = search.states
         if isinstance(search, DuplicatingSearch):
             transitions.callbacks_max = transitions.callbacks + SLICE_CALLBACKS
         try:
@@ -166,7 +170,9 @@ class LivenessSearch:
 
     def _roots(self, state: GlobalState, rules: Rules) -> Iterator[FairState]:
         """Yield the states in which faults may stop, given the reachable state ``state``, that need a search."""
-        model, nodes, clients = self._model, state.nodes, state.clients
+        model = self._model
+        nodes = state.nodes
+        clients = state.clients
         is_reliable = not rules.network.is_lossy
         if rules.timing is not None:
             yield model.state_of(state)

@@ -87,7 +87,8 @@ def stall_at_end(model: FairModel, states: Sequence[GlobalState], steps: Sequenc
     if not model.pending(end):
         return Stall(len(steps), 0)
     for index in reversed(range(len(steps))):
-        state, step = states[index], steps[index]
+        state = states[index]
+        step = steps[index]
         is_fair = step.kind in (StepKind.MESSAGE, StepKind.TIMER, StepKind.ROUND) or model.rules.is_fair_loss(
             state, step
         )

@@ -206,7 +206,8 @@ class MergedTransitions(NodeTransitions):
 
     def __init__(self, merger: StateMerger) -> None:
         self.__dict__ = vars(merger.exact)
-        self._merger, self._known = merger, {}
+        self._merger = merger
+        self._known = {}
         self._classes: dict[tuple[Unknown, Hashable], int] = {}
         self._merged: dict[tuple[int, Unknown], int] = {}
         """Maps an exact state and the unknown attributes that it inherits to the merged state."""

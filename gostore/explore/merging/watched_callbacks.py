@@ -20,7 +20,9 @@ class WatchedCallbacks:
     """The ``exact`` transitions with their accesses. ``read`` has the names that any callback has read."""
 
     def __init__(self, exact: NodeTransitions, runner: LocalCallbacks, watcher: AttributeWatcher) -> None:
-        self._exact, self._runner, self._watcher = exact, runner, watcher
+        self._exact = exact
+        self._runner = runner
+        self._watcher = watcher
         self.read: set[str] = set()
         self._known: dict[tuple[int, Event], Watched] = {}
         self._accesses: dict[Accesses, Accesses] = {}
@@ -75,7 +77,8 @@ class WatchedCallbacks:
         """Return a key for the values of the names ``read``, or None if they do not determine a callback."""
         object_id = self._exact.states[state].object_id
         if (object_id, read) not in self._values:
-            key, numbers = self._watcher.record(self._key_of, object_id, read)[0], self._value_numbers
+            key = self._watcher.record(self._key_of, object_id, read)[0]
+            numbers = self._value_numbers
             self._values[object_id, read] = None if key is None else numbers.setdefault(key, len(numbers))
         number = self._values[object_id, read]
         return (number, self._exact.surroundings(state)) if number is not None and SURROUNDINGS in read else number

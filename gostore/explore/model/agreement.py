@@ -91,7 +91,9 @@ class AgreementRules(Rules):
 
         The continuation starts in the global state ``current``, and has no loss, duplicates or crashes.
         """
-        model, choices, numbers = Continuations(self._tolerant()), random.Random(seed), count(1)
+        model = Continuations(self._tolerant())
+        choices = random.Random(seed)
+        numbers = count(1)
         client_states = self.clients.states
 
         def choose(state: FairState) -> Step | None:
@@ -100,10 +102,8 @@ class AgreementRules(Rules):
                 steps += model.expiries(state)
             return choices.choice(steps) if steps else None
 
-        run, before = (
-            model.random_run(model.state_of(current), choose, CONFLICT_STEPS),
-            client_states[current.clients].known,
-        )
+        run = model.random_run(model.state_of(current), choose, CONFLICT_STEPS)
+        before = client_states[current.clients].known
         try:
             return not any(
                 self._monitor.has_caught_up(before, client_states[state.clients].known) for _, _, state in run

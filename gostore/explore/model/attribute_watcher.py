@@ -54,7 +54,8 @@ class AttributeWatcher:
             return True
         if not _is_watchable(cls) or any(map(_may_bypass, texts)):
             return False
-        get, assign = object.__getattribute__, object.__setattr__
+        get = object.__getattribute__
+        assign = object.__setattr__
 
         def read(node_object: Any, name: str) -> Any:
             # Most reads repeat a name, so the first test saves the slower second one.
@@ -69,7 +70,8 @@ class AttributeWatcher:
             elif (assigned := self._assigned.get(id(node_object))) is not None:
                 assigned.add(name)
 
-        cls.__getattribute__, cls.__setattr__ = read, write
+        cls.__getattribute__ = read
+        cls.__setattr__ = write
         self._classes.add(cls)
         return True
 
@@ -93,7 +95,8 @@ class AttributeWatcher:
     def record(self, function: Callable[..., T], *args: Any) -> tuple[T, list[Accesses]]:
         """Return the result of a call, and the accesses of each :meth:`callback` in it. Others are disregarded."""
         outer = self._read, self._runs
-        self._read, self._runs = set(), []
+        self._read = set()
+        self._runs = []
         try:
             return function(*args), self._runs
         finally:

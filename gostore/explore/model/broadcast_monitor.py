@@ -65,7 +65,8 @@ class BroadcastMonitor(DeliveryMonitor):
         self._record_reply(request, completed=ok)
         if request not in self.asks:
             return known
-        node, entry = self.asks[request].node, ("request", request)
+        node = self.asks[request].node
+        entry = ("request", request)
         replacement = [("replied", request) if self._is_ordered else entry] if ok else []
         log = tuple(new for old in known[node] for new in (replacement if old == entry else [old]))
         return self._checked_logs((*known[:node], log, *known[node + 1 :]))
@@ -87,7 +88,8 @@ class BroadcastMonitor(DeliveryMonitor):
 
     def _run(self, known: Logs) -> BroadcastRun:
         deliveries: list[DeliveredValue] = []
-        submissions, restarts = [], []
+        submissions = []
+        restarts = []
         for name, log in zip(self._names, known, strict=True):
             for kind, what in log:
                 if kind == "deliver":
@@ -100,7 +102,8 @@ class BroadcastMonitor(DeliveryMonitor):
 
     def _checked_logs(self, known: Logs) -> Logs | Rejection:
         if known not in self._violations:
-            run, observed = self._run(known), self.observed
+            run = self._run(known)
+            observed = self.observed
             violation = run.violation(self.name)
             self._violations[known] = violation.text if violation else ""
             if run.deliveries and not violation:
@@ -120,7 +123,8 @@ class BroadcastMonitor(DeliveryMonitor):
 
     def after_crash_stop(self, crashed: tuple[int, ...]) -> BroadcastMonitor:
         monitor = copy.copy(self)
-        monitor._stopped, monitor._missing = crashed, {}
+        monitor._stopped = crashed
+        monitor._missing = {}
         return monitor
 
     def scope(self) -> str:

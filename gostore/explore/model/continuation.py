@@ -72,14 +72,17 @@ class Continuations:
         """Return the delivery of each message that the channels allow next, or the next step of a round."""
         if self.rules.rounds is not None:
             return self.rules.rounds.steps(state.nodes, state.in_flight)
-        messages, heads = self._transitions.messages, dict[object, int]()
+        messages = self._transitions.messages
+        heads = dict[object, int]()
         for number in state.in_flight:
             heads.setdefault(messages[number][:2] if self._is_fifo else number, number)
         return [Step(StepKind.MESSAGE, messages[number].to, number) for number in heads.values()]
 
     def urgent_steps(self, state: FairState) -> list[Step]:
         """Return the enabled deliveries, requests and restarts."""
-        states, clients, steps = self._transitions.states, self.rules.clients, self.deliveries(state)
+        states = self._transitions.states
+        clients = self.rules.clients
+        steps = self.deliveries(state)
         for client in () if self._is_within_round(state) else clients.can_ask(state.clients):
             steps.append(Step(StepKind.REQUEST, clients.next_request(state.clients, client).node, client))
         if down := [node for node, number in enumerate(state.nodes) if not states[number].is_up]:

@@ -27,7 +27,8 @@ class Duration(float):
 
     def __new__(cls, seconds: float, shortest: float, longest: float) -> Self:
         duration = super().__new__(cls, seconds)
-        duration.shortest, duration.longest = shortest, longest
+        duration.shortest = shortest
+        duration.longest = longest
         return duration
 
 

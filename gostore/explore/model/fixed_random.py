@@ -155,7 +155,8 @@ class FixedRandom(Random):
 
     def follow(self, script: Draws) -> None:
         """Take the next draws from ``script``."""
-        self._script, self._position = script, 0
+        self._script = script
+        self._position = 0
         self._continuation: Random | None = None
         self.original: Random | None = None
         self.begin()
@@ -176,7 +177,8 @@ class FixedRandom(Random):
             draw, symbol = self.chooser.choose(size, self.ids, can_be_id=can_be_id, is_seed=is_seed)
         elif self._position < len(self._script):
             draw = self._script[self._position]
-            draw, self._position = draw % size if draw >= 0 else draw, self._position + 1
+            draw = draw % size if draw >= 0 else draw
+            self._position = self._position + 1
         elif self.kind in KINDS and not self._script:
             draw = UNIQUE if can_be_id else _IN_SEQUENCE
         else:
@@ -245,10 +247,14 @@ class FixedRandom(Random):
         fraction = self.random()
         return fraction.mapped(inverse) if type(fraction) is Symbol else inverse(fraction)
 
-    choice, choices = _shown(Random.choice), _shown(Random.choices)
-    randrange, randint = _shown(Random.randrange), _shown(Random.randint)
-    shuffle, sample = _shown(Random.shuffle), _shown(Random.sample)
-    uniform, gauss = _shown(Random.uniform), _shown(Random.gauss)
+    choice = _shown(Random.choice)
+    choices = _shown(Random.choices)
+    randrange = _shown(Random.randrange)
+    randint = _shown(Random.randint)
+    shuffle = _shown(Random.shuffle)
+    sample = _shown(Random.sample)
+    uniform = _shown(Random.uniform)
+    gauss = _shown(Random.gauss)
 
     def getstate(self) -> tuple[Any, ...]:
         return self.STATE, (self.kind, self.place, self.names["next"], self._script[self._position :]), None

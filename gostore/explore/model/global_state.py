@@ -174,7 +174,8 @@ class Rules:
 
     def prunes(self, state: GlobalState) -> bool:
         """Return whether the steering gives ``state`` no successors, at every time for which that state stands."""
-        prune, with_messages = self.steering.prune, self.steering.prune_with_messages
+        prune = self.steering.prune
+        with_messages = self.steering.prune_with_messages
         if with_messages is None and (prune is None or self.timing is None):
             return self.is_pruned(state.nodes)
 
@@ -205,7 +206,8 @@ class Rules:
 
     def described(self, in_flight: Iterable[int]) -> list[MessageInFlight]:
         """Return the messages with the numbers ``in_flight``, as a user's property receives them."""
-        names, messages = self.nodes.names, map(self.nodes.messages.__getitem__, in_flight)
+        names = self.nodes.names
+        messages = map(self.nodes.messages.__getitem__, in_flight)
         packed = [(names[message.sender], names[message.to], message.data) for message in messages]
         return describe_in_flight(packed, self.clients.monitor.classes, is_fifo=self.network is Network.FIFO)
 
@@ -241,7 +243,8 @@ class Rules:
 
         ``starts`` holds (node, cut, *draws), as in a :class:`Step`, for each node that crashes or takes another branch.
         """
-        state, chosen = self._empty(), {node: (cut, tuple(draws)) for node, cut, *draws in starts}
+        state = self._empty()
+        chosen = {node: (cut, tuple(draws)) for node, cut, *draws in starts}
         outcomes: list[Outcome] = []
         for node in range(self.count):
             cut, draws = chosen.get(node, (0, ()))
@@ -283,7 +286,8 @@ class Rules:
 
     def _moment(self, state: GlobalState, cluster: SimProtocolCluster) -> tuple[GlobalState, list[Outcome]]:
         """Return the global state that corresponds to the current state of a simulated cluster."""
-        names, drivers = self.nodes.names, cluster.drivers()
+        names = self.nodes.names
+        drivers = cluster.drivers()
         states = [
             self.nodes.adopt(node, drivers[name]) if name in drivers else self.nodes.down(node, cluster.sim.node(name))
             for node, name in enumerate(names)
@@ -370,7 +374,8 @@ class Rules:
 
     def expiries(self, current: GlobalState, node: int) -> Iterator[Step]:
         """Yield the expiry of each timer of ``node`` that may be its next, and that the budget allows."""
-        state, has_budget = self.nodes.states[current.nodes[node]], self.has_timer_budget(current, node)
+        state = self.nodes.states[current.nodes[node]]
+        has_budget = self.has_timer_budget(current, node)
         for index in state.due():
             name = state.timers[index][0]
             is_allowed = has_budget or state.is_instant(name)
@@ -608,7 +613,8 @@ class Rules:
         """Describe an exception that the protocol class raised at ``node``, with its source line."""
         source = self.nodes.source_of(node)
         if failed.facts:  # reported by another process, with line numbers within the shipped source
-            facts, location = failed.facts, source.place(failed.facts["line"])
+            facts = failed.facts
+            location = source.place(failed.facts["line"])
         else:
             facts = failure_facts(source, failed.callback, failed.error)
             location = f"line {facts['line']}" if facts["line"] else ""
@@ -679,7 +685,8 @@ class Rules:
         If the search has the option ``peek``, each value is instead the node's reply to the request of that name.
         ``nodes`` holds the state numbers of all nodes. The objects are for reading only.
         """
-        states, by_name = self.nodes.states, {}
+        states = self.nodes.states
+        by_name = {}
         for name, number in zip(self.nodes.names, nodes, strict=True):
             state = states[number]
             if state.is_up:
@@ -693,7 +700,8 @@ class Rules:
 
         The option ``peek`` names that request. The result is None unless the node replies immediately and successfully.
         """
-        event, observed = Event("request", PEEK), self.clients.monitor.observed
+        event = Event("request", PEEK)
+        observed = self.clients.monitor.observed
         outcome = self.nodes.after(state, event) if self.timing is None else self.timing.peek(self, state, event)
         if any(other.visible != outcome.visible for other in outcome.others):
             observed.approximations.add(Cause.RANDOMNESS, f"the reply to peek={self._peek!r} depends on a random draw")

@@ -52,7 +52,8 @@ class HistoryMonitor(RequestMonitor):
         super().__init__(observed)
         if spec.consistency == STRONGEST:
             raise ConfigError(f"consistency = {STRONGEST!r} is for gs.check; a search checks one consistency model")
-        self._spec, self._asks = spec, asks
+        self._spec = spec
+        self._asks = asks
         self._consistency = spec.consistency or "serializable"
         self._is_timed = isinstance(spec.check, Replied) or spec.consistency in (LINEARIZABLE, STRICT_SERIALIZABLE)
         self._results: dict[tuple[Timelines, tuple[int, ...]], str] = {}
@@ -99,11 +100,13 @@ class HistoryMonitor(RequestMonitor):
                 history.ok(operations[number], unpack(reply[1], self.classes))
             else:
                 history.fail(operations[number])
-        check, kinds = self._spec.check, self._spec.kinds
+        check = self._spec.check
+        kinds = self._spec.kinds
         return as_calls(history, kinds) if isinstance(check, Replied) else prepare_history(history, check, kinds)
 
     def _violation(self, history: History) -> str:
-        check, initial = self._spec.check, self._spec.initial
+        check = self._spec.check
+        initial = self._spec.initial
         if isinstance(check, Replied):
             return check(history)
         result = judge_consistency(history, check, self._consistency, initial=initial, explained=False)

@@ -85,7 +85,8 @@ def kind_of_call(function: Any) -> CallKind:
     home = home_of(function)
     if is_user_module(home):
         return CallKind.HARMLESS
-    owner, name = getattr(function, "__self__", None), getattr(function, "__name__", "")
+    owner = getattr(function, "__self__", None)
+    name = getattr(function, "__name__", "")
     if isinstance(owner, Me) and name in ("timer", "sleep", "call", "quorum"):
         return CallKind.WAITING
     if isinstance(owner, str | bytes | int):

@@ -72,7 +72,8 @@ class PropertyIdUses(IdUses):
 
     def _evaluate(self, function: Callable[..., Any], args: tuple[Any, ...], order: int) -> Any:
         self._order = order
-        hooked, previous_tracer = self._called(function), sys.gettrace()
+        hooked = self._called(function)
+        previous_tracer = sys.gettrace()
         sys.settrace(self._verify_hooks)
         try:
             return hooked(*args)
@@ -107,7 +108,8 @@ class PropertyIdUses(IdUses):
             )
         if function is map or function is filter:
             return lambda first, *others: function(first and self._called(first), *map(self._iterated, others))
-        watched, owner = super()._called(self._with_hooks(function)), getattr(function, "__self__", None)
+        watched = super()._called(self._with_hooks(function))
+        owner = getattr(function, "__self__", None)
         if isinstance(owner, set | frozenset):
             if function.__name__ == "pop" and self._iterated(owner) is not owner:
                 self._report(SET_OF_IDS)

@@ -29,7 +29,8 @@ class LockStep:
     """Decides which step of a round is next. ``states`` and ``messages`` are the tables of the nodes' transitions."""
 
     def __init__(self, states: list[State], messages: list[Message]) -> None:
-        self._states, self._messages = states, messages
+        self._states = states
+        self._messages = messages
         self._with_turns: dict[tuple[int, Turn], int] = {}
         self._plain: dict[int, int] = {}
 

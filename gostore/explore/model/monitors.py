@@ -200,7 +200,8 @@ class LinearizabilityMonitor(RequestMonitor):
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
         if request not in self.operations:
             return super().replied(known, request, ok, data, waiting)
-        call, key = self._call(request, ok, data), self._keys[request]
+        call = self._call(request, ok, data)
+        key = self._keys[request]
         self._record_reply(request, completed=ok and not self._is_rejected(request, data))
         others = tuple(other for other in waiting if other != request and self._keys.get(other) == key)
         if isinstance(self._model, Lock) and call is not None and self._is_uncertain_holder(call, others):
@@ -402,7 +403,8 @@ class AgreementMonitor(DeliveryMonitor):
 
         A node has caught up if it has delivered every value that any node had delivered in ``before``.
         """
-        earlier, later = _value_sets(before), _value_sets(now)
+        earlier = _value_sets(before)
+        later = _value_sets(now)
         return all(values <= later[node] for values in earlier.values() for node in earlier)
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:

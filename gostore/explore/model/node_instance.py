@@ -70,7 +70,9 @@ class NodeInstance:
         self.numbers: dict[FrozenState, int] = {}
         self.has_recipes = False
         """Whether any state of this incarnation is rebuilt by replay."""
-        self._known_changing, self._answers, self._load = changing, answers, load
+        self._known_changing = changing
+        self._answers = answers
+        self._load = load
         self._frames: Frames | None = Frames()
         """The suspended frames of the live object, or None if a callback has run since they were listed."""
         self._inspect(core, changing, answers)
@@ -177,7 +179,8 @@ class NodeInstance:
 
         Raises :class:`UncomparableValue` if it cannot be copied for another reason than a suspended frame.
         """
-        tasks, self._frames = self.core.tasks, None
+        tasks = self.core.tasks
+        self._frames = None
         if self.must_reload or (tasks is not None and tasks.suspended):
             return None
         quick = self._quick.freeze() if self._is_only_object() else None
@@ -195,7 +198,8 @@ class NodeInstance:
 
     def key(self) -> tuple[Any, str]:
         """Return the key of the live state without its call counters, and what is missing from that key, or ""."""
-        tasks, frames = self.core.tasks, Frames(self._labels)
+        tasks = self.core.tasks
+        frames = Frames(self._labels)
         key = frames.key_of((self.state(), *(tasks.waits() if tasks is not None else ())))
         self._frames = frames
         return (key, self.core.inbox) if self.core.inbox else key, frames.unidentified
@@ -205,7 +209,8 @@ class NodeInstance:
 
         Return None if a part has no key, or if that state refers to one of the mutable objects ``unshared``.
         """
-        tasks, frames = self.core.tasks, Frames(self._labels)
+        tasks = self.core.tasks
+        frames = Frames(self._labels)
         originals = [(holder, vars(holder).copy()) for holder, _ in objects]
         try:
             _replace_attributes(objects)
@@ -283,7 +288,8 @@ class NodeInstance:
 
         Left to the garbage collector, their ``finally`` blocks would act in the middle of another state's callback.
         """
-        core, frames = self.core, self._frames
+        core = self.core
+        frames = self._frames
         if frames is None and (core.tasks is not None or self.has_recipes):
             frames = Frames()
             with contextlib.suppress(UncomparableValue):
@@ -295,7 +301,8 @@ class NodeInstance:
         with core.steps.halted():
             for owner in frames.owners:
                 if type(owner) is Wait:
-                    owner.is_awaited, owner.task = True, None
+                    owner.is_awaited = True
+                    owner.task = None
                 elif hasattr(owner, "close"):  # an async generator is closed by its tasks' hook, or not at all
                     with contextlib.suppress(Exception):
                         owner.close()

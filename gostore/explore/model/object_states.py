@@ -220,7 +220,8 @@ class LocalCallbacks:
             printed: list[str] = []
             core = load(draws, printed.append)
             NEW_SETS.was_received |= has_set(core.parameters)
-            notes, loading = [*map(Note, printed)], len(self._answers.draws)
+            notes = [*map(Note, printed)]
+            loading = len(self._answers.draws)
             batches = self._batches(core, "start")
             batches[0] = [*notes, *batches[0]]
             drawn = tuple(self._answers.draws)
@@ -263,7 +264,8 @@ class LocalCallbacks:
             batches, finish = execute(draws)
             if not answers.draws:
                 return batches, finish
-            drawn, text = tuple(answers.draws), ", ".join(answers.shown[:SHOWN_DRAWS_MAX])
+            drawn = tuple(answers.draws)
+            text = ", ".join(answers.shown[:SHOWN_DRAWS_MAX])
             return batches, lambda: finish()._replace(draws=drawn, drawn=text)
 
         if draws or answers.kind in KINDS:
@@ -468,7 +470,8 @@ class LocalCallbacks:
                 f"{refusal}, but only the first {ENTRIES_MAX:,} inputs after its start are kept: "
                 "start the search at an earlier moment, or at one when nothing is suspended"
             )
-        before, past = self._freeze(instance), SimulatedPast.of(history, life)
+        before = self._freeze(instance)
+        past = SimulatedPast.of(history, life)
         self._replay_past(instance, past)
         instance.compare()
         theirs.names.update(instance.names)  # the simulation has no such counter
@@ -542,7 +545,8 @@ class LocalCallbacks:
         if self._answers.draws and isinstance(step, NodeInput):
             step = step._replace(draws=tuple(self._answers.draws))
         awaited = () if instance.core.tasks is None else tuple(instance.core.tasks.calls)
-        recipe, instance.has_recipes = Recipe(before, step, checksum_of(batches), awaited), True
+        recipe = Recipe(before, step, checksum_of(batches), awaited)
+        instance.has_recipes = True
         number = self._number(instance, recipe)
         if (stored := self._states[number][1]) is recipe or stored is before:
             instance.holds = stored
@@ -554,7 +558,8 @@ class LocalCallbacks:
             key, unidentified = instance.key()
         except UncomparableValue as error:
             raise PolicyError(instance.explain(error)) from None
-        new, tasks = len(self._states), instance.core.tasks
+        new = len(self._states)
+        tasks = instance.core.tasks
         shape = (
             new if unidentified else self._numbers.setdefault((instance.node, self._constants_of(instance), key), new)
         )

@@ -184,7 +184,8 @@ class Probe:
 
     def _made_plain(self, index: int) -> list[Path]:
         """Return the path of this run with a plain number as the draw ``index``, once for each sample of it."""
-        draw, cell = self._draws[index], self._cells[index]
+        draw = self._draws[index]
+        cell = self._cells[index]
         if draw.high - draw.low <= VALUES_MAX:
             cells = [Cell(cell.size, draw.low, draw.high, is_plain=True)]
         elif draw.high - draw.low < cell.size:
@@ -231,7 +232,8 @@ def branches_of(
     paths: deque[Path] = deque([()])
     runs = 0
     while paths:
-        probe, runs = new_probe(paths.popleft()), runs + 1
+        probe = new_probe(paths.popleft())
+        runs = runs + 1
         batches, finish = run(probe)
         replacements = probe.replacements(batches) if probe.has_symbols else []
         is_only_path = runs == 1 and not probe.alternatives and not probe.gap

@@ -121,7 +121,9 @@ class RescueSearch(Continuations):
 
     def _run(self, first: FairState, steps_max: int) -> None:
         """Look for a reply to a waiting request in one random continuation; raise :class:`_Rescued` if there is one."""
-        visited, revisits, draws = {first}, 0, self._transitions.redraws
+        visited = {first}
+        revisits = 0
+        draws = self._transitions.redraws
         self._representatives.clear()
         try:
             for _, _, state in self.random_run(first, self._choose, steps_max):
@@ -208,7 +210,8 @@ def _ancestors(graph: dict[FairState, list[FairState]], targets: set[FairState])
     for situation, successors in graph.items():
         for following in successors:
             predecessors[following].append(situation)
-    found, queue = set(targets), list(targets)
+    found = set(targets)
+    queue = list(targets)
     for situation in queue:
         new = set(predecessors[situation]) - found
         found |= new

@@ -42,7 +42,8 @@ class LineFinder:
         """Look at ``frames`` and their lines, innermost first; by default, at those of the caller."""
         is_logging = False
         for frame, line in frames or traceback.walk_stack(sys._getframe(1)):
-            code, module = frame.f_code, str(frame.f_globals.get("__name__"))
+            code = frame.f_code
+            module = str(frame.f_globals.get("__name__"))
             is_logging |= module == "logging"
             source = self._sources.get(code.co_filename)
             # The generated methods of a dataclass are in the file "<string>".

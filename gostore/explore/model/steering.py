@@ -44,7 +44,8 @@ class Steering:
 
         Raises :class:`ConfigError` if they name an unknown node.
         """
-        budgets, sides = spec.timers_by_node, spec.sides
+        budgets = spec.timers_by_node
+        sides = spec.sides
         side_of = {name: number for number, side in enumerate(sides) for name in side}
         failed = topology.failed if (topology := topology_in(spec.names)) else {}
         prune = None if spec.prune is None else partial(satisfies, "prune", watched(spec.prune), names=spec.names)

@@ -85,7 +85,8 @@ class Draw:
 
         The cell keeps its bounds if the result is false, so that the draw can still become a unique ID.
         """
-        values, sign = range(self.low, self.high), 1 if function(self.low) <= function(self.high - 1) else -1
+        values = range(self.low, self.high)
+        sign = 1 if function(self.low) <= function(self.high - 1) else -1
         low = self.low + bisect_left(values, sign * number, key=lambda value: sign * function(value))
         high = self.low + bisect_right(values, sign * number, key=lambda value: sign * function(value))
         if low <= self.value < high:
@@ -145,7 +146,8 @@ class Symbol:
     __slots__ = ("__weakref__", "_draw", "_function")
 
     def __init__(self, draw: Draw, function: Callable[[int], Number]) -> None:
-        self._draw, self._function = draw, function
+        self._draw = draw
+        self._function = function
         draw.symbols.append(weakref.ref(self))
 
     @property  # type: ignore[misc]
@@ -163,7 +165,8 @@ class Symbol:
 
     def plain(self, use: Use) -> Number:
         """Return the plain number. If it has few possible values, the others are split off; else ``use`` is noted."""
-        draw, function = self._draw, self._function
+        draw = self._draw
+        function = self._function
         number = function(draw.value)
         spread = abs(function(draw.high - 1) - function(draw.low))
         if not spread or draw.high - draw.low <= VALUES_MAX or (type(number) is int and spread < VALUES_MAX):
@@ -222,17 +225,22 @@ class Symbol:
         number = self.plain(Use.NAMED)
         return type(number), (number,)
 
-    __lt__, __le__ = _comparison(operator.lt), _comparison(operator.le)
-    __gt__, __ge__ = _comparison(operator.gt), _comparison(operator.ge)
+    __lt__ = _comparison(operator.lt)
+    __le__ = _comparison(operator.le)
+    __gt__ = _comparison(operator.gt)
+    __ge__ = _comparison(operator.ge)
     __add__ = __radd__ = _arithmetic(operator.add, is_monotone=True)
     __mul__ = __rmul__ = _arithmetic(operator.mul, is_monotone=True)
     __sub__ = _arithmetic(operator.sub, is_monotone=True)
     __rsub__ = _arithmetic(operator.sub, is_monotone=True, is_reflected=True)
     __truediv__ = _arithmetic(operator.truediv, is_monotone=True)
-    __int__, __trunc__ = _rounding(int), _rounding(math.trunc)
-    __floor__, __ceil__ = _rounding(math.floor), _rounding(math.ceil)
+    __int__ = _rounding(int)
+    __trunc__ = _rounding(math.trunc)
+    __floor__ = _rounding(math.floor)
+    __ceil__ = _rounding(math.ceil)
     __index__ = _conversion(operator.index, Use.NAMED)
-    __repr__, __str__ = _conversion(repr, Use.NAMED), _conversion(str, Use.NAMED)
+    __repr__ = _conversion(repr, Use.NAMED)
+    __str__ = _conversion(str, Use.NAMED)
     __format__ = _conversion(format, Use.NAMED)
     __invert__ = _conversion(operator.invert, Use.COMPUTED)
 

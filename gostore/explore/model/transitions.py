@@ -345,11 +345,14 @@ class NodeTransitions:
 
         The memoized transitions are neither used nor extended.
         """
-        known, self._known, self.source = self._known, {}, source
+        known = self._known
+        self._known = {}
+        self.source = source
         try:
             yield
         finally:
-            self._known, self.source = known, None
+            self._known = known
+            self.source = None
 
     @property
     def reads_clock(self) -> bool:
@@ -441,10 +444,8 @@ class NodeTransitions:
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         self._count()
-        runner, inputs = (
-            self._runners[before.node],
-            (before.object_id, before.disk, before.life, self._clock_argument(effects.clock_s)),
-        )
+        runner = self._runners[before.node]
+        inputs = (before.object_id, before.disk, before.life, self._clock_argument(effects.clock_s))
         result = runner.run(event.draws, *inputs, *args)
         if (
             result.object_id == before.object_id
@@ -515,7 +516,8 @@ class NodeTransitions:
             outcomes.append(outcome)
         self.callbacks += len(ran.others)
         self._is_random |= is_sampled or any(draw != UNIQUE for draw in ran.draws)
-        outcomes[0].others, outcomes[0].is_sampled = tuple(outcomes[1:]), is_sampled
+        outcomes[0].others = tuple(outcomes[1:])
+        outcomes[0].is_sampled = is_sampled
         return outcomes[0]
 
     def _perform(self, effects: _EffectCollector, ran: CallbackResult) -> Outcome:
@@ -558,7 +560,8 @@ class NodeTransitions:
         write.
         """
         outcome = effects.outcome(self._remember(effects, -1))
-        outcome.write, outcome.withheld = write, withheld
+        outcome.write = write
+        outcome.withheld = withheld
         return outcome
 
     def _remember(self, effects: _EffectCollector, object_id: int) -> int:
@@ -659,7 +662,8 @@ class NodeTransitions:
         """Return the source lines that ``event`` executes in ``state``; empty if the protocol runs remotely."""
         before = self.states[state]
         effects = _EffectCollector.continuing(before)
-        args, runner = self._arguments(effects, event), self._runners[before.node]
+        args = self._arguments(effects, event)
+        runner = self._runners[before.node]
         draws = NodeTransitions.after(self, state, event).draws
         return trace_lines(
             lambda: runner.run(draws, before.object_id, before.disk, before.life, effects.clock_s, *args),
@@ -689,7 +693,8 @@ class NodeTransitions:
         state = self.states[number]
         if state.view is not None or not state.is_up:
             return state.view
-        runner, key = self._runners[state.node], (state.node, state.object_id, state.disk, state.life)
+        runner = self._runners[state.node]
+        key = (state.node, state.object_id, state.disk, state.life)
         view = self._views[key] if key in self._views else runner.view(*key[1:])
         if isinstance(runner, LocalCallbacks):
             runner.record_in_property = self.approximations.add
@@ -723,7 +728,10 @@ class _EffectCollector:
     """Accumulates the effects of a callback's actions while its :class:`Outcome` is built."""
 
     def __init__(self, node: int, disk: bytes | None, life: int, clock_s: float) -> None:
-        self.node, self.disk, self.life, self.clock_s = node, disk, life, clock_s
+        self.node = node
+        self.disk = disk
+        self.life = life
+        self.clock_s = clock_s
         self.timers: list[tuple[Hashable, float]] = []
         self.bounds: TimerBounds = ()
         self.round_timer_s: float | None = None

@@ -62,7 +62,8 @@ class DirectedNodes(SteeredNodes):
     def create_core(self, program: Runnable, node: str, peers: tuple[str, ...], start: StartArguments) -> Core:
         if start["saved"] != self.disks.get(node):
             self.has_strayed = True
-        index, life = self._names.index(node), start["life"]
+        index = self._names.index(node)
+        life = start["life"]
         script = self._draws.get((index, life), ())
         start["rng"] = answers = FixedRandom(self._token.answers, index, first_unique_id(index, life), script)
         core = super().create_core(program, node, peers, start)

@@ -80,7 +80,8 @@ class Director:
 
     def _rehearse_functions(self, rules: Rules) -> None:
         """Evaluate the user's functions along the steps, because they too may read a clock or an incarnation number."""
-        walk, spec = Walk(rules), self.found.spec
+        walk = Walk(rules)
+        spec = self.found.spec
         if spec.reads_nodes and hasattr(walk, "state"):
             for _ in chain(walk.along(map(walk.step_of, self.token.steps)), [None]):
                 violation_in(rules, self.found.invariants, walk.state)

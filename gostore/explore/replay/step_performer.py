@@ -51,7 +51,8 @@ class StepPerformer:
 
     async def perform(self, step: Step, sent: Any) -> None:
         """Perform a step from the present state of the walk, and wait for its effects."""
-        rules, state = self._walk.rules, self._walk.state
+        rules = self._walk.rules
+        state = self._walk.state
         outcome = rules.outcome(state, step)
         name = self._config.names[step.node]
         self._nodes.clocks[name] = rules.nodes.states[outcome.state].clock_s
@@ -107,7 +108,8 @@ class StepPerformer:
 
         The node then restarts, unless the step leaves it down.
         """
-        halts, incarnation = self._nodes.halts, self._nodes.incarnations[name]
+        halts = self._nodes.halts
+        incarnation = self._nodes.incarnations[name]
         events_before = incarnation.events
         writes_before = incarnation.writes
         if cut.withheld or step.kind == StepKind.RESTART:

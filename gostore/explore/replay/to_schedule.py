@@ -95,7 +95,9 @@ def _build_schedule(token: Token, config: Setup) -> Steps:
 def _entries_for(walk: Walk, step: Step) -> Steps:
     """Return the schedule entries, without times, for a step's client request, crash or restart."""
     kind, node, what = step[:3]
-    rules, state, name = walk.rules, walk.state, walk.rules.nodes.names[node]
+    rules = walk.rules
+    state = walk.state
+    name = walk.rules.nodes.names[node]
     if kind == StepKind.REQUEST:
         ask = rules.clients.next_request(state.clients, what)
         return [request_step(name, ask.kind, ask.args)]

@@ -290,7 +290,8 @@ class _DriftingNodes(SteeredNodes):
         return [action for action in actions if not self._is_cut(index, action)]
 
     def _admit_timer(self, node: str, name: Hashable) -> bool:
-        run, index = self._run, self._indexes[node]
+        run = self._run
+        index = self._indexes[node]
         setting = self.timers.get((node, name))
         if setting is None or name == ROUND_TIMER or not setting.seconds:  # these use no budget, and take no time
             return run.admit_callback(index, 0.0)

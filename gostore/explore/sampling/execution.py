@@ -97,8 +97,10 @@ class Execution:
             count = self._rules.count
             self._cut = draw_cut(rng, count, rng.choice(recent).node if recent else rng.randrange(count))
         self._release(phase, rng)
-        self._requests, self._replied_after = phase.requests, 0
-        nodes, random = self.nodes, rng.random
+        self._requests = phase.requests
+        self._replied_after = 0
+        nodes = self.nodes
+        random = rng.random
         overtaking = phase.timer + phase.request + phase.crash
         left = phase.length
         while left:
@@ -109,7 +111,8 @@ class Execution:
             step = step or self._delivery(phase, rng) or self._idle_step(phase, rng)
             if step is None:
                 return bool(self._held) or self._can_step()
-            node, clients = step.node, self.clients
+            node = step.node
+            clients = self.clients
             state = nodes[node]
             self._take(step, phase, rng)
             if self.is_wrong or ((state != nodes[node] or clients != self.clients) and observe(self, node)):
@@ -128,7 +131,8 @@ class Execution:
 
     def _release(self, phase: Phase, rng: Random) -> None:
         """Let the messages that the previous phase has held back arrive, or lose them."""
-        held, self._held = self._held, []
+        held = self._held
+        self._held = []
         if self._is_lossy and phase.loss and held:
             kept = [message for message in held if rng.random() >= phase.loss]
             self.is_calm &= len(kept) == len(held)
@@ -150,11 +154,14 @@ class Execution:
         return bool(self._timers or self._crashes or self._rules.clients.can_ask(self.clients))
 
     def _delivery(self, phase: Phase, rng: Random) -> Step | None:
-        in_flight, messages, count = self._in_flight, self._transitions.messages, self._rules.count
+        in_flight = self._in_flight
+        messages = self._transitions.messages
+        count = self._rules.count
         while in_flight:
             index = int(rng.random() * len(in_flight))
             message = messages[in_flight[index]]
-            sender, to = message.sender, message.to
+            sender = message.sender
+            to = message.to
             if self._is_fifo:
                 index = next(place for place, one in enumerate(in_flight) if messages[one][:2] == (sender, to))
             number = in_flight.pop(index)
@@ -178,7 +185,8 @@ class Execution:
         return None
 
     def _expiry(self, phase: Phase, rng: Random) -> Step | None:
-        states, left = self._transitions.states, self._node_timers
+        states = self._transitions.states
+        left = self._node_timers
         if not self._timers or not all(left):
             for state in map(states.__getitem__, self.nodes):
                 for name in (state.timers[index][0] for index in state.due()):
@@ -215,7 +223,8 @@ class Execution:
 
     def _has_effect(self, node: int, event: Event, hops: int) -> bool:
         """Return whether an event changes anything, by itself or through a chain of up to ``hops`` messages."""
-        transitions, state = self._transitions, self.nodes[node]
+        transitions = self._transitions
+        state = self.nodes[node]
         if not transitions.states[state].is_up:
             return False
         outcome = transitions.after(state, event)
@@ -268,7 +277,9 @@ class Execution:
     def _take(self, step: Step, phase: Phase, rng: Random) -> None:
         """Execute ``step``, whose message has left the network. A crash may interrupt it at one of its saves."""
         kind, node, what = step[:3]
-        transitions, clients, state = self._transitions, self._rules.clients, self.nodes[node]
+        transitions = self._transitions
+        clients = self._rules.clients
+        state = self.nodes[node]
         if kind == "message":
             event: Event | None = Event("message", what)
         elif kind == "timer":
@@ -287,7 +298,8 @@ class Execution:
         if event is None:
             outcome = Outcome(transitions.crash(state) if kind == "crash" else state, ())
         elif (outcome := transitions.after(state, event)).draws and (draws := outcome.random_draws(rng)):
-            step, outcome = step._replace(draws=draws), transitions.after(state, event._replace(draws=draws))
+            step = step._replace(draws=draws)
+            outcome = transitions.after(state, event._replace(draws=draws))
         self.cost += kind == "request" and outcome.state == state and not outcome.sent
         is_cut = outcome.cuts and self._crashes and rng.random() < phase.crash
         if is_cut and (cuts := [*self._rules.cuts(outcome, self._crashes)]):
@@ -315,7 +327,8 @@ class Execution:
 
     def _lose_unsent(self, sender: int, rng: Random) -> None:
         """Lose some messages that a crashed node has sent on reliable channels: the latest, if these are FIFO."""
-        messages, kept_to = self._transitions.messages, set[int]()
+        messages = self._transitions.messages
+        kept_to = set[int]()
         for queue in (self._in_flight, self._held):
             for index in reversed(range(len(queue))):
                 message = messages[queue[index]]

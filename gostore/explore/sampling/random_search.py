@@ -88,7 +88,8 @@ class RandomSearch:
     def __init__(self, rules: Rules, rng: Random, is_target: Callable[[tuple[int, ...]], bool] | None) -> None:
         self.rules = rules
         self.states = 0
-        self._rng, self._is_target = rng, is_target
+        self._rng = rng
+        self._is_target = is_target
         self._first = rules.first()
         self._orderly_states = 0
         self._phases: dict[bool, list[Phase]] = {False: [], True: []}
@@ -98,13 +99,16 @@ class RandomSearch:
 
     def sample(self) -> Execution:
         """Run one more execution, and return it."""
-        rng, is_orderly = self._rng, 2 * self._orderly_states < self.states
+        rng = self._rng
+        is_orderly = 2 * self._orderly_states < self.states
         if (self._orderly if is_orderly else self._chaotic).lists and rng.random() > FRESH_SHARE:
             execution = (self._choose_orderly() if is_orderly else self._choose_chaotic()).fork()
-            before, is_over = len(execution.steps), False
+            before = len(execution.steps)
+            is_over = False
         else:
             execution = self._begin()
-            before, is_over = 0, execution.is_wrong or self._ends(execution)
+            before = 0
+            is_over = execution.is_wrong or self._ends(execution)
         for _ in range(0 if is_over else rng.choice(PHASES[is_orderly])):
             if not execution.run(self._phase(is_orderly), rng, self._observe):
                 break
@@ -118,7 +122,8 @@ class RandomSearch:
         return execution
 
     def _begin(self) -> Execution:
-        rules, rng = self.rules, self._rng
+        rules = self.rules
+        rng = self._rng
         execution = Execution if rules.rounds is None else RoundExecution
         crashed: list[Step] = []
         while rules.budget.crashes and rng.random() < CUT_START_SHARE:
@@ -130,7 +135,8 @@ class RandomSearch:
             for node, outcome in enumerate(rules.first_starts())
             if (draws := outcome.random_draws(rng))
         }
-        state, steps = self._first, list[Step]()
+        state = self._first
+        steps = list[Step]()
         for step in opening_of((starts | {step.node: step for step in crashed}).values()):
             steps.append(step)
             try:

@@ -50,7 +50,10 @@ class RandomSession:
     """The random executions for one seed, within ``budget`` and ``limits``. They do not depend on the time."""
 
     def __init__(self, config: Setup, budget: Budget, seed: int | str, limits: SearchLimits) -> None:
-        self._config, self._budget, self._seed, self._limits = config, budget, seed, limits
+        self._config = config
+        self._budget = budget
+        self._seed = seed
+        self._limits = limits
         self._rng = Random(seed)
         self._rules: Rules | None = None
         self._search: RandomSearch | SeededRuns | None = None
@@ -66,7 +69,9 @@ class RandomSession:
 
     def run(self) -> list[Findings]:
         """Run executions until one is wrong, a limit is reached, or the only properties have their witnesses."""
-        config, spec, found = self._config, self._config.spec, None
+        config = self._config
+        spec = self._config.spec
+        found = None
         only_seeks = bool(self._sought) and spec.check is None and spec.always is None and not spec.goals
         with self._limits.applied():
             found = self._begin()
@@ -77,9 +82,13 @@ class RandomSession:
         return [*(self._witness(*reached) for reached in self._reached.items()), findings]
 
     def _findings(self) -> Findings:
-        config, spec, rules, stopped = self._config, self._config.spec, self._rules, self._limits.stopped
+        config = self._config
+        spec = self._config.spec
+        rules = self._rules
+        stopped = self._limits.stopped
         coverage = SearchCoverage(config, rules) if rules and self._search else None
-        executions, steps = self._executions, self._limits.states
+        executions = self._executions
+        steps = self._limits.states
         predicates = map(name_of, (*functions_in(spec.sometimes), *spec.goals))
         findings = Findings(
             (*predicates, *(coverage.properties() if coverage else ())),
@@ -113,7 +122,9 @@ class RandomSession:
 
     def _sample(self) -> Counterexample | None:
         """Run one execution, and return its counterexample if it has one."""
-        search, rules, before = self._search, self._rules, self._steps
+        search = self._search
+        rules = self._rules
+        before = self._steps
         assert search is not None, "the session has begun"
         assert rules is not None
         self._executions += 1
@@ -157,7 +168,8 @@ class RandomSession:
 
     def _begin(self) -> Counterexample | None:
         """Create the search, or return the violation of the nodes' first start."""
-        config, spec = self._config, self._config.spec
+        config = self._config
+        spec = self._config.spec
         network = Network.of(config.channels)
         budget = self._budget._replace(doubles=STEPS_MAX * network.is_lossy)
         rules = self._rules = config.rules(network, budget, EXACT if spec.is_timed else SAMPLING)

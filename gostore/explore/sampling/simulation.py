@@ -37,7 +37,9 @@ class SimulatedRun:
         self.state = rules.first() if state is None else state
         self.is_idle = False
         """Whether the run has ended because nothing is left to happen."""
-        self._rules, self._rng, self._conditions = rules, rng, conditions
+        self._rules = rules
+        self._rng = rng
+        self._conditions = conditions
         self._is_from_start = state is None
         self._timing = rules.timing if isinstance(rules.timing, ExactTime) else None
         drift = self._timing.drift if self._timing and conditions.has_drift else 0
@@ -94,7 +96,8 @@ class SimulatedRun:
         heapq.heappush(self._agenda, (self._clocks.now_s + after_s, next(self._serials), step))
 
     def _send(self, message: int, *, may_be_slow: bool = True) -> None:
-        network, max_delay_s = self._rules.network, self._timing.max_delay_s if self._timing else None
+        network = self._rules.network
+        max_delay_s = self._timing.max_delay_s if self._timing else None
         sender, to = self._rules.nodes.messages[message][:2]
         delays_s = self._conditions.delays_s(self._rng, network, (sender, to), self._clocks.now_s, max_delay_s)
         if not delays_s:
@@ -111,7 +114,8 @@ class SimulatedRun:
             heapq.heappush(self._agenda, (arrival_s, next(self._serials), Step(kind, to, message)))
 
     def _plan_requests_and_restarts(self) -> None:
-        clients, state = self._rules.clients, self.state
+        clients = self._rules.clients
+        state = self.state
         down = [node for node in range(self._rules.count) if not self._is_up(node)]
         steps = [] if self._rules.has_final_crashes else [Step(StepKind.RESTART, node) for node in down]
         for client in clients.can_ask(state.clients):
@@ -165,7 +169,8 @@ class SimulatedRun:
     def _adapted(self, step: Step) -> Step | None:
         """Return what becomes of a planned step in the present state, or None if it does not happen."""
         self._planned.discard(step)
-        is_up, left = self._is_up(step.node), self.state.left
+        is_up = self._is_up(step.node)
+        left = self.state.left
         match step.kind:
             case StepKind.MESSAGE if not is_up:
                 return step._replace(kind=StepKind.LOSE)
@@ -192,7 +197,9 @@ class SimulatedRun:
     # taking steps
 
     def _take(self, step: Step) -> None:
-        rules, before, rng = self._rules, self.state, self._rng
+        rules = self._rules
+        before = self.state
+        rng = self._rng
         if step.kind not in (StepKind.WAIT, StepKind.LOSE, StepKind.CRASH) and rules.rounds is None:
             step = step._replace(draws=rules.nodes.draw(before.nodes[step.node], rules.event(before, step), rng))
             cuts = list(rules.cuts(rules.outcome(before, step), before.left.crashes))

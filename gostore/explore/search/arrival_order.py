@@ -23,7 +23,9 @@ DEPTH: Final = 6
 def order_recording_attribute(nodes: NodeTransitions) -> str:
     """Return a sentence that names an attribute in whose order alone many node states differ, and a remedy; or ""."""
     numbers = sorted({outcome.state for _, _, outcome in nodes.callbacks_run() if nodes.states[outcome.state].is_up})
-    exact, unordered, kinds = [], [], {}
+    exact = []
+    unordered = []
+    kinds = {}
     for number in numbers[:STATES_MAX] if nodes.local_callbacks is not None else ():
         held = getattr(nodes.view(number), "__dict__", {})
         exact.append({"": nodes.surroundings(number), **{name: key_of(value) for name, value in held.items()}})

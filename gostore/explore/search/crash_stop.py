@@ -33,7 +33,8 @@ def find_lost_broadcast(
     ``search`` must have visited every state without crashes or, with the oracle, every state. ``end_s`` is a limit on
     ``time.monotonic()``.
     """
-    rules, undecided = search.rules, ""
+    rules = search.rules
+    undecided = ""
     messages = rules.nodes.messages
     for crashed in (nodes for size in range(1, crashes + 1) for nodes in combinations(range(rules.count), size)):
         clients = rules.clients.with_monitor(rules.clients.monitor.after_crash_stop(crashed))

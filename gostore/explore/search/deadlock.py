@@ -43,7 +43,8 @@ def always_retries(search: Search) -> bool:
     flight do not matter, because they can be delayed until after the reply.
     """
     rules = search.rules
-    clients, states = rules.clients, rules.nodes.states
+    clients = rules.clients
+    states = rules.nodes.states
     return all(
         rules.rescue.retries(nodes, client_state)
         for nodes, client_state in search.crash_free_keys()

@@ -37,23 +37,42 @@ class DuplicatingSearch(Search):
 
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
-        keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
-        top, inbox, nodes_only = self._top, self._inbox, self._nodes_only
-        asks, visible, enqueue, everyone = self._asks, self._client_changes, self._enqueue, self._everyone
-        position, commutes, prunes, touched_by = self._position, self._commutes, self._prunes, self._touched
+        keys = self._keys
+        masks = self._masks
+        parents = self._parents
+        seen = self._seen
+        states = self._states
+        top = self._top
+        inbox = self._inbox
+        nodes_only = self._nodes_only
+        asks = self._asks
+        visible = self._client_changes
+        enqueue = self._enqueue
+        everyone = self._everyone
+        position = self._position
+        commutes = self._commutes
+        prunes = self._prunes
+        touched_by = self._touched
         obsolete = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
             position += 1
-            key, mask = keys[index], masks[index]
+            key = keys[index]
+            mask = masks[index]
             known_masks = seen[key]
             if known_masks != mask if known_masks.__class__ is int else mask not in known_masks:
                 continue  # subsumed by a state that was found later
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
-            last, before, was_visible, visits, responded, is_closed = 0, 0, False, everyone, 0, False
+            last = 0
+            before = 0
+            was_visible = False
+            visits = everyone
+            responded = 0
+            is_closed = False
             if commutes and (parent := parents[index]) >= 0:
-                changed, before = key ^ keys[parent], masks[parent]
+                changed = key ^ keys[parent]
+                before = masks[parent]
                 was_visible = changed > nodes_only
                 last = ((changed & nodes_only if was_visible else changed).bit_length() - 1) // NODE_BITS
                 # The parent had all eager responses, so only the nodes that its step has touched can have new ones.
@@ -125,12 +144,14 @@ class DuplicatingSearch(Search):
 
     def _with_responses(self, key: int, mask: int) -> tuple[int, int]:
         """Return ``mask`` with all eager responses, and the bit set of the nodes that have added one."""
-        states, inbox = self._states, self._inbox
+        states = self._states
+        inbox = self._inbox
         node_states = [
             states.get(key >> shift & NODE_MASK) or self._prepare_state(key >> shift & NODE_MASK, node)
             for node, shift in self._everyone
         ]
-        before, responded = -1, 0
+        before = -1
+        responded = 0
         while mask != before:
             before = mask
             for state in node_states:
@@ -181,7 +202,9 @@ class DuplicatingSearch(Search):
 
         ``echoing`` is a bit set of messages that leave the node's state unchanged.
         """
-        sent, rest, echoes = 0, echoing, state.echoes
+        sent = 0
+        rest = echoing
+        echoes = state.echoes
         while rest:
             bit = rest & -rest
             rest ^= bit
@@ -194,7 +217,8 @@ class DuplicatingSearch(Search):
 
         Return False, leaving the state unchanged, if another known state then subsumes it; otherwise return True.
         """
-        old_mask, known_masks = self._masks[index], self._seen[key]
+        old_mask = self._masks[index]
+        known_masks = self._seen[key]
         if isinstance(known_masks, set):
             if mask in known_masks:
                 return False

@@ -101,24 +101,42 @@ class ExactlyOnceSearch(Search):
 
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
-        found, parents, known, states, quick = self._found, self._parents, self._known, self._states, self._quick
-        top, inbox, nodes_only, passed = self._top, self._inbox, self._nodes_only, self._passed
-        asks, visible, reduce, everyone = self._asks, self._client_changes, self._reduce, self._everyone
-        position, commutes, prunes = self._position, self._commutes, self._prunes
-        width, has_faults = top + CLIENT_BITS, self._crashes | self._doubles
+        found = self._found
+        parents = self._parents
+        known = self._known
+        states = self._states
+        quick = self._quick
+        top = self._top
+        inbox = self._inbox
+        nodes_only = self._nodes_only
+        passed = self._passed
+        asks = self._asks
+        visible = self._client_changes
+        reduce = self._reduce
+        everyone = self._everyone
+        position = self._position
+        commutes = self._commutes
+        prunes = self._prunes
+        width = top + CLIENT_BITS
+        has_faults = self._crashes | self._doubles
         key_bits = (1 << width) - 1
         kept_bits = self._kept_bits
         while position < len(waiting) and len(parents) < end and self.failure is None:
             index = waiting[position]
             position += 1
             current = found[index]
-            key, mask = current & key_bits, current >> width
+            key = current & key_bits
+            mask = current >> width
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
-            last, before, was_visible, visits = 0, 0, False, everyone
+            last = 0
+            before = 0
+            was_visible = False
+            visits = everyone
             if commutes and (parent := parents[index]) >= 0:
                 came_from = found[parent]
-                changed, before = key ^ came_from & key_bits, came_from >> width
+                changed = key ^ came_from & key_bits
+                before = came_from >> width
                 was_visible = changed > nodes_only
                 last = ((changed & nodes_only if was_visible else changed).bit_length() - 1) // NODE_BITS
                 if last > 0 and not (was_visible or self._has_free_moves or mask & self._spendable):

@@ -40,11 +40,14 @@ class FifoSearch(ReferenceSearch):
         self._is_general = self._representatives is not None or self.rules.steering.prune is not None
 
     def _expand(self, current: GlobalState) -> None:
-        rules, states = self.rules, self.rules.nodes.states
+        rules = self.rules
+        states = self.rules.nodes.states
         nodes, clients, queues, left, node_timers, _ = current
         if left.crashes or self._is_general or any(not states[number].is_up for number in nodes):
             return super()._expand(current)
-        count, known, came_from = rules.count, self._from, self._from[current]
+        count = rules.count
+        known = self._from
+        came_from = self._from[current]
         before, last = (current, 0) if came_from is None else (came_from[0], came_from[1].node)
         quiet = True
         for node, number in enumerate(nodes):
@@ -57,7 +60,8 @@ class FifoSearch(ReferenceSearch):
                 if is_general:
                     self._take(current, step)
                 elif node >= last or not before.messages[channel]:
-                    in_flight, after = list(queues), list(nodes)
+                    in_flight = list(queues)
+                    after = list(nodes)
                     in_flight[channel], after[node] = queue[1:], state
                     for target, messages in sent:
                         in_flight[target] += messages

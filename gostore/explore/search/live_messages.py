@@ -60,7 +60,8 @@ class LiveMessageSearch(ExactlyOnceSearch):
         for state in self._nodes_in(key):
             live |= self._moving.get(state, 0)
             effective |= self._effective.get(state, 0)
-        echoing, before = list(bits(effective & ~live)), -1
+        echoing = list(bits(effective & ~live))
+        before = -1
         while live != before:
             before = live
             live |= sum(1 << message for message in echoing if self._responses[message] & live)

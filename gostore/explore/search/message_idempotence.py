@@ -54,7 +54,8 @@ def may_act_twice(rules: Rules) -> bool:
             changes[state].append((outcome.state, 1 << event.what if acts else 0))
     acted: dict[int, int] = defaultdict(int)
     """Maps a node state to the bit set of the messages that have changed a state on some way to it."""
-    waiting, is_waiting = sorted(changes), set(changes)
+    waiting = sorted(changes)
+    is_waiting = set(changes)
     while waiting:
         state = heapq.heappop(waiting)  # earliest state first: most of its predecessors are done by then
         is_waiting.remove(state)
@@ -83,7 +84,8 @@ def _certainly_sent(rules: Rules) -> dict[int, dict[int, int]]:
     first = rules.first()
     cut_starts = [rules.after(first, step).nodes[step.node] for step in rules.start_cuts(())]
     sent: dict[int, dict[int, int]] = {state: {0: 0} for state in (*first.nodes, *cut_starts)}
-    waiting, is_waiting = sorted(sent), set(sent)
+    waiting = sorted(sent)
+    is_waiting = set(sent)
     while waiting:
         state = heapq.heappop(waiting)  # earliest state first: most of its predecessors are done by then
         is_waiting.remove(state)

@@ -91,7 +91,9 @@ class ObsoleteMessages:
     """
 
     def __init__(self, rules: Rules, states: dict[int, NodeMoves], head: int, timer: int, crash: int) -> None:
-        self._rules, self._states, self._head = rules, states, head
+        self._rules = rules
+        self._states = states
+        self._head = head
         self._kinds = timer | crash
         self._stays_in_flight = rules.network is Network.GROWING
         self._shifts = range(0, rules.count * NODE_BITS, NODE_BITS)
@@ -110,8 +112,12 @@ class ObsoleteMessages:
 
         ``is_eligible`` is a costly test of the key and another mask, which is left for the promising ones.
         """
-        head, layer = self._head, self._layers[mask & self._kinds]
-        nodes, live, given_up, ignored = [], 0, 0, 0
+        head = self._head
+        layer = self._layers[mask & self._kinds]
+        nodes = []
+        live = 0
+        given_up = 0
+        ignored = 0
         for shift in self._shifts:
             nodes.append(node := layer[key >> shift & NODE_MASK])
             live |= node.live
@@ -128,7 +134,8 @@ class ObsoleteMessages:
 
     def _assume_obsolete(self, nodes: list[_Knowledge], missing: int, lasting: int, live: int) -> bool:
         """Assume that the messages ``missing`` are obsolete while ``lasting`` stay in flight, if that is plausible."""
-        transitions, needed = self._rules.nodes, []
+        transitions = self._rules.nodes
+        needed = []
         while missing:
             message = missing.bit_length() - 1
             missing ^= 1 << message
@@ -199,7 +206,8 @@ class ObsoleteMessages:
         return node.replies[message]
 
     def _only_replies(self, node: _Knowledge, message: int) -> int | None:
-        transitions, sent = self._rules.nodes, 0
+        transitions = self._rules.nodes
+        sent = 0
         if not transitions.states[node.number].is_up:
             return 0
         for _, outcome in transitions.branches(node.number, Event("message", message)):
@@ -243,7 +251,8 @@ class ObsoleteMessages:
         """Add the search's new transitions that the budget ``kinds`` allow; return the states that they concern."""
         changed = []
         for number, state in self._states.items():
-            node, events = layer[number], len(state.each) + len(state.asked) + len(state.others)
+            node = layer[number]
+            events = len(state.each) + len(state.asked) + len(state.others)
             if node.events == events:
                 continue
             node.events = events
@@ -293,7 +302,9 @@ def _pass_back_refutations(changed: list[_Knowledge]) -> Iterator[_Knowledge]:
     while waiting:
         node, _ = waiting.popitem()
         if node.assumed & node.refuted != node.withdrawn:
-            node.withdrawn, node.ignored, node.witnesses = node.assumed & node.refuted, 0, {}
+            node.withdrawn = node.assumed & node.refuted
+            node.ignored = 0
+            node.witnesses = {}
             yield node
         for earlier in node.predecessors:
             if node.live & ~earlier.live or node.refuted & ~earlier.refuted:

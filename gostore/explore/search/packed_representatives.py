@@ -64,7 +64,9 @@ class PackedRepresentatives:
     def __init__(
         self, symmetry: Symmetry, head: int, node_timers: Sequence[int], on_new_message: Callable[[], None]
     ) -> None:
-        self._nodes, self._head, self._on_new_message = symmetry.rules.nodes, head, on_new_message
+        self._nodes = symmetry.rules.nodes
+        self._head = head
+        self._on_new_message = on_new_message
         self._top = symmetry.rules.count * NODE_BITS
         self._shifts = range(0, self._top, NODE_BITS)
         self._timer_bits = [list(bits(field)) for field in node_timers]

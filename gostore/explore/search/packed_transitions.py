@@ -196,7 +196,8 @@ class PackedTransitions:
         return state
 
     def _add_timer_moves(self, state: NodeMoves) -> None:
-        node_state, state.has_deferred_timers = self.rules.nodes.states[state.number], False
+        node_state = self.rules.nodes.states[state.number]
+        state.has_deferred_timers = False
         own_timers = self._node_timers[state.node] if self._node_timers else self._timers
         for name in [node_state.timers[index][0] for index in node_state.due()]:
             if is_free := node_state.is_instant(name):

@@ -24,7 +24,9 @@ class ProgressOrder:
     def __init__(
         self, states: Mapping[int, NodeMoves], keys: Sequence[int], parents: Sequence[int], count: int
     ) -> None:
-        self._states, self._keys, self._parents = states, keys, parents
+        self._states = states
+        self._keys = keys
+        self._parents = parents
         self._shifts = range(0, count * NODE_BITS, NODE_BITS)
         self.arrivals = array("i")
         self._buckets: dict[int, list[int]] = defaultdict(list)
@@ -35,9 +37,13 @@ class ProgressOrder:
 
     def pop_earliest(self) -> list[int]:
         """Remove and return the states whose nodes have the lowest sum of ranks; none if the queue is empty."""
-        keys, ranks, buckets, shifts = self._keys, self._ranks, self._buckets, self._shifts
+        keys = self._keys
+        ranks = self._ranks
+        buckets = self._buckets
+        shifts = self._shifts
         for index in self.arrivals:
-            key, total = keys[index], 0
+            key = keys[index]
+            total = 0
             for shift in shifts:
                 total += ranks.get(key >> shift & NODE_MASK) or self._first_rank(index, shift)
             buckets[total].append(index)
@@ -74,7 +80,8 @@ def _successors(state: NodeMoves) -> Iterator[int]:
 
 def _postorder(successors: Mapping[int, Iterable[int]]) -> list[int]:
     """Return the vertices of a graph in the order in which a depth-first search finishes them."""
-    finished, seen = [], set[int]()
+    finished = []
+    seen = set[int]()
     stack = [(-1, iter(successors))]
     while stack:
         vertex = next((one for one in stack[-1][1] if one not in seen), None)

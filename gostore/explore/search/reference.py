@@ -97,7 +97,8 @@ class ReferenceSearch:
                 self._search(waiting[self._position])
                 self._position += 1
             elif self.level < len(self._levels) - 1:
-                self.level, self._position = self.level + 1, 0
+                self.level = self.level + 1
+                self._position = 0
             else:
                 self.complete = True
 
@@ -115,7 +116,8 @@ class ReferenceSearch:
 
     def _open(self) -> None:
         """Queue the next alternative initial state, in which some nodes have crashed during their first start."""
-        steps, self._opening = self._opening, next(self._openings, ())
+        steps = self._opening
+        self._opening = next(self._openings, ())
         try:
             state = self.rules.after(next(self.visited()), steps[-1])
         except ViolationFound as error:

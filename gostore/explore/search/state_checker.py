@@ -56,7 +56,8 @@ class StateChecker:
         self.of_states = self.of_messages or (invariants if rules.is_symbolic else None)
         """The invariants if they depend on more than the node states: on the messages, or on a zone."""
         invariants = None if self.of_states else invariants or None
-        self._rules, self._invariants = rules, invariants
+        self._rules = rules
+        self._invariants = invariants
         functions = (invariants and invariants.violation, rules.steering.prune)
         self._invariances = [InvarianceCheck(symmetry, one) for one in functions if one] if symmetry else []
         self.is_needed = bool(invariants or self._invariances)
@@ -87,7 +88,8 @@ class StateChecker:
         violation = ""
         if self._invariants is not None:
             # Building the argument from two cached halves takes a fifth of the time of building it node by node.
-            low, high = self._low.get(key & self._low_bits), self._high.get(key >> self._split)
+            low = self._low.get(key & self._low_bits)
+            high = self._high.get(key >> self._split)
             if low is None or high is None:
                 violation = self._violation_uncached(self._invariants, key)
             else:

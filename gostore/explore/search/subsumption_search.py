@@ -234,7 +234,8 @@ class Search(PackedTransitions):
 
     def _next_level(self) -> None:
         del self._levels[self._level][:]
-        self._level, self._position = self._level + 1, 0
+        self._level = self._level + 1
+        self._position = 0
         self._redirect_queues()
 
     def _redirect_queues(self) -> None:
@@ -259,12 +260,14 @@ class Search(PackedTransitions):
     def _review(self) -> bool:
         """Queue again the states that have lost their cover. Return False if all states have kept theirs."""
         if self._obsolete is None:
-            timer, crash = self._timers & self._lowest, self._crashes & self._lowest
+            timer = self._timers & self._lowest
+            crash = self._crashes & self._lowest
             self._obsolete = ObsoleteMessages(self.rules, self._states, self._head, timer, crash)
         if not (doubted := self._obsolete.review()):
             return False
         self._number_messages()
-        indexes, self._set_aside = self._set_aside, array("i")
+        indexes = self._set_aside
+        self._set_aside = array("i")
         for index in indexes:
             key, mask = self._numbers_at(index)
             if not self._obsolete.is_doubted(key, doubted) or self._is_covered(key, mask):
@@ -297,7 +300,8 @@ class Search(PackedTransitions):
 
     def _open(self) -> None:
         """Queue the next alternative initial state, in which some nodes have crashed during their first start."""
-        steps, self._opening = self._opening, next(self._openings, ())
+        steps = self._opening
+        self._opening = next(self._openings, ())
         self._opened[self.states] = steps
         try:
             state = self.rules.after(self.state_at(0), steps[-1])
@@ -311,15 +315,29 @@ class Search(PackedTransitions):
 
         This is the innermost loop, which takes more than a million steps per second.
         """
-        keys, masks, parents, seen, states = self._keys, self._masks, self._parents, self._seen, self._states
-        top, inbox, again, nodes_only = self._top, self._inbox, self._again, self._nodes_only
-        asks, visible, enqueue, everyone = self._asks, self._client_changes, self._enqueue, self._everyone
-        position, shortest, commutes, prunes = self._position, self._below is not None, self._commutes, self._prunes
+        keys = self._keys
+        masks = self._masks
+        parents = self._parents
+        seen = self._seen
+        states = self._states
+        top = self._top
+        inbox = self._inbox
+        again = self._again
+        nodes_only = self._nodes_only
+        asks = self._asks
+        visible = self._client_changes
+        enqueue = self._enqueue
+        everyone = self._everyone
+        position = self._position
+        shortest = self._below is not None
+        commutes = self._commutes
+        prunes = self._prunes
         obsolete = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
             position += 1
-            key, mask = keys[index], masks[index]
+            key = keys[index]
+            mask = masks[index]
             if not shortest:
                 known_masks = seen[key]
                 if known_masks != mask if known_masks.__class__ is int else mask not in known_masks:
@@ -330,10 +348,14 @@ class Search(PackedTransitions):
                 continue
             if obsolete and known_masks.__class__ is not int and self._put_aside(key, mask, index):
                 continue
-            last, before, was_visible, visits = 0, 0, False, everyone
+            last = 0
+            before = 0
+            was_visible = False
+            visits = everyone
             spends = self._has_free_moves or mask & self._spendable
             if commutes and (parent := parents[index]) >= 0:
-                changed, before = key ^ keys[parent], masks[parent]
+                changed = key ^ keys[parent]
+                before = masks[parent]
                 was_visible = changed > nodes_only
                 last = ((changed & nodes_only if was_visible else changed).bit_length() - 1) // NODE_BITS
                 if last > 0 and not was_visible and not spends:
@@ -446,7 +468,8 @@ class Search(PackedTransitions):
         starting a node that is down, and for a timer of 0 s.
         """
         for added, sent, outcomes, gone, cost, ends, needs in moves:
-            left, last = mask & cost, self._lowest & cost
+            left = mask & cost
+            last = self._lowest & cost
             if left & last != last or needs & ~mask or self.failure is not None:
                 continue
             if gone & self._copied:
@@ -478,8 +501,10 @@ class Search(PackedTransitions):
         """Return whether ``key`` may be left out, since it differs from the state ``index`` only by a last request."""
         if not self._skips_refusals:
             return False
-        clients, client = self.rules.clients, request // REQUESTS_MAX
-        before, after = clients.states[self._numbers_at(index)[0] >> self._top], clients.states[key >> self._top]
+        clients = self.rules.clients
+        client = request // REQUESTS_MAX
+        before = clients.states[self._numbers_at(index)[0] >> self._top]
+        after = clients.states[key >> self._top]
         progress = (*before.at[:client], 2 * len(clients.asks[client]), *before.at[client + 1 :])
         return after == (progress, before.lost, before.known)
 
@@ -524,7 +549,8 @@ class Search(PackedTransitions):
         if kind == "broken":
             step, error = self._last(self.state_at(index))
             steps.append(step)
-            what, kind = str(error), error.kind
+            what = str(error)
+            kind = error.kind
         self.failure = Failure(what, kind, steps)
 
     def path_at(self, index: int) -> list[Step]:
@@ -556,7 +582,8 @@ class Search(PackedTransitions):
 
     def _step_between(self, parent: int, index: int) -> tuple[Step, Renaming]:
         """Return the step from the state ``parent`` to the state ``index``, and the renaming that followed it."""
-        before, wanted = self.state_at(parent), self._found_as(index)
+        before = self.state_at(parent)
+        wanted = self._found_as(index)
         for step in self.rules.steps(before):
             try:
                 key, mask = self._numbers_of(self.rules.after(before, step))

@@ -73,7 +73,8 @@ class TimedSearch(ReferenceSearch):
 
     def _note_stop(self, state: GlobalState, node: int) -> None:
         """Note the timers that are pending when ``node`` has used up its budget, and when time stops for that."""
-        states, timing = [self.rules.nodes.states[number] for number in state.nodes], self.rules.timing
+        states = [self.rules.nodes.states[number] for number in state.nodes]
+        timing = self.rules.timing
         for index in states[node].due():
             if states[node].is_instant(states[node].timers[index][0]):
                 continue
@@ -89,7 +90,8 @@ class TimedSearch(ReferenceSearch):
 
         These are the durations of timers and, if it ``compares``, those with which clock readings are compared.
         """
-        timing, budget = self.rules.timing, self.rules.budget.timers
+        timing = self.rules.timing
+        budget = self.rules.budget.timers
         seconds, subject = next(self._unexpired_timers(), (0.0, ""))
         if compares and isinstance(timing, ContinuousTime):
             compared_s, place = timing.longest_comparison

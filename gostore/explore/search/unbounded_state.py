@@ -35,7 +35,8 @@ def growing_attribute(rules: Rules) -> str:
 
     If no attribute grows but the protocol keeps producing new messages, describe one of those instead.
     """
-    rng, state = random.Random(1), rules.first()
+    rng = random.Random(1)
+    state = rules.first()
     middle: dict[tuple[str, str], float] = {}
     messages = 0
     for number in range(STEPS):

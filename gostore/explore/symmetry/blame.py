@@ -74,7 +74,8 @@ def asymmetric_function(runs: Sequence[Callable[[], object]], names: frozenset[s
     _run_traced(runs[0], look)
     if not codes:
         return "the function", ""
-    code, lines = codes[0], linecache.getlines(codes[0].co_filename)
+    code = codes[0]
+    lines = linecache.getlines(codes[0].co_filename)
     try:
         line = _Tracer(code.co_filename, ast.parse("".join(lines)), names).culprit(runs) or code.co_firstlineno
         return code.co_name, line_below(f"line {line}", lines[line - 1].strip())
@@ -95,7 +96,8 @@ class _Tracer:
     """Runs code of the file ``filename``, whose syntax is ``tree``, and rates each line that it executes."""
 
     def __init__(self, filename: str, tree: ast.AST, names: frozenset[str]) -> None:
-        self._filename, self._names = filename, names
+        self._filename = filename
+        self._names = names
         self._expressions: dict[int, list[ast.expr]] = defaultdict(list)
         for node in ast.walk(tree):
             if isinstance(node, ast.expr):

@@ -24,7 +24,9 @@ def swaps_of(rules: Rules, named: Sequence[Sequence[str]]) -> list[list[Swap]]:
 
     Raises :class:`ConfigError` if the nodes of a named group run different classes, or if no two nodes are alike.
     """
-    names, groups, reason = rules.nodes.names, [], ""
+    names = rules.nodes.names
+    groups = []
+    reason = ""
     for members in named:
         classes: list[list[int]] = []
         for node in sorted(map(names.index, members)):
@@ -45,7 +47,8 @@ def swaps_of(rules: Rules, named: Sequence[Sequence[str]]) -> list[list[Swap]]:
 
 
 def _require_same_class(rules: Rules, first: int, second: int) -> None:
-    one, other = rules.nodes.source_of(first), rules.nodes.source_of(second)
+    one = rules.nodes.source_of(first)
+    other = rules.nodes.source_of(second)
     if one.name != other.name:
         names = rules.nodes.names
         raise ConfigError(
@@ -56,7 +59,8 @@ def _require_same_class(rules: Rules, first: int, second: int) -> None:
 
 def _difference(rules: Rules, first: int, second: int) -> str:
     """Return a clause that says how the scenario tells two nodes apart, or ""."""
-    steering, pair = rules.steering, f"{rules.nodes.names[first]} and {rules.nodes.names[second]}"
+    steering = rules.steering
+    pair = f"{rules.nodes.names[first]} and {rules.nodes.names[second]}"
     if rules.nodes.topology is not None and not _is_automorphism(rules.nodes.topology, first, second):
         return f"{pair} have different neighbours in the graph"
     if _counterparts(rules, first, second) is None:

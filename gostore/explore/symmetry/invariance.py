@@ -89,8 +89,11 @@ class InvarianceCheck:
     def _verify(self, first: Arrangement) -> None:
         if first in self._verified or (self._left > 0 and self._descend(first) in self._verified):
             return
-        expected, limit = self._evaluate(first), max(self._left, NEAREST)
-        queue, found, minima = [first], {first}, [first]
+        expected = self._evaluate(first)
+        limit = max(self._left, NEAREST)
+        queue = [first]
+        found = {first}
+        minima = [first]
         for arrangement in queue:
             if len(queue) > limit:
                 break
@@ -168,7 +171,8 @@ class InvarianceCheck:
 
     def _number(self, number: int) -> int:
         nodes = self._rules.nodes
-        state, key = nodes.states[number], None
+        state = nodes.states[number]
+        key = None
         view = None if self._rules.peeks else nodes.view(number)
         # The view of a node with global variables is not kept, and the function can read these unnoticed.
         if self._read is not None and state.view is not None and _can_be_probed(view):

@@ -114,7 +114,8 @@ class Symmetry:
 
     def _close(self, first: T, verified: set[T], twins: Callable[[T, set[T]], list[T]]) -> None:
         """Compare ``first`` with its images, these with theirs, and so on, and add them all to ``verified``."""
-        queue, queued = [first], {first}
+        queue = [first]
+        queued = {first}
         for transition in queue:
             self.check_time()
             for twin in twins(transition, verified):
@@ -166,7 +167,8 @@ class Symmetry:
                 self._match(swap, branch, image)
 
     def _match_states(self, swap: Swap, one: int, other: int) -> None:
-        own, image = self._nodes.states[one], self._nodes.states[other]
+        own = self._nodes.states[one]
+        image = self._nodes.states[other]
         if (own.timers or image.timers) and len(list(own.due())) != len(list(image.due())):
             raise _Difference("different timers can expire next")
         if not self._are_alike(swap, one, other):
@@ -179,10 +181,12 @@ class Symmetry:
             )
 
     def _match_messages(self, swap: Swap, sent: Sequence[int], images: Sequence[int]) -> None:
-        messages, names = self._nodes.messages, self._nodes.names
+        messages = self._nodes.messages
+        names = self._nodes.names
         if len(sent) != len(images):
             raise _Difference(f"the numbers of messages sent are {len(sent)} and {len(images)}")
-        unmatched, is_ordered = list(images), self.rules.network is Network.FIFO
+        unmatched = list(images)
+        is_ordered = self.rules.network is Network.FIFO
         for number in sent:
             message = messages[number]
             candidates = [other for other in unmatched if messages[other].to == swap.node(message.to)]
@@ -220,7 +224,8 @@ class Symmetry:
 
     def _are_alike(self, swap: Swap, one: int | bytes, other: int | bytes) -> bool:
         """Return whether two node states, or two packed values, hold the same data with the two names exchanged."""
-        own, image = self._shape(one), self._shape(other)
+        own = self._shape(one)
+        image = self._shape(other)
         return own.matches(image, *swap.names, only_names=own.atoms != image.atoms and self._is_random)
 
     def _shape(self, of: int | bytes) -> Shape:
@@ -324,7 +329,8 @@ class _VerifiedTransitions(NodeTransitions):
 
     def __init__(self, nodes: NodeTransitions, symmetry: Symmetry) -> None:
         self.__dict__ = vars(nodes)
-        self._plain, self._symmetry = nodes, symmetry
+        self._plain = nodes
+        self._symmetry = symmetry
 
     def after(self, state: int, event: Event) -> Outcome:
         self._symmetry.verify(state, event._replace(draws=()) if event.draws else event)
@@ -342,7 +348,8 @@ class _VerifiedClients(Clients):
 
     def __init__(self, clients: Clients, symmetry: Symmetry) -> None:
         self.__dict__ = vars(clients)
-        self._plain, self._symmetry = clients, symmetry
+        self._plain = clients
+        self._symmetry = symmetry
 
     def asked(self, number: int, client: int) -> int:
         self._symmetry.verify_clients((number, "asked", client))

@@ -63,7 +63,8 @@ class NodeSorter(Generic[S, R]):
     """Finds representatives of states of the type ``S``. ``renamer`` returns the function that applies a renaming."""
 
     def __init__(self, symmetry: Symmetry, renamer: Callable[[Renaming], R]) -> None:
-        self._symmetry, self._renamer = symmetry, renamer
+        self._symmetry = symmetry
+        self._renamer = renamer
         self._nodes = [node for members in symmetry.members for node in members]
         """The interchangeable nodes, group after group. A node's *slot* is its index in this list."""
         self._swaps = {self._nodes.index(swap.first): swap for swap in symmetry.swaps}
@@ -99,7 +100,8 @@ class NodeSorter(Generic[S, R]):
 
     def _sorting(self, order: tuple[int, ...]) -> tuple[Renaming, R]:
         """Return and cache the renaming that moves the node in the slot ``order[i]`` to the slot ``i``."""
-        current, swaps = list(self._slots), []
+        current = list(self._slots)
+        swaps = []
         for target, slot in enumerate(order):
             position = current.index(slot)
             swaps += [self._swaps[lower] for lower in range(position - 1, target - 1, -1)]
@@ -140,7 +142,8 @@ class NodeSorter(Generic[S, R]):
         for start in self._nodes:
             if (first, start) in coloured:
                 continue
-            colour, queue = self._rng.getrandbits(_COLOUR_BITS), [(first, start)]
+            colour = self._rng.getrandbits(_COLOUR_BITS)
+            queue = [(first, start)]
             coloured.add(queue[0])
             for part, node in queue:
                 totals[part] = totals.get(part, 0) + (colour << offsets[node])

@@ -43,7 +43,8 @@ class Shape(NamedTuple):
 
 def shape_of(value: Any, names: frozenset[str]) -> Shape:
     """Return the shape of ``value``. Within a longer text, such as the ID ``"n2:7"``, all ``names`` are equal."""
-    atoms, found = 0, []
+    atoms = 0
+    found = []
     for count, (path, atom) in enumerate(_atoms_in(value)):
         if count == ITEMS_MAX:
             return Shape(0, [])

@@ -103,9 +103,11 @@ def renamed_steps(rules: Rules, steps: Sequence[Step], renaming: Renaming) -> li
     """
     if not renaming:
         return list(steps)
-    current, renamed = rules.first(), []
+    current = rules.first()
+    renamed = []
     for step in steps:
-        state, image = current.nodes[step.node], step
+        state = current.nodes[step.node]
+        image = step
         for swap in renaming:
             state, image = swap.states[state], swap.step(state, image)
         renamed.append(image)

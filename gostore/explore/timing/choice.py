@@ -34,7 +34,8 @@ DEFAULT_TICKS: Final = "time advanced in ticks that the search chose, and a viol
 
 def timing_for(spec: Specification, nodes: NodeTransitions, scales: TimeScales) -> Timing | None:
     """Return the model of time for ``spec`` and for the kind of ``nodes``, or None if time is not measured."""
-    drift, record = spec.clock_drift or 0, nodes.approximations
+    drift = spec.clock_drift or 0
+    record = nodes.approximations
     if not spec.is_timed:
         if nodes.reads_clock:
             record.add(Cause.CLOCK, TIME_NOT_MODELLED)

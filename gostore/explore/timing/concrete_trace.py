@@ -151,7 +151,9 @@ class _LinearProgram:
         self.moments.append(_Moment(None, None, self._real[self._presents[0]], self._values))
 
     def _take(self, walk: Walk, step: Step) -> None:
-        rules, before, encoded = walk.rules, walk.state, walk.encode(step)
+        rules = walk.rules
+        before = walk.state
+        encoded = walk.encode(step)
         self._pass_time()
         exact_step = step
         if step.clock is not None and step.clock.is_late:  # Its comparisons must hold for the real reading.
@@ -219,7 +221,8 @@ def _value_of(row: Row, solution: Sequence[Rational]) -> float:
 
 def _random_times(rules: Rules, outcome: Outcome) -> Iterator[JitteredTime]:
     """Yield the deadlines and the readings that the draws of a callback decide."""
-    use, state = outcome.clock or NO_USE, rules.nodes.states[outcome.state]
+    use = outcome.clock or NO_USE
+    state = rules.nodes.states[outcome.state]
     for index, (name, _) in enumerate(state.timers):
         if (jitter := dict(use.random_timers).get(name)) is not None:
             deadline = TimeVariable(VariableKind.NEW_DEADLINE, state.node, index)
@@ -239,7 +242,8 @@ def _draws_of(rules: Rules, outcome: Outcome, values: dict[TimeVariable, Row], s
 
 def _exact_steps(walk: Walk, program: _LinearProgram, solution: Sequence[Rational]) -> Iterator[Step]:
     """Yield the steps and waits of a solution. The caller takes each with ``walk`` before it asks for the next."""
-    rules, starts = walk.rules, {step.node: step for step in program.opening}
+    rules = walk.rules
+    starts = {step.node: step for step in program.opening}
     for node, outcome in enumerate(program.first_starts):
         if (draws := _draws_of(program.rules, outcome, program.first_values, solution)) != rules.nodes.start(
             node
@@ -252,7 +256,8 @@ def _exact_steps(walk: Walk, program: _LinearProgram, solution: Sequence[Rationa
             clocks_s = [at + _value_of(values[present_of(node)], solution) for node, at in enumerate(first_clocks_s)]
             yield Step(StepKind.WAIT, 0, (now_s, *clocks_s))
         if encoded is not None and ran is not None:
-            step, draws = walk.step_of(encoded)._replace(draws=()), _draws_of(program.rules, ran, values, solution)
+            step = walk.step_of(encoded)._replace(draws=())
+            draws = _draws_of(program.rules, ran, values, solution)
             yield step if draws == rules.outcome(walk.state, step).draws else step._replace(draws=draws)
 
 
@@ -261,7 +266,8 @@ def _execute(
 ) -> Failure | None:
     """Take the steps of a solution with plain numbers, and return the violation in which they end, if any."""
     assert isinstance(rules.timing, ExactTime)
-    walk, steps = Walk(rules), list[Step]()
+    walk = Walk(rules)
+    steps = list[Step]()
     try:
         for step in _exact_steps(walk, program, solution):
             if not _is_possible(rules, walk.state, step) or not rules.timing.is_punctual(walk.state, step):

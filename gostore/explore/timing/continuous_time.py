@@ -101,7 +101,8 @@ class ContinuousTime(Timing):
         )
         self.longest_comparison = 0.0, ""
         self.inexact = ""
-        self._nodes, self._scales = nodes, scales
+        self._nodes = nodes
+        self._scales = scales
         self._has_check = spec.check is not None
         self._evaluations: dict[Hashable, Evaluation] = {}
         self._noted: set[ClockUse] = set()
@@ -200,7 +201,8 @@ class ContinuousTime(Timing):
         if use is NO_USE or use in self._noted:
             return
         for constraint, place in (*use.guards, *((one, "") for one in use.definitions)):
-            pair, seconds = constraint.difference(), constraint.bound_ns / NANOSECONDS
+            pair = constraint.difference()
+            seconds = constraint.bound_ns / NANOSECONDS
             if pair is None:
                 self._scales.require(relative_s=abs(seconds))
                 self.inexact = self.inexact or place
@@ -209,7 +211,8 @@ class ContinuousTime(Timing):
                 seconds = seconds if pair[1] == ORIGIN else -seconds
                 self._scales.require(absolute_s=seconds)
             else:
-                seconds, mixes_clocks = abs(seconds), bool(self.zones.drift) and pair[0].node != pair[1].node
+                seconds = abs(seconds)
+                mixes_clocks = bool(self.zones.drift) and pair[0].node != pair[1].node
                 self._scales.require(relative_s=seconds, mixes_clocks=mixes_clocks)
                 if mixes_clocks:
                     self.inexact = self.inexact or place
@@ -276,7 +279,8 @@ class ContinuousTime(Timing):
         constraints: list[Constraint],
         sent: list[TimeVariable],
     ) -> ZoneUpdate:
-        states, sources = self._nodes.states, dict[TimeVariable, TimeVariable]()
+        states = self._nodes.states
+        sources = dict[TimeVariable, TimeVariable]()
         started = {
             (states[one.state].node, name): (seconds, one) for one in outcomes for name, seconds in one.timers_set
         }
@@ -338,7 +342,9 @@ class ContinuousTime(Timing):
     def _evaluate(self, assumed: frozenset[Constraint], function: Callable[[], Any]) -> Evaluation:
         if self._symbolic is None:
             return Evaluation(function(), None, NO_USE)
-        run, result, error = ClockRun(assumed, self._symbolic.symbolic.find_line), None, None
+        run = ClockRun(assumed, self._symbolic.symbolic.find_line)
+        result = None
+        error = None
         try:
             with run.applied():
                 result = function()

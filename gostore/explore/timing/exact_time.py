@@ -65,7 +65,8 @@ class ExactTime(Timing):
             if len(step.what) != 1 + rules.count:
                 raise BadRequest("the token is damaged, because a wait lacks a clock: copy the whole token again")
             return _at(rules, after, time._replace(now_s=step.what[0], clocks_s=step.what[1:], has_waited=True), ())
-        outcomes, sent = rules.effects(before, step), list(time.sent)
+        outcomes = rules.effects(before, step)
+        sent = list(time.sent)
         if step.kind in (StepKind.MESSAGE, StepKind.LOSE) and (copies := [one for one in sent if one[0] == step.what]):
             sent.remove(copies[rules.copy_taken(before, step)])
         sent += [(message, time.now_s) for outcome in outcomes for message in rules.travelling(outcome.sent)]
@@ -128,13 +129,15 @@ def _left_s(deadline: Deadline, time: Instant) -> float:
 
 def _at(rules: Rules, state: GlobalState, time: Instant, outcomes: Sequence[Outcome]) -> GlobalState:
     """Return ``state`` at ``time``, with the deadlines of the timers that ``outcomes`` have set."""
-    states, known = rules.nodes.states, {deadline[:2]: deadline for deadline in time.deadlines}
+    states = rules.nodes.states
+    known = {deadline[:2]: deadline for deadline in time.deadlines}
     for outcome in outcomes:
         node = states[outcome.state].node
         for name, seconds in outcome.timers_set:
             clock_s = time.clocks_s[node]
             known[node, name] = Deadline(node, name, clock_s + shortest(seconds), clock_s + longest(seconds))
-    nodes, deadlines = [], []
+    nodes = []
+    deadlines = []
     for node, number in enumerate(state.nodes):
         own = [known[node, name] for name, _ in states[number].timers]
         nodes.append(rules.nodes.at_clock(number, time.clocks_s[node], [_left_s(one, time) for one in own]))

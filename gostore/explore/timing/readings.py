@@ -170,7 +170,8 @@ class ClockRun:
 
     @contextmanager
     def applied(self) -> Iterator[None]:
-        outer, ClockRun.active = ClockRun.active, self
+        outer = ClockRun.active
+        ClockRun.active = self
         try:
             yield
         finally:
@@ -190,7 +191,9 @@ class ClockRun:
         return is_true
 
     def _decide_at_origin(self, constraint: Constraint) -> bool:
-        factors, least_s, most_s = dict(constraint.terms), 0.0, 0.0
+        factors = dict(constraint.terms)
+        least_s = 0.0
+        most_s = 0.0
         for one in reversed(self.jittered):
             factor = factors.get(one.variable, 0)
             add_scaled(factors, [(one.base, 1)], factor)
@@ -396,7 +399,8 @@ class Reading(SymbolicTime):
     def __round__(self, digits: int | None = None) -> Any:
         if digits is None:
             return self._rounded(round)
-        example, scale = round(self._example(), digits), Fraction(10) ** digits
+        example = round(self._example(), digits)
+        scale = Fraction(10) ** digits
         steps = self._scaled(scale, "float")._rounded(round)
         return steps._scaled(1 / scale, type(example).__name__) if type(steps) is Reading else example
 
@@ -489,15 +493,20 @@ class Reading(SymbolicTime):
     def __index__(self) -> int:
         return int(self._plain("is converted to a plain number"))
 
-    __lt__, __le__ = _comparison(operator.lt), _comparison(operator.le)
-    __gt__, __ge__ = _comparison(operator.gt), _comparison(operator.ge)
+    __lt__ = _comparison(operator.lt)
+    __le__ = _comparison(operator.le)
+    __gt__ = _comparison(operator.gt)
+    __ge__ = _comparison(operator.ge)
     __eq__ = _comparison(operator.eq)
-    __radd__, __rmul__ = __add__, __mul__
+    __radd__ = __add__
+    __rmul__ = __mul__
     __rtruediv__ = _division(operator.truediv, is_reflected=True)
     __rfloordiv__ = _division(operator.floordiv, is_reflected=True)
-    __mod__, __rmod__ = _division(operator.mod), _division(operator.mod, is_reflected=True)
+    __mod__ = _division(operator.mod)
+    __rmod__ = _division(operator.mod, is_reflected=True)
     __hash__ = _conversion(hash, "is hashed (for a set or a dictionary key; a list would do)")
-    __repr__, __str__ = _conversion(repr, "is converted to text"), _conversion(str, "is converted to text")
+    __repr__ = _conversion(repr, "is converted to text")
+    __str__ = _conversion(str, "is converted to text")
     __format__ = _conversion(format, "is converted to text")
 
 

@@ -36,7 +36,8 @@ def needs_stopped_clocks(config: Setup, rules: Rules, failure: Failure) -> bool:
 
 
 def _recurs(config: Setup, rules: Rules, steps: Sequence[TokenStep], kind: str) -> bool:
-    walk, taken = Walk(rules), list[Step]()
+    walk = Walk(rules)
+    taken = list[Step]()
     for encoded in steps:
         try:
             step = walk.step_of(encoded)

@@ -144,7 +144,9 @@ class SymbolicCallbacks(LocalCallbacks):
         return super()._apply(instance, step, draws)
 
     def _batches(self, core: Core, callback: str, *args: Any) -> Batches:
-        node, saved, additions = self._answers.place, core.saved or b"", count()
+        node = self._answers.place
+        saved = core.saved or b""
+        additions = count()
         given = self.inputs[int(self.clocks_s[node])]
 
         def jitter_of(number: Any) -> Jitter | None:
@@ -154,7 +156,8 @@ class SymbolicCallbacks(LocalCallbacks):
         chooser = self._answers.chooser
         with run.applied():
             batches = super()._batches(core, callback, *args)
-        actions, names = list(chain(*batches)), {}
+        actions = list(chain(*batches))
+        names = {}
         if run.has_read or run.variables:
             taken = given.reserved | variables_in(
                 [saved, *(one.data for one in actions if isinstance(one, _WITH_DATA))]

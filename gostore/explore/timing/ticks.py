@@ -56,7 +56,10 @@ class Ticks(Timing):
     """
 
     def __init__(self, drift: float, resolutions_s: Sequence[float], count: int, long_s: float | None = None) -> None:
-        self._drift, self._resolutions_s, self._count, self._long_s = drift, resolutions_s, count, long_s
+        self._drift = drift
+        self._resolutions_s = resolutions_s
+        self._count = count
+        self._long_s = long_s
         self._leaves_trace: dict[Outcome, bool] = {}
         self._slow_rate = (1 - drift) / (1 + drift)
 
@@ -92,7 +95,8 @@ class Ticks(Timing):
                 for node, number in enumerate(state.nodes)
                 for _, left_s in rules.nodes.states[number].timers
             ]
-            tick_s, count = resolution_s + OVERSHOOT_S, LONG_TICKS if resolution_s == self._long_s else self._count
+            tick_s = resolution_s + OVERSHOOT_S
+            count = LONG_TICKS if resolution_s == self._long_s else self._count
             if (tick := math.floor((passed_s + MOMENT_S) / tick_s) + 1) <= count:
                 stops_s.append(round(tick * tick_s - passed_s, 9))
             if (seconds := min(stops_s, default=0.0)) > 0:

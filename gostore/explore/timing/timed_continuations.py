@@ -57,7 +57,8 @@ class TimedContinuations:
         if first in self._rescued or rescue.undecided:
             return False
         parents: dict[GlobalState, GlobalState | None] = {first: None}
-        waiting, has_quiet_end = [first], True
+        waiting = [first]
+        has_quiet_end = True
         while waiting and len(parents) < RESCUE_STEPS and time.monotonic() < rescue.end_s:
             current = waiting.pop()
             for step in self.steps(current, timers_overtake=not has_quiet_end):
@@ -68,7 +69,8 @@ class TimedContinuations:
                     parents[after] = current
                     waiting.append(after)
                 elif has_quiet_end and self._circulates(current, after, parents):
-                    waiting, has_quiet_end = list(parents), False
+                    waiting = list(parents)
+                    has_quiet_end = False
         if waiting:
             rescue.undecided = self.rules.clients.at_end(state.clients)
         return not waiting

@@ -193,7 +193,8 @@ class _Matrices:
             ([(self._index(variable), factor) for variable, factor in one.terms], one.bound_ns * UNIT - one.is_strict)
             for one in constraints
         ]
-        used, clocks = sorted({0, *(index for terms, _ in sums for index, _ in terms)}), self._matrices[-1]
+        used = sorted({0, *(index for terms, _ in sums for index, _ in terms)})
+        clocks = self._matrices[-1]
         for later, earlier in permutations(used, 2):
             if (bound := clocks[later][earlier]) != math.inf:
                 sums.append(([(later, 1), (earlier, -1)], -(-int(bound) // UNIT) * UNIT))
@@ -228,7 +229,8 @@ class _Matrices:
         return least_ns
 
     def _bound(self, later: TimeVariable, earlier: TimeVariable) -> float:
-        row, column = self._index(later), self._index(earlier)
+        row = self._index(later)
+        column = self._index(earlier)
         return self._matrices[-1][row][column]
 
     def _carry(self, source: Matrix, target: Matrix, least: float, most: float) -> bool:
@@ -291,7 +293,8 @@ class _Matrices:
 
     def forget_times_of_replies(self) -> None:
         """Keep only which readings precede each reply, so that its time distinguishes no further zones."""
-        kinds, real = [variable.kind for variable in self._variables], self._matrices[0]
+        kinds = [variable.kind for variable in self._variables]
+        real = self._matrices[0]
         for reply in (index for index, kind in enumerate(kinds) if kind is VariableKind.REPLIED):
             earlier = [one for one, kind in enumerate(kinds) if kind is VariableKind.READING and real[one][reply] <= 0]
             for matrix in self._matrices:
@@ -302,7 +305,8 @@ class _Matrices:
 
     def _separate_clocks(self) -> None:
         """Forget how the values of different clocks relate, unless the protocol compares them."""
-        scales, clocks = self._zones.scales, self._matrices[-1]
+        scales = self._zones.scales
+        clocks = self._matrices[-1]
         related = set(self._zones.same_clock(tuple(self._variables)))
         if scales is None or not scales.mixes_clocks:
             for later, earlier in permutations(range(len(clocks)), 2):

@@ -98,7 +98,8 @@ class Episode(SteeredRun):
 
     def _draw_outage(self) -> list[str]:
         """Return as many nodes as may stay down. Half of the time, they include the node that acted last."""
-        target, rng = self.target, self.target.rng
+        target = self.target
+        rng = self.target.rng
         candidates = rng.sample(target.crashing, len(target.crashing))
         if all(node in target.fixed_leaders for node in self.repliers):
             candidates = [node for node in candidates if node not in target.fixed_leaders]

@@ -102,7 +102,8 @@ class ScheduleMinimizer:
 
     def __init__(self, failed: JudgedRun, replay: Callable[[ActionSchedule], JudgedRun]) -> None:
         self.best = failed
-        self._symptom, self._replay = failed.symptom, replay
+        self._symptom = failed.symptom
+        self._replay = replay
         self._budget = 0.0
         self._is_for_diagram = False
         self._waits = False
@@ -118,7 +119,8 @@ class ScheduleMinimizer:
 
     def remove_steps(self, budget: float) -> None:
         """Remove requests, messages, faults and time, until nothing more can go or the budget is spent."""
-        self._budget, self._is_for_diagram = budget, True
+        self._budget = budget
+        self._is_for_diagram = True
         if not self._fails_alike(self._replay(_waiting(self.best.schedule))):  # the failure needs its exact times
             self._run_passes()
         self._waits = True

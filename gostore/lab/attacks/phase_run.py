@@ -40,7 +40,8 @@ class PhaseRun:
     """Runs one phase. It sleeps until a node acts, strikes at that instant, and then delivers a round of messages."""
 
     def __init__(self, episode: Episode, phase: Phase) -> None:
-        self._episode, self._phase = episode, phase
+        self._episode = episode
+        self._phase = phase
         self._target, self._cluster, self._network = episode.target, episode.cluster, episode.network
         self._rng = Random(phase.seed)
         self._topology = episode.add_topology(phase, self._rng)
@@ -95,7 +96,8 @@ class PhaseRun:
     def _observe(self, event: Event) -> None:
         self._wake.set()
         if event.kind == "send" and event.node in self._episode.nodes:  # a program's services get no faults
-            label, size = event.data["function"], event.data["bytes"]
+            label = event.data["function"]
+            size = event.data["bytes"]
             self._acted[event.node] = label, size
             if (kind := (event.node, event.data["to"], label, size)) not in self._seen or self._phase.is_stepwise:
                 self._seen.add(kind)
@@ -103,7 +105,9 @@ class PhaseRun:
 
     async def _begin(self) -> None:
         """Crash and restart nodes as the phase says, and wait until each actor has sent a message."""
-        episode, phase, topology = self._episode, self._phase, self._topology
+        episode = self._episode
+        phase = self._phase
+        topology = self._topology
         down = topology.cut_off if phase.keeps_down else ()
         restarted = {
             Restart.NONE: (),
@@ -144,7 +148,8 @@ class PhaseRun:
             await self._episode.resume(node)
 
     async def _run_rounds(self) -> None:
-        phase, steps = self._phase, 0
+        phase = self._phase
+        steps = 0
         patience_s = self._target.timeout_s / (1 if phase.is_patient else 2 * TICKS)
         received: list[Message] = []
         for _ in range(ROUNDS_MAX * (4 if phase.duration else 1) + phase.is_series * phase.requests * SERIES_ROUNDS):
@@ -152,7 +157,8 @@ class PhaseRun:
             self._episode.collect_requests()
             now_s = self._cluster.sim.now
             if self._new:
-                steps, self._news_s = steps + 1, now_s
+                steps = steps + 1
+                self._news_s = now_s
             is_cut_short = phase.steps is not None and steps > phase.steps
             if is_cut_short or self._is_done() or now_s >= self._news_s + patience_s:
                 return
@@ -179,7 +185,8 @@ class PhaseRun:
         return has_reacted
 
     def _is_done(self) -> bool:
-        phase, actors = self._phase, self._topology.actors
+        phase = self._phase
+        actors = self._topology.actors
         if phase.duration:
             return bool(self._cluster.sim.now >= self._begun_s + phase.duration * self._target.timeout_s)
         if not phase.requests:
@@ -207,7 +214,8 @@ class PhaseRun:
             await self._wait(self._cluster.sim.now + 10 * SYNC_S if saving else deadline_s)
 
     async def _strike(self, saving: list[str]) -> None:
-        acted, self._acted = self._acted, {}
+        acted = self._acted
+        self._acted = {}
         for node, kind in acted.items():
             is_unsaved = self._phase.crashes_unsaved and node in saving
             if (is_unsaved or (self._is_fragile(node) and node in self._new)) and self._crashes < CRASHES_MAX:
@@ -243,7 +251,8 @@ class PhaseRun:
 
     def _hold_back(self, messages: list[Message]) -> None:
         """Keep messages for a later phase. If the fault model has losses, lose repetitions and backlogs."""
-        faults, phase = self._target.faults, self._phase
+        faults = self._target.faults
+        phase = self._phase
         loses_all = phase.backlog or phase.loses or not faults.has_delays
         for message in messages:
             kind = "held", message.sender, message.receiver, len(message.data)
@@ -258,7 +267,8 @@ class PhaseRun:
 
     def _next_round(self) -> list[Message]:
         """Return the messages of this round. A node that is to crash after each message gets only one."""
-        messages, self._queue = self._queue, []
+        messages = self._queue
+        self._queue = []
         if not self._phase.is_stepwise:  # otherwise two actors advance in step
             self._rng.shuffle(messages)
         fragile = [message for message in messages if self._is_fragile(message.receiver)]

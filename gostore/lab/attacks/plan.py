@@ -211,7 +211,8 @@ def stage_topology(phase: Phase, target: Target, cast: Sequence[str]) -> Topolog
     blocked = set(permutations(cast, 2))
     if phase.shape is Shape.QUORUM:
         actor, *others = dict.fromkeys([*named, *reversed(cast)])
-        members, rest = others[: len(cast) // 2], others[len(cast) // 2 :]
+        members = others[: len(cast) // 2]
+        rest = others[len(cast) // 2 :]
         blocked -= {link for member in members for link in permutations((actor, member))}
         return Topology([actor], members, rest, blocked)
     blocked -= {(cast[sender], cast[receiver]) for sender, receiver in phase.links if max(sender, receiver) < len(cast)}
@@ -220,7 +221,8 @@ def stage_topology(phase: Phase, target: Target, cast: Sequence[str]) -> Topolog
 
 def limit_partition(topology: Topology, target: Target) -> Topology:
     """Reconnect nodes until the smaller side of a partition has at most ``max_partitioned``."""
-    limit, side = target.faults.max_partitioned, topology.cut_off
+    limit = target.faults.max_partitioned
+    side = topology.cut_off
     if limit and min(len(side), len(target.nodes) - len(side)) > limit:
         return replace(topology, cut_off=side[:limit], blocked=isolate(side[:limit], target).blocked)
     return topology

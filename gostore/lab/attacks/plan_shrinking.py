@@ -19,7 +19,9 @@ class FailedEpisode:
     """Holds the simplest episode so far that fails."""
 
     def __init__(self, runner: CaseRunner, case: EpisodeCase, run: JudgedRun) -> None:
-        self.runner, self.case, self.run = runner, case, run
+        self.runner = runner
+        self.case = case
+        self.run = run
 
     def replay(self, schedule: ActionSchedule) -> JudgedRun:
         return self.runner.for_trials(self.run).replay(self.case, schedule)
@@ -39,13 +41,15 @@ class FailedEpisode:
             run, _ = self.runner.for_trials(self.run).run(case)
             self.runner.protocol.clusters.pop()
             if run.symptom == self.run.symptom or (run.is_violation and self.run.wrong is not None):
-                self.case, self.run = case, run
+                self.case = case
+                self.run = run
                 return True
         return False
 
     def steer_ending(self) -> bool:
         """Replace the check of progress by calm phases, whose messages can be minimized, if the failure remains."""
-        calm, settling = Phase(self.case.seed), Phase(self.case.seed, requests=0, duration=0.3)
+        calm = Phase(self.case.seed)
+        settling = Phase(self.case.seed, requests=0, duration=0.3)
         for tail in ((), (settling,), (calm, settling), (replace(calm, flushes=True), calm, settling)):
             if self.adopt(self.case._replace(plan=(*self.case.plan, *tail), ending=Ending.NONE)):
                 return True
@@ -53,25 +57,29 @@ class FailedEpisode:
 
     def find_unsafe(self, budget: float) -> bool:
         """Search for a violation of safety. Unlike a lack of progress, it does not take until a deadline."""
-        runner, rng = replace(self.runner.for_trials(self.run), ending=Ending.NONE), Random(self.case.seed)
+        runner = replace(self.runner.for_trials(self.run), ending=Ending.NONE)
+        rng = Random(self.case.seed)
         searches = runner.systematic_episodes, runner.staged_episodes, runner.random_episodes
         for search in searches:
             with ignoring_other_failures():
                 for case, run in search(rng, budget / len(searches)):
                     runner.protocol.clusters.pop()
                     if run.is_violation:
-                        self.case, self.run = case, run
+                        self.case = case
+                        self.run = run
                         return True
         return False
 
     def find_shorter(self, budget: float) -> None:
         """Replace a long violation by any short one, if a few more searches find one."""
-        rng, runner = Random(self.case.seed), replace(self.runner.for_trials(self.run), nodes=[self.case.nodes])
+        rng = Random(self.case.seed)
+        runner = replace(self.runner.for_trials(self.run), nodes=[self.case.nodes])
         for _ in range(SEARCHES_MAX):
             with ignoring_other_failures():
                 for case, run in runner.random_episodes(rng, budget / SEARCHES_MAX):
                     if run.is_violation and run.cost <= LONG_RUN:
-                        self.case, self.run = case, run
+                        self.case = case
+                        self.run = run
                         return
 
     def avoid_crashes(self, budget: float) -> None:
@@ -82,6 +90,8 @@ class FailedEpisode:
         with ignoring_other_failures():
             for case, run in runner.random_episodes(Random(self.case.seed), budget):
                 if run.symptom == self.run.symptom:
-                    self.runner, self.case, self.run = replace(self.runner, target=crash_free), case, run
+                    self.runner = replace(self.runner, target=crash_free)
+                    self.case = case
+                    self.run = run
                     self.shrink()
                     return

@@ -145,7 +145,8 @@ class ScheduleReplay(SteeredRun):
             self._take_messages()
 
     def _most_similar(self, action: actions.DeliverMessage) -> Message | None:
-        label, age_s = action.label, self.network.age_s
+        label = action.label
+        age_s = self.network.age_s
         age_s_max = float("inf") if self.target.faults.has_delays else action.age_s + JITTER_S
         candidates = (
             message

@@ -144,7 +144,8 @@ def attack(
 def _diagnose(failed: FailedEpisode, budget: float) -> JudgedRun:
     """Shrink a failed episode and give it a hint. Its cluster becomes the check's last one, which a diagram shows."""
     protocol = failed.runner.protocol
-    earlier, was_shown = protocol.clusters[:-1], protocol.shown
+    earlier = protocol.clusters[:-1]
+    was_shown = protocol.shown
     protocol.shown = True  # the states of the nodes are computed from a recording
     try:
         if failed.run.cost > LONG_RUN and failed.run.is_violation and not failed.steer_ending():
@@ -189,7 +190,9 @@ def _hint(case: EpisodeCase, minimizer: ScheduleMinimizer) -> str:
     The minimized run says whether a fault is needed, and the plan says how it was aimed. Restarts and concurrent
     requests often only set the scene for each other, so a run with both gets both hints.
     """
-    plan, schedule, wrong = case.plan, minimizer.best.schedule, minimizer.best.wrong
+    plan = case.plan
+    schedule = minimizer.best.schedule
+    wrong = minimizer.best.wrong
     if any(isinstance(action, CheckProgress) and action.loaded for action in schedule):
         return LOADED
     if wrong is None or wrong.hint:

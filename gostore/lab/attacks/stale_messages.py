@@ -100,18 +100,21 @@ class StaleMessages:
                 effects = await self._effects_of(message)
                 reaction = self._kind_of(message), effects
                 if episode.has_exposure and any(effects) and reaction not in episode.ignored:
-                    episode.reaction, episode.suspect = reaction, node
+                    episode.reaction = reaction
+                    episode.suspect = node
                     return True
         return False
 
     async def _effects_of(self, message: Message) -> tuple[Hashable, ...]:
         """Deliver a message, and return what its receiver does besides answering the sender."""
-        episode, node = self._episode, message.receiver
+        episode = self._episode
+        node = message.receiver
         if (driver := episode.cluster.drivers().get(node)) is None:
             return ()
         if message in episode.late:
             episode.late.remove(message)
-        delivered, waiting = driver.figures.delivered, driver.open_requests()
+        delivered = driver.figures.delivered
+        waiting = driver.open_requests()
         episode.deliver([message])
         await episode.cluster.sleep(CALLBACK_S)
         has_saved = driver.saves

@@ -99,7 +99,8 @@ class SteeredRun:
     def deliver(self, messages: Sequence[Message]) -> None:
         for message in messages:
             sender, _, receiver, data = message
-            is_copy, is_reliable = message in self.arrived, not self.has_faults(message)
+            is_copy = message in self.arrived
+            is_reliable = not self.has_faults(message)
             assert not is_copy or any(self.target.faults.duplicate), "the fault model has no duplicates"
             age_s = self.network.age_s(message)
             cause = self.network.label_of(message), self._was_idle(sender, self.cluster.sim.now - age_s)

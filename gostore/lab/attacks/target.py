@@ -63,7 +63,8 @@ class Target(ABC):
     repeats_values = False
 
     def __init__(self, cluster: Any, rng: Random) -> None:
-        self.cluster, self.rng = cluster, rng
+        self.cluster = cluster
+        self.rng = rng
         self.nodes: Sequence[str] = list(cluster.nodes)
         self.crashing: Sequence[str] = list(cluster.nodes)
         self.entry_nodes: Sequence[str] = list(cluster.nodes)

@@ -104,7 +104,8 @@ class Game:
 
         Raises ``NotFound`` if there is no such class.
         """
-        wrong, right = self.source(number), self._text(reference_for_mistakes(self.lab))
+        wrong = self.source(number)
+        right = self._text(reference_for_mistakes(self.lab))
         others = [self.source(other) for other in range(1, len(self.planted) + 1)]
         shown = {line for other in others for line in _around_changes(right, other)}
         return MultilineText(_abridged(right.splitlines(), wrong.splitlines(), shown))

@@ -35,7 +35,8 @@ class CheckStateSnapshot:
     """
 
     def __init__(self, checks: Sequence[Check], subject: ProtocolSubject) -> None:
-        self._checks, self._subject = checks, subject
+        self._checks = checks
+        self._subject = subject
         self._attributes = set(vars(ProtocolSubject(subject.source)))
         self._state = _serialize(checks)
 

@@ -68,7 +68,11 @@ class ParallelChecks:
     """
 
     def __init__(self, run: Run, checks: Sequence[Check], subject: ProtocolSubject, seeds: range, jobs: int) -> None:
-        self._run, self._checks, self._subject, self._seeds, self._jobs = run, checks, subject, seeds, jobs
+        self._run = run
+        self._checks = checks
+        self._subject = subject
+        self._seeds = seeds
+        self._jobs = jobs
         self._start_s: float | None = time.monotonic() + START_AFTER_S
         self._started = contextlib.ExitStack()
         self._pool: Pool[_Job, dict[str, _PassedCheck]] | None = None
@@ -97,7 +101,8 @@ class ParallelChecks:
             return self._run(check, subject, seed)
         subject.charge(passed.spent_s)
         if passed.scenario:
-            subject.scenario, self._skipped = None, (check, seed)
+            subject.scenario = None
+            self._skipped = (check, seed)
         subject.evidence = passed.evidence
         return None, passed.value
 

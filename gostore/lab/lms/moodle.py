@@ -185,11 +185,13 @@ def _fill(rows: Sequence[Row], sheet: MoodleSheet, lost: list[str]) -> MoodleFil
             if index not in best or row.grade.points > best[index].grade.points:
                 best[index] = row
     comments = sheet.column("Feedback comments")
-    zero, graded = [], []
+    zero = []
+    graded = []
     for index, row in best.items():
         person = sheet.people[index]
         points = row.grade.points * _maximum(sheet, person, sheet.lines[index]) / row.grade.points_max
-        grade, before = f"{points:.2f}".rstrip("0").rstrip("."), person[sheet.column("Grade")].strip()
+        grade = f"{points:.2f}".rstrip("0").rstrip(".")
+        before = person[sheet.column("Grade")].strip()
         if grade == "0":
             zero.append(_name(sheet, person))
         elif before and _value(before) != _value(grade):

@@ -113,7 +113,8 @@ def _submitted_notebook(row: Row, gradebook: Any) -> Any:
 def _write_scores(row: Row, notebook: Any, gradebook: Any) -> Iterator[str]:
     """Replace the automatic scores of a ``SubmittedNotebook``, and yield what the teacher must know."""
     grades = {grade.name: grade for grade in notebook.grades}
-    score_before, automatic_before = notebook.score, sum(grade.auto_score or 0.0 for grade in grades.values())
+    score_before = notebook.score
+    automatic_before = sum(grade.auto_score or 0.0 for grade in grades.values())
     for check in row.grade.checks:
         grade = grades[check.name]
         # The teacher may have given the cell another weight.

@@ -24,7 +24,9 @@ def update_penalty(notebook: Any, course: Path, score_before: float, automatic_b
 
     ``score_before`` is its earlier score, and ``automatic_before`` the sum of its earlier automatic scores.
     """
-    stored, score, late_s = notebook.late_submission_penalty, notebook.score, notebook.assignment.total_seconds_late
+    stored = notebook.late_submission_penalty
+    score = notebook.score
+    late_s = notebook.assignment.total_seconds_late
     if score == score_before or not (late_s > 0 or stored):
         return ""
     problem = ""

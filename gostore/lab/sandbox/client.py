@@ -109,7 +109,8 @@ class SandboxProcess:
         limits = Limits(PROCESSOR_S_MAX, ASLEEP_S_MAX, WORK_S_MIN, START_S_MAX, ANSWER_BYTES_MAX, LAST_WORDS_MAX)
         self._connection = SandboxConnection(source.name, hash_seed, limits)
         self._pack = msgpack.Packer().pack
-        self._asked, self._since_s = 0, 0.0
+        self._asked = 0
+        self._since_s = 0.0
         self.missing: list[str] = self._connection.missing
         """Descriptions of the sandbox protections that this system lacks."""
         try:
@@ -170,7 +171,9 @@ class SandboxProcess:
         """Format a failure report from the sandbox as a message, with the line number in the student's own file."""
         if not isinstance(facts, dict):
             return "the class failed"
-        error, line, text = _advised(str(facts.get("error", ""))), facts.get("line"), str(facts.get("text", ""))
+        error = _advised(str(facts.get("error", "")))
+        line = facts.get("line")
+        text = str(facts.get("text", ""))
         return error + line_below(self.source.place(line) if isinstance(line, int) else "", text)
 
     def _place(self, line: int) -> str:
@@ -452,7 +455,9 @@ class RemoteCore:
     def _ask(self, *question: Any) -> list[Action]:
         if self.failed:
             return []
-        student, actions, wall_s = self._student, [], self._wall_s()
+        student = self._student
+        actions = []
+        wall_s = self._wall_s()
         now = wall_s, wall_s if self._steady_s is self._wall_s else self._steady_s()
         try:
             for sent in student.ask(*question, now=now):

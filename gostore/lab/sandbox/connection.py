@@ -182,7 +182,9 @@ class SandboxConnection:
 
     def _inspect_call(self, elapsed_s: float) -> None:
         """Raise :class:`StudentError` if the running call has exceeded a limit."""
-        pid, limits, used_s = self._child.pid, self._limits, self.processor_s()
+        pid = self._child.pid
+        limits = self._limits
+        used_s = self.processor_s()
         self._growth_bytes = max(self._growth_bytes, (memory_bytes(pid) or 0) - self._start_bytes)
         if self._growth_bytes > MEMORY_BYTES_MAX and MEMORY_IS_POLLED in self.missing:
             raise StudentError("MemoryError: it takes more memory than a node may have")
@@ -196,7 +198,8 @@ class SandboxConnection:
                 f"one call took more than {limits.call_cpu_s:.0f} s of CPU time; check for an endless loop"
             )
         elif used_s - self._progress_cpu_s > limits.progress_cpu_s:
-            self._progress_cpu_s, self._asleep_s = used_s, 0.0
+            self._progress_cpu_s = used_s
+            self._asleep_s = 0.0
         elif stat_of(pid)[:1] in (["S"], ["Z"], []):  # only Linux tells sleeping from waiting for a CPU
             self._asleep_s += elapsed_s
             if self._asleep_s > limits.asleep_s:

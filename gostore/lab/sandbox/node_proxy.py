@@ -47,11 +47,13 @@ class SubmissionProxy:
 
     def __init__(self, me: Me, /, **parameters: Any) -> None:
         self._me = me
-        source, begun_s = PolicySource.from_wire(json.loads(self.submission)), time.time() - me.now()
+        source = PolicySource.from_wire(json.loads(self.submission))
+        begun_s = time.time() - me.now()
         student = SandboxProcess(source, protocol=True, begun_s=begun_s)
         self._requests: dict[int, Request] = {}
         saved = me._core.saved
-        program, roles = RemoteProgram(student), me._core.roles
+        program = RemoteProgram(student)
+        roles = me._core.roles
         if roles or parameters:
             program = program.in_role(packed_role(roles, parameters))
         self._core = program.core(

@@ -379,7 +379,8 @@ def count_held_values(app: Any, others: Iterable[Any] = ()) -> int:
 
     These are its suspended coroutines and its layers. Counting stops at about :data:`HELD_MAX`.
     """
-    count, seen = 0, {id(app)}
+    count = 0
+    seen = {id(app)}
     waiting: list[Any] = [others, getattr(app, "__dict__", ())]
     while waiting and count < HELD_MAX:
         value = waiting.pop()
@@ -404,7 +405,8 @@ def main() -> None:
     nothing = os.open(os.devnull, os.O_RDWR)
     os.dup2(nothing, 1)
     sys.stdin = open(os.devnull, encoding="utf-8")  # noqa: SIM115
-    read, write = partial(os.read, questions), partial(os.write, answers)
+    read = partial(os.read, questions)
+    write = partial(os.write, answers)
     with contextlib.suppress(EOFError):
         _serve(read, write, nothing)
     os._exit(0)  # the grader has closed the pipe

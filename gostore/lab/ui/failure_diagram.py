@@ -124,7 +124,8 @@ def _silent_timers(diagram: SpaceTime, end_s: float) -> dict[int, str]:
     for index, row in enumerate(run.rows):
         if row.kind != "timer" or row.events or row.node not in diagram.nodes or row.input not in changes:
             continue
-        change, gap = changes[row.input], bisect(drawn, row.step)
+        change = changes[row.input]
+        gap = bisect(drawn, row.step)
         names = [f"`{name}`" for name, *_ in change.splices if name != TIMERS]
         if names and row.time_s <= end_s:
             first.setdefault((gap, f"{row.node} {_timer_words(change.timer)} changes {', '.join(names)}"), index)
@@ -181,7 +182,8 @@ def _with_states(cluster: Any, diagram: SpaceTime) -> SpaceTime:
     losses = {(loss.node, loss.time_s): loss.text for loss in restart_losses(cluster)}
     rows = []
     for row in diagram.rows:
-        event, words = row.event, row.words
+        event = row.event
+        words = row.words
         step = run.rows[run.row_of(event)]
         if event.kind == "node_started" and (lost := losses.get((event.node, event.time_s))):
             words = f"restarts, and has lost {lost}"

@@ -29,7 +29,10 @@ BARS_MAX: Final = 12
 SPAN: Final = 12.0
 """The length of the time axis. An operation that never returned extends to its end."""
 
-LEFT, UNIT, ROW, HEAD = 76, 54, 46, 40
+LEFT = 76
+UNIT = 54
+ROW = 46
+HEAD = 40
 """Layout sizes in pixels: the column of names, one unit of time, a client's row, and the header with the verdict."""
 
 
@@ -203,7 +206,8 @@ def _svg(operations: Sequence[Bar], order: list[int] | None, sentence: str) -> s
     ``drawing.js`` finds draggable parts by ``data-bar`` and their ends by ``data-end``.
     """
     clients = list(dict.fromkeys(bar.client for bar in operations))
-    width, height = LEFT + int(SPAN * UNIT) + 16, HEAD + ROW * len(clients) + 26
+    width = LEFT + int(SPAN * UNIT) + 16
+    height = HEAD + ROW * len(clients) + 26
     color = OKABE_ITO[2] if order is not None else DROP
     verdict = "linearizable: the dots mark a valid linearization" if order is not None else "not linearizable"
     parts = [
@@ -223,7 +227,8 @@ def _svg(operations: Sequence[Bar], order: list[int] | None, sentence: str) -> s
     for index in order or []:
         bar = operations[index]
         moment = min(max(moment + 0.12, bar.begin + 0.12), _end(bar))
-        x, y = LEFT + moment * UNIT, HEAD + ROW * clients.index(bar.client) + ROW // 2
+        x = LEFT + moment * UNIT
+        y = HEAD + ROW * clients.index(bar.client) + ROW // 2
         parts.append(f'<circle cx="{x:.1f}" cy="{y + 15}" r="4" fill="{INK}" pointer-events="none"/>')
     note = sentence if order is None else "time goes from left to right; drag a bar or one of its ends"
     parts.append(f'<text x="12" y="{height - 9}" fill="{MUTED}" font-size="12">{escape(note[:118])}</text></svg>')
@@ -231,7 +236,8 @@ def _svg(operations: Sequence[Bar], order: list[int] | None, sentence: str) -> s
 
 
 def _drawn(index: int, bar: Bar, y: int) -> str:
-    x, length = LEFT + bar.begin * UNIT, (_end(bar) - bar.begin) * UNIT
+    x = LEFT + bar.begin * UNIT
+    length = (_end(bar) - bar.begin) * UNIT
     color = OKABE_ITO[0] if bar.kind == "write" else OKABE_ITO[1]
     words = f"write {bar.value}" if bar.kind == "write" else f"read: {'nothing' if bar.value is None else bar.value}"
     dashed = ' stroke-dasharray="5 4"' if bar.end is None else ""

@@ -178,7 +178,8 @@ class OpenLab:
             result = grade(self.lab, source, seed=seed, seeds=seeds, told=partial(_tell, line), jobs=0)
         finally:
             line.clear()
-        remarks, wanted = [*result.remarks], self.lab.class_name
+        remarks = [*result.remarks]
+        wanted = self.lab.class_name
         if modules := ", ".join(Path(module.file).name for module in read(source.source) if module.file):
             remarks.append(f"{modules} will be missing when your class is graded: {ALONE}")
         if source.name != wanted:
@@ -253,7 +254,8 @@ class OpenLab:
         Raises :class:`BadRequest` if the check simulates no cluster.
         """
         subject = subject_of(self._source(cls), protocol=self.lab.kind == "protocol")
-        subject.shown, subject.minimizes = True, minimizes
+        subject.shown = True
+        subject.minimizes = minimizes
         try:
             with quiet():
                 wrong, _ = run_check(self.lab.check(check), subject, seed)

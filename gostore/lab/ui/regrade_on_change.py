@@ -57,7 +57,8 @@ class GradeWatcher:
 
     def close(self) -> None:
         """Stop regrading the student's class, leaving the current output in place. Calling it again has no effect."""
-        shell, self._shell = self._shell, None
+        shell = self._shell
+        self._shell = None
         if shell is not None:
             shell.events.unregister("post_run_cell", self._look)
 

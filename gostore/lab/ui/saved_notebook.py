@@ -36,7 +36,8 @@ def compare_with_saved(
         saved = extract_class_source(file, source.name)
     except GoStoreError as error:
         return [f"warning: the saved {file.name} cannot be graded: {error.message}. Save the notebook and grade again"]
-    in_file, in_kernel = parse(saved.source), parse(source.source)
+    in_file = parse(saved.source)
+    in_kernel = parse(source.source)
     if _definition(in_file, source.name) != _definition(in_kernel, source.name):
         return [
             f"warning: the last class {source.name} in the saved {file.name} differs from this one. Your instructor "

@@ -70,7 +70,9 @@ class StartupEvents:
         """Stop keeping events. Return those kept so far if they are recent and belong to ``categories``."""
         if self._unsubscribe is not None:
             self._unsubscribe()
-        events, self._events, self._unsubscribe = self._events, [], None
+        events = self._events
+        self._events = []
+        self._unsubscribe = None
         is_recent = bool(events) and asyncio.get_running_loop().time() - events[0].time_s <= STARTUP_S
         return [event for event in events if is_recent and event.category in categories]
 
@@ -180,7 +182,8 @@ class Feed:
         ``SILENCE_S_MAX`` seconds.
         """
         loop = asyncio.get_running_loop()
-        heard_s, pause_s = loop.time(), BATCH_INTERVAL_S
+        heard_s = loop.time()
+        pause_s = BATCH_INTERVAL_S
         while loop.time() - heard_s < SILENCE_S_MAX:
             if not self._some.is_set():
                 await self._some.wait()
@@ -191,10 +194,13 @@ class Feed:
             self._flushing.clear()
             batch = [self._buffer[i] for i in range(min(BATCH_EVENTS_MAX, len(self._buffer)))]
             whole = len(batch) == len(self._buffer)
-            after, upto = self._after, self._upto if whole else batch[-1].seq
-            sampled, self._sampled = self._sampled, 0
+            after = self._after
+            upto = self._upto if whole else batch[-1].seq
+            sampled = self._sampled
+            self._sampled = 0
             if await self._deliver(after, upto, sampled, batch):
-                heard_s, pause_s = loop.time(), BATCH_INTERVAL_S
+                heard_s = loop.time()
+                pause_s = BATCH_INTERVAL_S
                 self._settle(upto)
             else:
                 self._sampled += sampled

@@ -144,7 +144,9 @@ class AdminService(ControlService):
 
         The report is a dictionary with the keys that the cluster visualizations read.
         """
-        view, db, fs = self._view, self._db.status(), self._fs.status()
+        view = self._view
+        db = self._db.status()
+        fs = self._fs.status()
         me = view.members.get(self._env.name)
         return {
             "name": self._env.name,
@@ -200,7 +202,9 @@ class AdminService(ControlService):
         return self._membership.unsettled()
 
     def _counters(self) -> dict[str, Any]:
-        cls, db, comm = self._membership.statistics(), self._db.counters(), self._endpoint.statistics()
+        cls = self._membership.statistics()
+        db = self._db.counters()
+        comm = self._endpoint.statistics()
 
         def total(prefix: str) -> int:
             return sum(count for what, count in comm.items() if what.startswith(prefix))
@@ -223,9 +227,12 @@ class AdminService(ControlService):
 
     def alarms(self) -> dict[str, tuple[str, float, str]]:
         """Return the metrics that an operator should alert on, as name -> (type, value, description)."""
-        view, fs, db = self._view, self._fs.status(), self._db.counters()
+        view = self._view
+        fs = self._fs.status()
+        db = self._db.counters()
         states = [member.state for member in view.members.values()]
-        free, memory = fs["disk"]["free_bytes"], self._env.memory_bytes()
+        free = fs["disk"]["free_bytes"]
+        memory = self._env.memory_bytes()
         metrics: dict[str, tuple[str, float, str]] = {
             "members_online": ("gauge", len(view.online), "Members that are online, according to this node."),
             "members_offline": ("gauge", states.count(NodeState.OFFLINE), "Members that are offline."),

@@ -241,7 +241,8 @@ class Catalogue:
         replaced: list[str] = []
         for staged, name in names.items():
             check_name(name)
-            new, old = await self._store.get(SYSTEM, staged), await self._store.get(SYSTEM, name)
+            new = await self._store.get(SYSTEM, staged)
+            old = await self._store.get(SYSTEM, name)
             if old.found and old.value.get("staged") == staged and (not new.found or new.value["dropping"]):
                 if new.found:
                     replaced.append(staged)
@@ -390,7 +391,8 @@ class Catalogue:
         Raises ``Conflict`` after a concurrent drop. :mod:`gostore.services.db.dropped_containers` explains admission
         and the order of these steps.
         """
-        shards, deadline_s = range(self._config.shards), self._router.deadline(None)
+        shards = range(self._config.shards)
+        deadline_s = self._router.deadline(None)
         drops = await self._router.each(shards, lambda shard: read_drops_version(self._router, shard, deadline_s))
         container = await self._lookup(name)  # An earlier lookup must not be reused here.
         if container is None or container.dropping:

@@ -175,11 +175,13 @@ async def take_cut(env: Env, ask_all: AskAll, name: str, deadline_s: float) -> t
     must be unique. Raises ``Unavailable`` (definite) if no attempt succeeds in time.
     """
     loop = asyncio.get_running_loop()
-    pause_s, why = PAUSE_S[0], "the deadline had already passed"
+    pause_s = PAUSE_S[0]
+    why = "the deadline had already passed"
     for attempt in range(ATTEMPTS_MAX):
         if loop.time() >= deadline_s:
             break
-        cut, holders = f"{name}.{attempt}", None
+        cut = f"{name}.{attempt}"
+        holders = None
         until_s = min(deadline_s, loop.time() + HOLD_S)
         try:
             holders = await _collect_twice(ask_all, cut, until_s)

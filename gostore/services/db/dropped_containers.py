@@ -59,5 +59,6 @@ async def admit_in_shard(router: Router, shard: int, physical: str, drops: int, 
 
     Raises ``Conflict`` if :data:`DROPS`, the marker that every drop rewrites, no longer has the version ``drops``.
     """
-    reads, writes = [PointRead(ADMITTED, DROPS, drops).to_wire()], [["set", ADMITTED, physical, [], pack(None)]]
+    reads = [PointRead(ADMITTED, DROPS, drops).to_wire()]
+    writes = [["set", ADMITTED, physical, [], pack(None)]]
     unwrap_outcome(await router.call(shard, "commit", [None, reads, writes], deadline_s))

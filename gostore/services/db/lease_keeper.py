@@ -141,7 +141,8 @@ class LeaseKeeper:
         """Start or stop the timer of a lease whose record has changed."""
         if not is_lease_id(lease):
             return
-        record, timer = self._record(lease), self._timers.get(lease)
+        record = self._record(lease)
+        timer = self._timers.get(lease)
         if record is None:
             self._timers.pop(lease, None)  # Its task is due, and ends by itself.
         elif timer is None:

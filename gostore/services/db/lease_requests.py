@@ -43,7 +43,8 @@ class LeaseSupport:
 
     async def require(self) -> None:
         """Raise ``NotSupported`` for members that need an upgrade, or ``Unavailable`` for those that may."""
-        view, now_s = self._view(), asyncio.get_running_loop().time()
+        view = self._view()
+        now_s = asyncio.get_running_loop().time()
         probes = []
         for name in view.online:
             incarnation, until_s = self._asked.get(name, (0, 0.0))

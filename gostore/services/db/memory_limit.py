@@ -92,12 +92,14 @@ class MemoryMonitor:
         while (free := self._env.free_bytes()) is not None:
             used = self._env.memory_bytes()
             reserve = 0 if used is None else max(SPARE_BYTES_MIN, used // SPARE_SHARE)
-            spare, reusable = free - reserve, self._reusable_bytes(used or 0)
+            spare = free - reserve
+            reusable = self._reusable_bytes(used or 0)
             self._age_histories(trim=spare < 0)
             if spare < 0:
                 for log in self._logs():
                     log.evict()
-            now_s, was_short = asyncio.get_running_loop().time(), self._env.name in self._short
+            now_s = asyncio.get_running_loop().time()
+            was_short = self._env.name in self._short
             is_short = spare + min(reusable, reserve // REUSABLE_SHARE) < 0
             if is_short and not was_short:
                 self._env.log.warning("%s has too little memory for more objects, and refuses them", self._env.name)
@@ -112,11 +114,13 @@ class MemoryMonitor:
 
         These are the histories and log caches, and what was freed since the peak without the process shrinking.
         """
-        stores, cached = self._stores(), sum(log.cached_bytes for log in self._logs())
+        stores = self._stores()
+        cached = sum(log.cached_bytes for log in self._logs())
         held = cached + sum(store.memory_bytes for store in stores)
         if held >= self._peak[0]:
             self._peak = (held, used)
-        freed, returned = self._peak[0] - held, max(0, self._peak[1] - used)
+        freed = self._peak[0] - held
+        returned = max(0, self._peak[1] - used)
         return max(0, freed - returned) + cached + sum(store.history_bytes for store in stores)
 
     def _age_histories(self, *, trim: bool) -> None:

@@ -205,7 +205,8 @@ class Store:
             self.floor = max(self.floor, oldest.index)
 
     def _remember(self, change: Change, size: int) -> None:
-        changes, size = self._changes, self._changes_size + size
+        changes = self._changes
+        size = self._changes_size + size
         changes.append(change)
         while len(changes) > HISTORY_CHANGES_MAX or size > HISTORY_SIZE_BYTES_MAX:
             oldest = changes[0]

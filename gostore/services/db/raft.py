@@ -88,7 +88,8 @@ class RaftReplication:
 
     def on_view(self, view: View) -> None:
         self._owners = self._shard.owners(view)
-        viewed, self._viewed = self._viewed, asyncio.Event()
+        viewed = self._viewed
+        self._viewed = asyncio.Event()
         viewed.set()
         self._begin(view)
         leader = self._group.leader
@@ -103,7 +104,8 @@ class RaftReplication:
 
     def _notice_restarts(self, view: View) -> None:
         """Notify the Raft group, if this node leads, of members that restarted and lost the messages in flight."""
-        before, self._view = self._view, view
+        before = self._view
+        self._view = view
         if self._group.role == LEADER:
             incarnations = {} if before is None else {name: before.members[name].incarnation for name in before.online}
             for name in view.online:
@@ -113,7 +115,8 @@ class RaftReplication:
     def _begin(self, view: View) -> None:
         if self._group.begun or not view.founders:
             return
-        shard, me = self._shard.shard, self._shard.groups.replicas.me
+        shard = self._shard.shard
+        me = self._shard.groups.replicas.me
         founders = view.founders[shard]
         self._group.begin(founders)
         if founders[:1] == (me,):
@@ -143,7 +146,8 @@ class RaftReplication:
         self._look_if_leading()
 
     def _publish(self) -> None:
-        events, raft = self._shard.env.events, self._group
+        events = self._shard.env.events
+        raft = self._group
         if events.active and raft.settled:
             events.publish(
                 "shard_primary", shard=self._shard.shard, generation=raft.term,
@@ -248,7 +252,8 @@ class RaftReplication:
 
         Returns False if there is nothing left to do.
         """
-        raft, first = self._group, self._successor()
+        raft = self._group
+        first = self._successor()
         if self._move() is None and (first is None or not raft.caught_up(first)):
             if first is None and not (raft.serves and raft.configuration.learners):
                 return False
@@ -265,7 +270,8 @@ class RaftReplication:
         return True
 
     def _move(self) -> Move | None:
-        raft, view = self._group, self._shard.view()
+        raft = self._group
+        view = self._shard.view()
         if not (raft.serves and raft.settled):
             return None
         move = next_move(raft.configuration, self._planned(), self._shard.name, view.online, raft.caught_up)
@@ -346,7 +352,8 @@ class RaftReplication:
 
         Its term may be lower than the local one, because a removed replica advances its own term independently.
         """
-        raft, last = self._group, self._group.last
+        raft = self._group
+        last = self._group.last
         try:
             reply = await self._shard.send(name, ["members"], b"", ASK_TIMEOUT_S)
         except GoStoreError as error:
@@ -362,7 +369,8 @@ class RaftReplication:
 
     @property
     def role(self) -> str:
-        raft, core = self._group, self._group.raft
+        raft = self._group
+        core = self._group.raft
         if core is None:
             return "idle"
         if core.role == LEADER:
@@ -377,7 +385,9 @@ class RaftReplication:
         ]
 
     def status(self) -> ShardStatus:
-        raft, role, planned = self._group, self.role, self._planned()
+        raft = self._group
+        role = self.role
+        planned = self._planned()
         configuration = raft.configuration
         settled = raft.settled and not configuration.learners and sorted(configuration.voters) == sorted(planned)
         behind = self._behind(configuration.voters) if role == "primary" else []

@@ -64,7 +64,8 @@ def next_move(
     Returns None if no change is needed or a learner is still catching up. Among outgoing voters, those that are down
     are removed first, and the leader last.
     """
-    voters, learners = configuration.voters, configuration.learners
+    voters = configuration.voters
+    learners = configuration.learners
     missing = [name for name in planned if name not in voters]
     surplus = sorted((name for name in voters if name not in planned), key=lambda name: (name in online, name == me))
 

@@ -114,7 +114,8 @@ class Router:
     def on_view(self) -> None:
         """React to a new membership view: clear the cached leaders and wake the requests that wait to be retried."""
         self._leaders.clear()
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
 
     def on_leader(self, shard: int, name: str) -> None:
@@ -169,8 +170,11 @@ class Router:
         """
         if self._loop.time() >= deadline_s:
             raise Unavailable(f"shard {shard} ({function}) was not asked: the time for this request is over")
-        attempt_s, pause_s = ATTEMPT_S[0], PAUSE_S[0]
-        repeated, hops, turn = False, 0, 0
+        attempt_s = ATTEMPT_S[0]
+        pause_s = PAUSE_S[0]
+        repeated = False
+        hops = 0
+        turn = 0
         last: GoStoreError | None = None
         name: str | None = None
         while last is None or self._loop.time() < deadline_s:

@@ -336,7 +336,8 @@ class DbService:
         The ``options`` are ``separator`` (null or a string) and ``replication``.
         """
         remaining = dict(options or {})
-        separator, replication = remaining.pop("separator", None), remaining.pop("replication", None)
+        separator = remaining.pop("separator", None)
+        replication = remaining.pop("replication", None)
         if remaining or not isinstance(separator, str | None) or not isinstance(replication, str | None):
             raise BadRequest(
                 f"options = {options!r:.200}: the supported options are separator (null or a string) and replication"

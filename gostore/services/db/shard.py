@@ -233,7 +233,8 @@ class Shard:
         """Count the transactions of one log entry in the statistics, each given as (outcome, objects written), and
         publish their events. The leases learn what was written.
         """
-        events, object_ids = self._env.events, []
+        events = self._env.events
+        object_ids = []
         for outcome, written in transactions:
             object_ids += written
             self.commits += bool(written)
@@ -251,7 +252,8 @@ class Shard:
     # Waiting for locks
 
     def _wake(self) -> None:
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
 
     async def _readable(self, locked: Callable[[], Any], deadline_s: float) -> None:
@@ -353,7 +355,8 @@ class Shard:
         return None
 
     def _hold(self, cut: str) -> None:
-        gate, self._gate = self._gate, Gate(cut, asyncio.get_running_loop().time() + HOLD_S)
+        gate = self._gate
+        self._gate = Gate(cut, asyncio.get_running_loop().time() + HOLD_S)
         if gate is not None:
             gate.opened.set()
 

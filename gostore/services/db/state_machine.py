@@ -265,7 +265,8 @@ class ShardMachine:
             case _ if not is_well_formed(command):
                 return _bad_request(f"{command[0]}: its arguments are not what they should be")
             case ["commits", items]:
-                commit, once = self._commit, self._once
+                commit = self._commit
+                once = self._once
                 return ["each", [once(request, commit, reads, writes, index) for request, reads, writes in items]]
             case ["begin", request, reads, writes, shards, generation]:
                 return self._once(request, self._begin, request, reads, writes, shards, generation, index)
@@ -429,7 +430,8 @@ class ShardMachine:
         """
         if type(writes) is not list or len(writes) != 1 or self._dropped or self.prepared:
             return False
-        write, limit = writes[0], self.logged_size_max
+        write = writes[0]
+        limit = self.logged_size_max
         if type(write) is not list or len(write) != 5 or not limit:
             return False
         operation, container, key, path, operand = write
@@ -560,7 +562,8 @@ def _pieces(header: list[Any], rows: dict[str, list[Row]], small: list[list[Any]
         size += len(parts[-1])
         if size >= SNAPSHOT_PIECE_SIZE_BYTES:
             yield b"".join(parts)
-            parts, size = [], 0
+            parts = []
+            size = 0
     parts.append(packer.pack(["end", records]))
     yield b"".join(parts)
 
@@ -576,7 +579,8 @@ def _records(header: list[Any], rows: dict[str, list[Row]], small: list[list[Any
             size += len(row.key) + len(row.packed) + _ROW_OVERHEAD_BYTES
             if size >= SNAPSHOT_PIECE_SIZE_BYTES:
                 yield ["rows", container, batch]
-                batch, size = [], 0
+                batch = []
+                size = 0
         if batch:
             yield ["rows", container, batch]
 

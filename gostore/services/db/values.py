@@ -78,12 +78,14 @@ def evaluate(packed: bytes | None, steps: Sequence[Step], size_bytes_max: int, r
     unpacked = False  # While true, ``root`` holds the current object and ``packed`` is outdated.
     for operation, path, operand in steps:
         if not path and operation != "add":
-            packed, unpacked = replace(operation, operand, size_bytes_max), False
+            packed = replace(operation, operand, size_bytes_max)
+            unpacked = False
             continue
         if not unpacked:
             if packed is None and operation == "delete":
                 continue
-            root, unpacked = None, True
+            root = None
+            unpacked = True
             if packed is not None:
                 room.take(len(packed))
                 root = unpack(packed)

@@ -90,7 +90,8 @@ class Content:
         ranges: list[tuple[Chunk, int, int]] = []
         start = 0
         for chunk in self.chunks:
-            low, high = max(offset - start, 0), min(offset + size - start, chunk.size)
+            low = max(offset - start, 0)
+            high = min(offset + size - start, chunk.size)
             if low < high:
                 ranges.append((chunk, low, high))
             start += chunk.size

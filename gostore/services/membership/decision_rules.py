@@ -315,7 +315,8 @@ class Master:
         """
         self._planned_s = now_s
         if term != self._term:
-            self._term, self._offline_since_s = term, {}
+            self._term = term
+            self._offline_since_s = {}
         draft = _Draft(view)
         if view.epoch == 0:
             draft.policy, draft.rings = policy, view.rings

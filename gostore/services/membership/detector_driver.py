@@ -111,7 +111,8 @@ class DetectorDriver:
 
     def _on_timer(self) -> None:
         self._timer = None
-        state, now_s = self._state, self._state.now_s()
+        state = self._state
+        now_s = self._state.now_s()
         self._pace.late(self._timer_due_s, now_s)
         self._rejoin()
         if self.swim.due_s <= now_s:
@@ -201,7 +202,8 @@ class DetectorDriver:
         """Perform the effects that the failure detector returned: send messages, publish events and trigger a round of
         membership decisions.
         """
-        state, events = self._state, self._state.env.events
+        state = self._state
+        events = self._state.env.events
         for effect in effects:
             match effect:
                 case swim.Send(to, message):

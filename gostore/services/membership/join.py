@@ -103,7 +103,8 @@ class JoinProcedure:
         me = saved.members.get(state.name) if saved is not None else None
         # A node may have run with this directory before without ever being admitted.
         self._new = saved is None or me is None or me.disk != state.disk
-        contacts, group = self._contacts(), state.group
+        contacts = self._contacts()
+        group = state.group
         if self._new and me is not None and group.is_member:
             raise AlreadyExists(
                 f"{state.name} has another data directory in its cluster, and this one holds outdated votes, or votes "
@@ -143,7 +144,8 @@ class JoinProcedure:
         """Return the nodes to send join requests to: the voters of the membership Raft group, other members in random
         order, then the configured addresses.
         """
-        state, view = self._state, self._state.view
+        state = self._state
+        view = self._state.view
         others = [name for name, member in view.members.items() if member.state is not NodeState.LEFT]
         state.env.rng.shuffle(others)
         names = [name for name in dict.fromkeys([*view.masters, *others]) if name != state.name]
@@ -156,12 +158,15 @@ class JoinProcedure:
         return [contact for contact in contacts if (contact.host, contact.tcp_port) != (own.host, own.tcp_port)]
 
     async def _join_through(self, contacts: Callable[[], Sequence[str | Address]], give_up_s: float | None) -> None:
-        state, patience = self._state, self._patience
-        wait_s, answer_s = patience.round_s, patience.first_s
+        state = self._state
+        patience = self._patience
+        wait_s = patience.round_s
+        answer_s = patience.first_s
         logged = ""
         while True:
             last: GoStoreError = Unavailable("there is no node to join through")
-            targets, refused = contacts(), 0
+            targets = contacts()
+            refused = 0
             for contact in targets:
                 try:
                     await self._ask_to_join(contact, answer_s)
@@ -214,7 +219,8 @@ class JoinProcedure:
 
         After a redirect, the reply comes from the master (the leader of the membership Raft group).
         """
-        state, join = self._state, self._state.join_request()
+        state = self._state
+        join = self._state.join_request()
         founding = state.view.founding
         try:
             reply = await state.endpoint.call(
@@ -240,7 +246,8 @@ class JoinProcedure:
         current run, so it increases its incarnation and retries. If the first request is rejected, the name belongs to
         another node, or this node has lost its data.
         """
-        state, known = self._state, error.details.get("incarnation")
+        state = self._state
+        known = error.details.get("incarnation")
         if (
             self._asked
             and not error.details.get("live")

@@ -178,7 +178,8 @@ class MasterLoop:
         """
         state = self._state
         while state.leads:
-            batch, self._requests = self._requests[:BATCH_MAX], self._requests[BATCH_MAX:]
+            batch = self._requests[:BATCH_MAX]
+            self._requests = self._requests[BATCH_MAX:]
             deaths = self._take_deaths()
             own = [] if state.is_member or state.is_gone else [state.join_request()]
             plan = self._plan([*own, *deaths, *(request for request, _ in batch)])
@@ -278,7 +279,8 @@ class MasterLoop:
         final probe.
         """
         dead = self._state.found_dead()
-        deaths, self._deaths = self._deaths, []
+        deaths = self._deaths
+        self._deaths = []
         return [death for death in deaths if dead.get(death.name) == death.incarnation]
 
     async def _last_call(self, dead: dict[str, int]) -> None:
@@ -335,7 +337,8 @@ class MasterLoop:
 
     async def _change_replicas(self, view: View) -> None:
         """Change the cluster's replication factor to this node's ``ring.replicas`` if all online members agree."""
-        state, self._asked = self._state, view.version
+        state = self._state
+        self._asked = view.version
         try:
             answers = await asyncio.gather(
                 *(state.endpoint.call(name, "admin", "status") for name in view.online if name != state.name)
@@ -371,7 +374,8 @@ class MasterLoop:
             self._alarm = asyncio.get_running_loop().call_at(when_s, self._wake.set)
 
     def _refuse(self, error: GoStoreError) -> None:
-        refused, self._requests = self._requests, []
+        refused = self._requests
+        self._requests = []
         _settle(refused, [error] * len(refused), 0)
 
 

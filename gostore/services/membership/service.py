@@ -471,7 +471,8 @@ class MembershipService:
             self._detection.arm()
 
     def _receive(self, source: str, items: Sequence[Item[NodeEvent]]) -> None:
-        members, version = len(self.view.members), self.view.version
+        members = len(self.view.members)
+        version = self.view.version
         self._follow(self._detection.gossip.receive(source, items, version, members, self._state.now_s()))
         self._detection.arm()
 
@@ -487,7 +488,8 @@ class MembershipService:
                     self.pull(source)
 
     def _apply(self, event: NodeEvent, path: Sequence[str]) -> None:
-        changes, view = decision_rules.changes_of(self.view, event), decision_rules.apply(self.view, event)
+        changes = decision_rules.changes_of(self.view, event)
+        view = decision_rules.apply(self.view, event)
         self._history.append_event(event, view)
         self._install(view, changes, path)
         self._sync_soon()
@@ -532,7 +534,8 @@ class MembershipService:
         """
         if self.view.founders and view.founders:
             return self.view.founders != view.founders
-        here, there = self.view.members.get(self.name), view.members.get(self.name)
+        here = self.view.members.get(self.name)
+        there = view.members.get(self.name)
         return here is not None and there is not None and here.disk == self._state.disk != there.disk
 
     def _meet_another_cluster(self, other: View, source: str) -> None:
@@ -542,7 +545,8 @@ class MembershipService:
         lost its disk and was started before the others. That is the case if the node is alone in its cluster, or no
         node was ever online there, and the other cluster knows the node with a different data directory.
         """
-        me, holds_nothing = other.members.get(self.name), self._state.is_alone or not self.view.founders
+        me = other.members.get(self.name)
+        holds_nothing = self._state.is_alone or not self.view.founders
         if other.founders and holds_nothing and me is not None and me.disk != self._state.disk:
             self.env.fatal(
                 f"{self.name} has founded a new cluster on an empty data directory, but {source} and others still have "
@@ -570,7 +574,8 @@ class MembershipService:
             await self._history.sync()
 
     def _install(self, view: View, changes: Sequence[MemberChange], path: Sequence[str]) -> None:
-        old, self._state.view = self.view, view
+        old = self.view
+        self._state.view = view
         self._state.groups.replicas.follow(view.replicas)
         self.endpoint.epoch, self.endpoint.founding = view.epoch, view.founding
         self._update_own_membership(view.members.get(self.name))
@@ -612,7 +617,8 @@ class MembershipService:
 
         The node rejoins if it was declared dead, and stops if it was removed or replaced.
         """
-        was_member, mine = self.is_member, self._state.incarnation
+        was_member = self.is_member
+        mine = self._state.incarnation
         here = me is not None and me.address.tcp_port == self.endpoint.address.tcp_port
         ours = me is not None and me.disk == self._state.disk
         self._state.is_member = (

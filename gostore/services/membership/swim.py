@@ -134,7 +134,8 @@ class SwimTunables:
         to the number of members other than the suspect and its first accuser. If there are none, the timeout is
         ``min``.
         """
-        least, wanted = self.suspicion_s(members), min(self.confirmations, members - 2)
+        least = self.suspicion_s(members)
+        wanted = min(self.confirmations, members - 2)
         if wanted < 1:
             return least
         most = self.suspicion_factor * least
@@ -364,7 +365,8 @@ class Swim:
             # Insert it at a random position in the rest of this round (section 4.3).
             self._order.insert(self._rng.randrange(self._position, len(self._order) + 1), name)
         elif incarnation > peer.incarnation:
-            peer.incarnation, peer.status = incarnation, ALIVE
+            peer.incarnation = incarnation
+            peer.status = ALIVE
 
     def remove(self, name: str, *, lost: bool = False) -> None:
         """Stop monitoring a member. If it is ``lost`` (offline), it may return, so it is still pinged occasionally."""
@@ -453,7 +455,8 @@ class Swim:
     def _next_period(self, now_s: float) -> list[Effect]:
         effects: list[Effect] = []
         if self._probe is not None:
-            probe, self._probe = self._probe, None
+            probe = self._probe
+            self._probe = None
             self._adjust_health(probe.helpers - probe.nacks if probe.helpers else 1)
             # Suspect the incarnation that was probed. The member may have returned or refuted a suspicion meanwhile.
             effects += self._suspect(probe.peer, probe.incarnation, (self.name,), now_s)
@@ -566,7 +569,9 @@ class Swim:
             return []
         peer.accusers = accusers
         if known is None:
-            peer.status, peer.incarnation, peer.suspected_s = SUSPECT, incarnation, now_s
+            peer.status = SUSPECT
+            peer.incarnation = incarnation
+            peer.suspected_s = now_s
             self.counts["suspected"] += 1
         patience_s = self.tunables.patience_s(len(self._peers) + 1, max(0, len(accusers) - 1))
         peer.deadline_s = peer.suspected_s + patience_s
@@ -582,7 +587,8 @@ class Swim:
             self._tell(Rumour(peer.name, ALIVE, incarnation))
         else:
             self._rumours.pop(peer.name, None)
-        peer.status, peer.incarnation = ALIVE, incarnation
+        peer.status = ALIVE
+        peer.incarnation = incarnation
         self.counts["cleared"] += was_suspected
         return [MemberCleared(peer.name, incarnation)] if was_suspected else []
 

@@ -132,8 +132,10 @@ class LifeCycle:
         while hasattr(self.app, "on_ring_change") and not self._start_failure:
             await self._view_changed.wait()
             self._view_changed.clear()
-            before, known = known, self._membership.view
-            joined, left = _only_in(known, before), _only_in(before, known)
+            before = known
+            known = self._membership.view
+            joined = _only_in(known, before)
+            left = _only_in(before, known)
             if joined or left or known.policy != before.policy:
                 await self._run("on_ring_change", self.app.on_ring_change, joined, left)
 

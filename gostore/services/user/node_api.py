@@ -89,7 +89,8 @@ class NodeDirectory:
         membership.watchers.watch(lambda old, new, changes: self._on_view(old, new))
 
     def _on_view(self, old: View, new: View) -> None:
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
         for name in old.online:
             if name not in new.online:
@@ -165,7 +166,8 @@ class ServiceNode:
     def __init__(
         self, connection: InNodeConnection, directory: NodeDirectory, life: LifeCycle, classes: ClassTable
     ) -> None:
-        env, service = connection.env, life.name
+        env = connection.env
+        service = life.name
         self.name = env.name
         self.random = env.rng
         self.log = logging.Logger(service, logging.INFO)  # Its records are captured like those of any logger.

@@ -76,7 +76,8 @@ class RemoteFunctions:
         if name not in self._functions:
             known = ", ".join(self._functions) or "none"
             raise UnknownFunction(f"{self._life.name} has no remote function {name!r}; it has: {known}")
-        title, signature = f"{self._life.name}.{name}", self._signatures[name]
+        title = f"{self._life.name}.{name}"
+        signature = self._signatures[name]
         try:
             args, keywords = decode_value(given, self._classes)
             bound = signature.bind(*args, **keywords)

@@ -22,7 +22,8 @@ AWAIT_S_MAX: Final = 30.0
 
 def watch_failures(loop: Any, lives: Collection[LifeCycle]) -> None:
     """Install a task factory and an exception handler for these services on their node's event loop."""
-    outer_factory, outer_handler = loop.get_task_factory(), loop.get_exception_handler()
+    outer_factory = loop.get_task_factory()
+    outer_handler = loop.get_exception_handler()
 
     def create_task(_: object, coroutine: Any, **options: Any) -> Any:
         loop.set_task_factory(outer_factory)

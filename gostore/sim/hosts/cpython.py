@@ -109,7 +109,8 @@ def redirection(function: Function, target: Function) -> Patch:
         return _builtin_redirection(function, target)
     if isinstance(function, MethodType):
         return _method_redirection(function, target)
-    code, defaults = function.__code__, function.__kwdefaults__
+    code = function.__code__
+    defaults = function.__kwdefaults__
 
     def apply() -> None:
         function.__kwdefaults__ = {**(defaults or {}), "_redirected_to": target}
@@ -303,7 +304,8 @@ class ThreadLocalStorage:
 
     def swap(self) -> None:
         """Exchange these values with those of the real thread."""
-        words, saved = self._words, self._saved
+        words = self._words
+        saved = self._saved
         for index, word in enumerate(saved):
             words[index], saved[index] = word, words[index]
 

@@ -38,7 +38,8 @@ class _ReadyQueue(deque[Any]):
         self._tasks = process.part(TaskRegistry)
 
     def popleft(self) -> Any:
-        process, kernel = self._process, self._process.scheduler
+        process = self._process
+        kernel = self._process.scheduler
         if not self[0]._cancelled:
             if not process.thread.has_just_resumed:
                 process.sleep(0.0)

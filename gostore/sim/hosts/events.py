@@ -43,10 +43,12 @@ class PacketEvents:
         self._sent = 0
 
     def sent(self, to: str, transport: str, data: bytes) -> bytes:
-        env, head = self._env, bytes(data[:SHOWN_BYTES])
+        env = self._env
+        head = bytes(data[:SHOWN_BYTES])
         self._sent += 1
         label = word[0].decode() if (word := _LABEL.match(head)) else transport
-        packet, stamp = _StampedPacket(data), env.hlc.sent()
+        packet = _StampedPacket(data)
+        stamp = env.hlc.sent()
         packet.origin = env.name, self._sent, label, stamp
         fields = fields_sent(to, self._sent, label, len(data), pack(repr(head)[2:-1]))
         fields["transport"] = transport
@@ -90,6 +92,7 @@ class PublishedHistory(History):
 def _publish(operation: Operation, template: str) -> None:
     if (process := current_process()) is not None:
         arguments = (stable_repr(part, SHOWN_BYTES) for part in (operation.key, operation.argument) if part is not None)
-        call, result = f"{operation.kind}({', '.join(arguments)})", stable_repr(operation.result, SHOWN_BYTES)
+        call = f"{operation.kind}({', '.join(arguments)})"
+        result = stable_repr(operation.result, SHOWN_BYTES)
         text = f"{operation.process} {template.format(call=call, result=result)}"
         process.node.env.events.publish("operation", operation=operation.id, text=text)

@@ -38,8 +38,11 @@ class _RawFile(io.RawIOBase):
     """An unbuffered simulated file. Python's own buffers lie above it, so a crash loses what was not flushed."""
 
     def __init__(self, files: HostFiles, fd: int, name: Any, mode: str, *, closefd: bool) -> None:
-        self._files, self._fd, self._closefd = files, fd, closefd
-        self.name, self.mode = name, mode
+        self._files = files
+        self._fd = fd
+        self._closefd = closefd
+        self.name = name
+        self.mode = mode
         self.lock = threading.RLock()
 
     @property

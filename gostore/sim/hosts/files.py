@@ -47,7 +47,9 @@ PAGE_BYTES: Final = 4096
 DISK_BYTES: Final = 1 << 40
 """The capacity that a disk reports."""
 
-_LOCK_EXCLUSIVE, _LOCK_NONBLOCKING, _UNLOCK = 2, 4, 8
+_LOCK_EXCLUSIVE = 2
+_LOCK_NONBLOCKING = 4
+_UNLOCK = 8
 _UNNAMED: Final = getattr(os, "O_TMPFILE", -1)
 _DIRECTORY_ONLY: Final = getattr(os, "O_DIRECTORY", 0)
 _NAME_BYTES_MAX: Final = 255
@@ -119,7 +121,8 @@ class HostFiles:
     # time
 
     def _take_time(self, seconds: float) -> None:
-        process, kernel = self._process, self._process.scheduler
+        process = self._process
+        kernel = self._process.scheduler
         running = current_process()
         if running is not None and running is not process and running.files is not None:
             forbid(f"this file was opened on {process.name}; use gs.Host for private globals")
@@ -229,7 +232,8 @@ class HostFiles:
         return NotImplemented
 
     def umask(self, mask: int) -> int:
-        previous, self._umask = self._umask, mask
+        previous = self._umask
+        self._umask = mask
         return previous
 
     def getxattr(self, path: Any, *args: Any, **options: Any) -> NoReturn:
@@ -279,12 +283,14 @@ class HostFiles:
             self._touch_directory_of(full)
 
     def rename(self, src: Any, dst: Any, *, src_dir_fd: int | None = None, dst_dir_fd: int | None = None) -> None:
-        source, target = self._path(src, src_dir_fd), self._path(dst, dst_dir_fd)
+        source = self._path(src, src_dir_fd)
+        target = self._path(dst, dst_dir_fd)
         if stat.S_ISDIR(_real_mode(source)) and not self._is_hidden(source):
             forbid(f"os.rename({source!r}): renaming a real directory is not simulated; create it on the host")
         with self._changing():
             self._directory(os.path.dirname(target), target)
-            old, new = self._existing(source), self._take_over(target)
+            old = self._existing(source)
+            new = self._take_over(target)
             if old == new:
                 return
             if new.startswith(f"{old}/"):
@@ -321,7 +327,10 @@ class HostFiles:
         if times or ns:
             attributes.modified_ns = ns[1] if ns else round(times[1] * 1e9)
 
-    unlink, replace, fstat, fchmod = remove, rename, stat, chmod
+    unlink = remove
+    replace = rename
+    fstat = stat
+    fchmod = chmod
     setxattr = removexattr = getxattr
     fchown = chflags = chown
 
@@ -332,7 +341,8 @@ class HostFiles:
             return NotImplemented
         if flags & _UNNAMED == _UNNAMED:
             raise _error(errno.EOPNOTSUPP, path)
-        full, changes = self._path(path, dir_fd), flags & (_WRITES | os.O_CREAT | os.O_TRUNC)
+        full = self._path(path, dir_fd)
+        changes = flags & (_WRITES | os.O_CREAT | os.O_TRUNC)
         if not changes and dir_fd is None and self.is_real(full) and stat.S_ISREG(_real_mode(full)):
             return NotImplemented
         with self._changing() if changes else nullcontext():
@@ -388,7 +398,9 @@ class HostFiles:
 
     def pwrite(self, fd: int, data: Any, offset: int | None) -> int:
         """Write at ``offset``, or with None at the descriptor's position, which then advances."""
-        descriptor, file, data = self._descriptor(fd), self._file(fd, writes=True), bytes(memoryview(data))
+        descriptor = self._descriptor(fd)
+        file = self._file(fd, writes=True)
+        data = bytes(memoryview(data))
 
         def start() -> int:
             if descriptor.flags & os.O_APPEND:
@@ -432,7 +444,8 @@ class HostFiles:
             self._touch(self._descriptor(fd).attributes)
 
     def fsync(self, fd: int) -> None:
-        descriptor, node = self._descriptor(fd), self._process.node
+        descriptor = self._descriptor(fd)
+        node = self._process.node
         self._disk.sync_blocking(_name(descriptor.path), descriptor.file, lambda: self._take_time(node._sync_s()))
         node.env.events.publish("saved", bytes=descriptor.file.size() if descriptor.file else 0, file=descriptor.path)
         self._take_time(CHANGE_S / 2)

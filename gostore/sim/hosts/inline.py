@@ -33,8 +33,10 @@ def _refuse(what: str) -> NoReturn:
 
 class _InlineThread(HostThread):
     def _run(self) -> None:
-        process, kernel = self.process, self.process.scheduler
-        kernel.process, process.thread = process, self
+        process = self.process
+        kernel = self.process.scheduler
+        kernel.process = process
+        process.thread = self
         asyncio._set_running_loop(None)
         try:
             self._functions[0]()
@@ -54,7 +56,8 @@ class _InlineSelector(HostSelector):
     _timer: PlainTimer | None = None
 
     def select(self, timeout: float | None = None) -> list[tuple[SelectorKey, int]]:
-        process, thread = self._process, self._process.thread
+        process = self._process
+        thread = self._process.thread
         self._is_suspended = not self._is_suspended
         if self._is_suspended:
             self._is_interrupted = False
@@ -81,7 +84,8 @@ class InlineLoop(HostLoop):
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         """Run a job in one piece after a seeded delay. The time for which it blocks delays only its result."""
-        future, process = self.create_future(), self._process
+        future = self.create_future()
+        process = self._process
 
         def run() -> None:
             debt_s = process.debt_s
@@ -90,7 +94,8 @@ class InlineLoop(HostLoop):
                 outcome = future.set_result, func(*args)
             except Exception as error:
                 outcome = future.set_exception, error
-            duration_s, process.debt_s = process.debt_s - debt_s, debt_s
+            duration_s = process.debt_s - debt_s
+            process.debt_s = debt_s
             ends_s = self.time() + duration_s
             if getattr(executor, "_max_workers", 0) == 1:
                 ends_s = self._job_ends_s = max(ends_s, self._job_ends_s + duration_s)

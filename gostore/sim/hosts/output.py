@@ -37,7 +37,8 @@ class _Output(io.RawIOBase):
         return STREAMS.index(self._stream) + 1
 
     def write(self, data: Any) -> int:
-        text, process = self._decoder.decode(bytes(data)), responsible_process()
+        text = self._decoder.decode(bytes(data))
+        process = responsible_process()
         if process is not None:
             *lines, rest = (line[:LINE_CHARACTERS_MAX] for line in (self._unfinished_line + text).split("\n"))
             self._unfinished_line = rest
@@ -64,7 +65,8 @@ class _LoggerSettings(dict[logging.Logger, dict[str, Any]]):
 
 
 def _settings(logger: logging.Logger) -> dict[str, Any]:
-    process, shared = current_process(), vars(logger)
+    process = current_process()
+    shared = vars(logger)
     if process is None or process.files is None or "_cache" not in shared:  # the constructor sets _cache last
         return shared
     settings = process.part(_LoggerSettings)

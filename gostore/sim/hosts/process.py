@@ -156,7 +156,8 @@ class HostThread:
                 self.process.enqueue(self._resume)
 
     def _resume(self) -> None:
-        self._is_runnable, self.has_just_resumed = False, True
+        self._is_runnable = False
+        self.has_just_resumed = True
         self.process.clock_readings = 0
         self.process.scheduler.load(self.process)
         self._run()
@@ -168,8 +169,10 @@ class HostThread:
         self._enter(self._innermost.switch)
 
     def _enter(self, switch: Callable[[], object]) -> None:
-        process, kernel = self.process, self.process.scheduler
-        kernel.process, process.thread = process, self
+        process = self.process
+        kernel = self.process.scheduler
+        kernel.process = process
+        process.thread = self
         self._greenlet.parent = getcurrent()
         self._locals.swap()
         asyncio._set_running_loop(None)  # Python 3.11 caches a thread-local value here
@@ -183,7 +186,8 @@ class HostThread:
                 self._locals.free()
 
     def _main(self) -> None:
-        process, kernel = self.process, self.process.scheduler
+        process = self.process
+        kernel = self.process.scheduler
         sys.set_asyncgen_hooks(None, None)
         try:
             self._functions.pop()()
@@ -319,7 +323,8 @@ class HostProcess(SimLoop):
 
     def wait(self, subject: object, is_ready: Callable[[], object], timeout_s: float | None = None) -> bool:
         """Suspend the running thread until ``is_ready()``, which must have no effect. Return False after a timeout."""
-        kernel, thread = self.scheduler, self.thread
+        kernel = self.scheduler
+        thread = self.thread
         deadline = math.inf if timeout_s is None else kernel.now + timeout_s
         while not is_ready():
             if kernel.now >= deadline:

@@ -36,7 +36,8 @@ class HostSocket(_Socket):  # type: ignore[misc]
     _fd = -1
 
     def __init__(self, family: int = -1, type: int = -1, proto: int = -1, fileno: int | None = None) -> None:
-        self._io_refs, self._closed = 0, False
+        self._io_refs = 0
+        self._closed = False
         self._process = cast(HostProcess, current_process())
         self._table = self._process.part(SocketTable)
         family = socket.AF_INET if family == -1 else family
@@ -49,7 +50,8 @@ class HostSocket(_Socket):  # type: ignore[misc]
             fileno = self._table.add(Endpoint(self._process, family, kind, max(proto, 0)))
         elif fileno < FIRST_SOCKET:
             forbid(f"socket.socket(fileno={fileno}) would use a real socket; create the socket on the host")
-        self._endpoint, self._fd = self._table[fileno], fileno
+        self._endpoint = self._table[fileno]
+        self._fd = fileno
 
     family = property(lambda self: socket.AddressFamily(self._endpoint.family))
     type = property(lambda self: socket.SocketKind(self._endpoint.kind))
@@ -61,7 +63,8 @@ class HostSocket(_Socket):  # type: ignore[misc]
 
     def _ready(self, event: int, flags: int = 0) -> Endpoint:
         """Return the kernel's socket once an operation would not block."""
-        endpoint, process = self._open(), current_process()
+        endpoint = self._open()
+        process = current_process()
         if flags and int(flags) & ~_KNOWN_FLAGS:
             forbid(f"the socket flags {flags!r} are not simulated")
         if process is not None and process is not self._process:
@@ -80,7 +83,8 @@ class HostSocket(_Socket):  # type: ignore[misc]
 
     def detach(self) -> int:
         self._closed = True
-        number, self._fd = self._fd, -1
+        number = self._fd
+        self._fd = -1
         return number
 
     def _real_close(self) -> None:

@@ -54,7 +54,9 @@ class Endpoint:
 
     def __init__(self, process: HostProcess, family: int, kind: int, proto: int) -> None:
         self.process = process
-        self.family, self.kind, self.proto = family, kind, proto
+        self.family = family
+        self.kind = kind
+        self.proto = proto
         self.descriptors = 0
         self.name: SocketAddress = _UNBOUND
         self.peer: SocketAddress | None = None
@@ -104,7 +106,8 @@ class Endpoint:
         if level == socket.SOL_SOCKET:
             match option:
                 case socket.SO_ERROR:
-                    default, self._error = self._error, 0
+                    default = self._error
+                    self._error = 0
                 case socket.SO_TYPE:
                     default = self.kind
                 case socket.SO_ACCEPTCONN:
@@ -220,7 +223,8 @@ class Endpoint:
         return len(data)
 
     def _send_datagram(self, data: bytes, target: SocketAddress) -> None:
-        source, net = self._host, self._host.net
+        source = self._host
+        net = self._host.net
         if (host := net.find(source, target[0])) is None:
             net.dropped("no such host", source.index, 0, data)
             return

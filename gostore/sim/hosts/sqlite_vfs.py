@@ -25,10 +25,21 @@ from gostore.sim.hosts.audit import SQLITE_VFS
 from gostore.sim.hosts.cpython import Function
 from gostore.sim.hosts.process import HostProcess, current_process
 
-_OK, _BUSY, _IOERR, _NOTFOUND, _FULL, _CANTOPEN, _SHORT_READ = 0, 5, 10, 12, 13, 14, 522
-_OPEN_CREATE, _OPEN_DELETE_ON_CLOSE = 0x4, 0x8
-_SHARED, _RESERVED, _PENDING, _EXCLUSIVE = 1, 2, 3, 4
-_SHM_UNLOCK, _SHM_EXCLUSIVE = 1, 8
+_OK = 0
+_BUSY = 5
+_IOERR = 10
+_NOTFOUND = 12
+_FULL = 13
+_CANTOPEN = 14
+_SHORT_READ = 522
+_OPEN_CREATE = 0x4
+_OPEN_DELETE_ON_CLOSE = 0x8
+_SHARED = 1
+_RESERVED = 2
+_PENDING = 3
+_EXCLUSIVE = 4
+_SHM_UNLOCK = 1
+_SHM_EXCLUSIVE = 8
 _POWERSAFE_OVERWRITE: Final = 0x1000
 _PRNG_SEED: Final = 28
 _PATH_BYTES_MAX: Final = 1024
@@ -185,7 +196,8 @@ def _map_region(file: _File, index: int, size: int, may_extend: int, result: Any
 
 @_method(c_int, c_int, c_int)
 def _lock_regions(file: _File, first: int, count: int, flags: int) -> int:
-    numbers, is_exclusive = range(first, first + count), bool(flags & _SHM_EXCLUSIVE)
+    numbers = range(first, first + count)
+    is_exclusive = bool(flags & _SHM_EXCLUSIVE)
     if flags & _SHM_UNLOCK:
         for number in numbers:
             file.region_locks.pop(number, None)

@@ -101,7 +101,8 @@ class TcpEnd:
         self.endpoint.raise_pending_error()
         if self.is_broken or self.has_sent_fin:
             raise os_error(errno.EPIPE)
-        size, step = min(len(data), self.outgoing.room()), self.host.net.config.segment_bytes_max
+        size = min(len(data), self.outgoing.room())
+        step = self.host.net.config.segment_bytes_max
         if self._tls_writes or bytes(data[:3]) in _TLS_HELLO:
             self._tls_writes += 1
         for start in range(0, size, step):
@@ -162,7 +163,8 @@ class TcpEnd:
         self._heard_at = self.host.net.scheduler.now
         self.has_received_fin |= fin
         if packet:
-            payload, rng = self.peer._in_flight.popleft(), self.host.rng
+            payload = self.peer._in_flight.popleft()
+            rng = self.host.rng
             if not self.peer._tls_writes and len(payload) > 1 and rng.random() < self.host.net.config.split:
                 cut = rng.randrange(1, len(payload))
                 self._received += [(payload[:cut], b""), (b"", b"")]
@@ -193,7 +195,8 @@ class TcpEnd:
         timer, unanswered = state
         if timer != self._keepalive_timer or self.gone:
             return
-        scheduler, option = self.host.net.scheduler, self.endpoint.getsockopt
+        scheduler = self.host.net.scheduler
+        option = self.endpoint.getsockopt
         idle_s, interval_s, probes = (
             option(socket.IPPROTO_TCP, name) or default for name, default in _KEEPALIVE_DEFAULTS.items()
         )

@@ -54,7 +54,8 @@ def _is_free(kernel: Kernel, lock: Any) -> bool:
 
 
 def _acquire(process: HostProcess, lock: Any, blocking: bool = True, timeout: float = -1) -> bool:
-    kernel, kind = process.scheduler, _kind(lock)
+    kernel = process.scheduler
+    kind = _kind(lock)
     if kind is _RLOCK and _is_owned(process, lock):
         kernel.lock_owners[lock].append(process.thread)
         return bool(_ACQUIRE[kind](lock))
@@ -75,7 +76,8 @@ def _acquire(process: HostProcess, lock: Any, blocking: bool = True, timeout: fl
 
 
 def _release(process: HostProcess, lock: Any, *exception: object) -> None:
-    kernel, kind = process.scheduler, _kind(lock)
+    kernel = process.scheduler
+    kind = _kind(lock)
     if kind is _RLOCK and not _is_owned(process, lock):
         raise RuntimeError("cannot release un-acquired lock")
     _RELEASE[kind](lock)

@@ -64,11 +64,13 @@ class HostNode(SimNode):
 
     def start(self) -> None:
         super().start()
-        process, life = self.loop, f"{self.name}:{self.incarnation}"
+        process = self.loop
+        life = f"{self.name}:{self.incarnation}"
         process.node, process.entropy = self, self.env.entropy
         process.rng, process.timing = self._scheduler.rng(f"random:{life}"), self._scheduler.rng(f"timing:{life}")
         process.files = None if self.name == self.host.net.client else HostFiles(process)
-        self.packets, self.event_loop = PacketEvents(self.env), None
+        self.packets = PacketEvents(self.env)
+        self.event_loop = None
         give_own_output(process)
         process.set_global(BOOTSTRAP, "_module_locks", {})
         for module, name in _PROCESS_STATE:
@@ -191,7 +193,8 @@ def _dispose(kernel: Kernel) -> None:
     kernel.generators.clear()
     release_locks_of_dead(kernel)
     # A finalizer that runs nevertheless fails at its first system call, which is not worth a report.
-    hook, sys.unraisablehook = sys.unraisablehook, lambda _: None
+    hook = sys.unraisablehook
+    sys.unraisablehook = lambda _: None
     try:
         with determinism_guard.installed(kernel), patches.installed():
             for thread in threads:

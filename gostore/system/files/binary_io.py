@@ -17,9 +17,14 @@ if sys.platform == "win32":
 
     from gostore.system import win32
 
-    _GENERIC_READ, _GENERIC_WRITE = 0x8000_0000, 0x4000_0000
+    _GENERIC_READ = 0x8000_0000
+    _GENERIC_WRITE = 0x4000_0000
     _SHARE_READ_WRITE_DELETE = 7
-    _CREATE_NEW, _CREATE_ALWAYS, _OPEN_EXISTING, _OPEN_ALWAYS, _TRUNCATE_EXISTING = 1, 2, 3, 4, 5
+    _CREATE_NEW = 1
+    _CREATE_ALWAYS = 2
+    _OPEN_EXISTING = 3
+    _OPEN_ALWAYS = 4
+    _TRUNCATE_EXISTING = 5
     _BACKUP_SEMANTICS = 0x0200_0000  # Required to open a directory.
     _INVALID_HANDLE = wintypes.HANDLE(-1).value
 

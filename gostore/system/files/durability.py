@@ -50,7 +50,8 @@ if sys.platform == "win32":
 
     from gostore.system import win32
 
-    _REPLACE_EXISTING, _WRITE_THROUGH = 1, 8
+    _REPLACE_EXISTING = 1
+    _WRITE_THROUGH = 8
     _CANNOT_FLUSH: Final = (1, 5, 50, 87)
     """The errors with which FAT and network drives refuse to flush a directory."""
 

@@ -97,11 +97,15 @@ class LimitedInput:
         """
         newlines = io.IncrementalNewlineDecoder(None, translate=True)
         parts: list[str] = []
-        length, limit = 0, LINE_CHARACTERS_MAX
+        length = 0
+        limit = LINE_CHARACTERS_MAX
         for index, text in enumerate(chain(self._decoded(_chunks(source)), "\n")):
             for ends, part in enumerate(newlines.decode(text if index else text.removeprefix("\ufeff")).split("\n")):
                 if ends:
-                    line, parts, length, limit = "".join(parts), [], 0, LINE_CHARACTERS_MAX
+                    line = "".join(parts)
+                    parts = []
+                    length = 0
+                    limit = LINE_CHARACTERS_MAX
                     yield line
                     self._line += 1
                 parts.append(part)
@@ -154,7 +158,8 @@ class LimitedInput:
 
         Raises :class:`BadRequest` for a syntax error.
         """
-        first, counted = number, 0
+        first = number
+        counted = 0
         at = _after_space(text, text.index("["))
         try:
             while text[at : at + 1] != "]" or counted:

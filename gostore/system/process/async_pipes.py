@@ -28,7 +28,8 @@ async def connect_pipes(process: subprocess.Popen[bytes], line_size_bytes_max: i
     """Connect the running loop to a child that was started with unbuffered pipes for its input and output."""
     assert process.stdin is not None
     assert process.stdout is not None
-    loop, reader = asyncio.get_running_loop(), asyncio.StreamReader(limit=line_size_bytes_max)
+    loop = asyncio.get_running_loop()
+    reader = asyncio.StreamReader(limit=line_size_bytes_max)
     if WINDOWS:  # No event loop can watch an anonymous pipe there.
         threading.Thread(target=_copy_output, args=(process.stdout, loop, reader), daemon=True).start()
         writer = PipeWriter(process.stdin)
@@ -43,7 +44,8 @@ async def connect_input(line_size_bytes_max: int) -> asyncio.StreamReader:
 
     On POSIX systems, raises ``ValueError`` if the input is a file or a device that the event loop cannot watch.
     """
-    loop, reader = asyncio.get_running_loop(), asyncio.StreamReader(limit=line_size_bytes_max)
+    loop = asyncio.get_running_loop()
+    reader = asyncio.StreamReader(limit=line_size_bytes_max)
     if WINDOWS:
         pipe = open(sys.stdin.fileno(), "rb", buffering=0, closefd=False)  # noqa: ASYNC230, SIM115 - the thread closes it
         threading.Thread(target=_copy_output, args=(pipe, loop, reader), daemon=True).start()

@@ -93,7 +93,8 @@ def private_streams() -> tuple[int, int]:
     A stray ``print`` then goes to standard error, and neither it nor a read can corrupt a protocol on the two pipes.
     The parent must skip the output up to :data:`START_MARK`; see :func:`skip_startup_output`.
     """
-    received, sent = os.dup(0), os.dup(1)
+    received = os.dup(0)
+    sent = os.dup(1)
     nothing = os.open(os.devnull, os.O_RDWR)
     os.dup2(nothing, 0)
     os.dup2(2, 1)

@@ -23,7 +23,9 @@ LOADER_VARIABLES: Final = (
 )  # fmt: skip
 """The environment variables with which the system finds the shared libraries of a program."""
 
-EXECUTE, READ_FILE, READ_DIR = 1 << 0, 1 << 2, 1 << 3
+EXECUTE = 1 << 0
+READ_FILE = 1 << 2
+READ_DIR = 1 << 3
 """Landlock's rights on a path and on everything below it."""
 
 if sys.platform == "win32":
@@ -86,9 +88,13 @@ else:
 
 
 if sys.platform == "linux":
-    _NO_NEW_PRIVS, _DEATH_SIGNAL, _SIGKILL = 38, 1, 9
+    _NO_NEW_PRIVS = 38
+    _DEATH_SIGNAL = 1
+    _SIGKILL = 9
     # Landlock's system calls have the same numbers on all architectures.
-    _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
+    _CREATE_RULESET = 444
+    _ADD_RULE = 445
+    _RESTRICT_SELF = 446
     _FILE_RIGHTS: Final = {1: (1 << 13) - 1, 2: (1 << 14) - 1, 3: (1 << 15) - 1, 5: (1 << 16) - 1}
     """Maps a Landlock ABI version to the mask of file access rights that exist from that version on."""
 

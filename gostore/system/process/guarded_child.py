@@ -49,7 +49,8 @@ else:
             self.options: dict[str, Any] = {"pass_fds": [watched]} if sys.platform == "linux" else {}
 
         def protect(self, pid: int) -> None:
-            watched, self._group = self._watched.fileno(), pid
+            watched = self._watched.fileno()
+            self._group = pid
             if sys.platform == "linux":
                 import fcntl
 
@@ -65,7 +66,8 @@ else:
             self._watched.close()
 
         def fire(self) -> None:
-            group, self._group = self._group, 0
+            group = self._group
+            self._group = 0
             if group:
                 with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS denies it for a zombie
                     os.killpg(group, SIGKILL)

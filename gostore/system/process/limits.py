@@ -124,7 +124,8 @@ if sys.platform == "win32":
                 due_s += interval_s
                 tick(frame)
 
-        timer, period_ms = wintypes.HANDLE(), max(1, int(interval_s * 1000))
+        timer = wintypes.HANDLE()
+        period_ms = max(1, int(interval_s * 1000))
         mark_pending = ctypes.cast(ctypes.pythonapi.PyErr_SetInterruptEx, wintypes.LPVOID)
         signal.signal(_SIGNAL, handle)
         try:

@@ -19,7 +19,9 @@ if sys.platform == "win32":
     import msvcrt
 
     _BUFFER_BYTES: Final = 1 << 16
-    _ACCESS_OUTBOUND, _READ_ATTRIBUTES, _WRITE_ATTRIBUTES = 0x2, 0x80, 0x100
+    _ACCESS_OUTBOUND = 0x2
+    _READ_ATTRIBUTES = 0x80
+    _WRITE_ATTRIBUTES = 0x100
 
     class _PipeEnd:
         """Our end of a named pipe. An operation that times out stays pending, and the next call waits for it again."""
@@ -35,7 +37,8 @@ if sys.platform == "win32":
 
         def close(self) -> None:
             """Close the pipe. Calling it again has no effect."""
-            handle, self._handle = self._handle, 0
+            handle = self._handle
+            self._handle = 0
             self._pending = None  # its destructor cancels it
             if handle:
                 _winapi.CloseHandle(handle)
@@ -56,7 +59,8 @@ if sys.platform == "win32":
                         self._pending, _ = _winapi.ReadFile(self._handle, _BUFFER_BYTES, overlapped=True)
                     if not self._has_finished(timeout_s):
                         return False
-                    finished, self._pending = self._pending, None
+                    finished = self._pending
+                    self._pending = None
                     finished.GetOverlappedResult(True)
                     self._received = finished.getbuffer()
                 except BrokenPipeError:
@@ -67,7 +71,8 @@ if sys.platform == "win32":
             """Return up to ``size`` bytes, no bytes at the end of the stream, or None after ``timeout_s``."""
             if not self.wait(timeout_s):
                 return None
-            data, self._received = self._received[:size], self._received[size:]
+            data = self._received[:size]
+            self._received = self._received[size:]
             return data
 
     class PipeWriter(_PipeEnd):
@@ -82,7 +87,8 @@ if sys.platform == "win32":
                 self._pending, _ = _winapi.WriteFile(self._handle, bytes(data[:_BUFFER_BYTES]), overlapped=True)
             if not self._has_finished(timeout_s):
                 return 0
-            finished, self._pending = self._pending, None
+            finished = self._pending
+            self._pending = None
             return int(finished.GetOverlappedResult(True)[0])
 
         def unread_bytes(self) -> int:
@@ -141,7 +147,8 @@ else:
 
         def close(self) -> None:
             """Close the pipe. Calling it again has no effect."""
-            descriptor, self._descriptor = self._descriptor, -1
+            descriptor = self._descriptor
+            self._descriptor = -1
             if descriptor >= 0:
                 os.close(descriptor)
 

@@ -81,8 +81,14 @@ def apply_seccomp() -> bool:
     column, architecture = machine
     numbers = [call[column] for call in _CALLS.values() if call[column] is not None]
     refuse, refuse_access, unknown = (0x00050000 | code for code in (errno.EPERM, errno.EACCES, errno.ENOSYS))
-    kill, allow = 0x80000000, 0x7FFF0000
-    load, skip, equal, least, any_bit, back = 0x20, 0x05, 0x15, 0x35, 0x45, 0x06
+    kill = 0x80000000
+    allow = 0x7FFF0000
+    load = 0x20
+    skip = 0x05
+    equal = 0x15
+    least = 0x35
+    any_bit = 0x45
+    back = 0x06
     lines = [
         (load, 0, 0, 4), (equal, 1, 0, architecture), (back, 0, 0, kill),  # other architectures use other numbers
         (load, 0, 0, 0),

@@ -16,7 +16,10 @@ if sys.platform == "win32":
     from gostore.system import win32
 
     _EXTENDED_LIMIT_INFORMATION = 9
-    _LIMIT_PROCESS_TIME, _LIMIT_ACTIVE_PROCESS, _LIMIT_PROCESS_MEMORY, _KILL_ON_CLOSE = 0x2, 0x8, 0x100, 0x2000
+    _LIMIT_PROCESS_TIME = 0x2
+    _LIMIT_ACTIVE_PROCESS = 0x8
+    _LIMIT_PROCESS_MEMORY = 0x100
+    _KILL_ON_CLOSE = 0x2000
     _CHILDREN_BREAK_AWAY = 0x1000
     _PROCESS_TERMINATE_AND_SET_QUOTA = 0x101
     _TICKS_PER_S = 10_000_000
@@ -92,6 +95,7 @@ if sys.platform == "win32":
 
         def close(self) -> None:
             """Kill all members. Calling it again has no effect."""
-            handle, self._handle = self._handle, 0
+            handle = self._handle
+            self._handle = 0
             if handle:
                 _winapi.CloseHandle(handle)

@@ -166,11 +166,13 @@ class Collector:
         definition = definition_of(thing)
         if definition is None:
             return self._define_by_call(thing, name or thing.__name__)
-        scope, closed = scope_of(thing, definition.variables), closed_over(thing)
+        scope = scope_of(thing, definition.variables)
+        closed = closed_over(thing)
         own_name = {thing.__name__}
         if thing in patched_methods and not closed:  # an assignment adds it to its class, in place of the decorator
             definition = dataclasses.replace(definition, node=_renamed(definition.node, name, is_bare=True))
-            own_name, is_bare = set(), True
+            own_name = set()
+            is_bare = True
         self._open.append(thing)
         definition = self._filled(thing, definition, scope)
         if isinstance(thing, type):
@@ -188,7 +190,8 @@ class Collector:
             elif not _is_predefined(each) and each not in {*self._seen, *set_inside}:
                 raise PolicyError(f"{thing.__name__} uses {each!r}, {_why_undefined(each, definition)}")
         definition = self._without_late(thing, definition, scope)
-        text, first = self._text(thing, name, definition, is_bare=is_bare), definition.first
+        text = self._text(thing, name, definition, is_bare=is_bare)
+        first = definition.first
         if text.startswith(_NESTED):
             first -= 1
         before = len(self.definitions)
@@ -310,7 +313,8 @@ class Collector:
         cells = {key: f"{name}.__closure__[{number}]" for number, key in enumerate(own)}
         variables: list[str] = []
         for key, value in closed.items():
-            awaited, self._awaits = self._awaits, False
+            awaited = self._awaits
+            self._awaits = False
             expression = self._making.get(id(value)) or self._made(key, value, function)
             if self._awaits or id(value) in self._making:  # mutually recursive functions
                 self._later.append(f"{cells[key]}.cell_contents = {expression}")
@@ -333,7 +337,8 @@ class Collector:
         if value is NOTHING:
             self.definitions.append(f"{name!r} in vars({owner}) and delattr({owner}, {name!r})")
             return
-        awaited, self._awaits = self._awaits, False
+        awaited = self._awaits
+        self._awaits = False
         try:
             statement = f"{owner}.{name} = {self.expression(value, thing, path.replace('.', '_'))}"
             self._define(statement)
@@ -381,7 +386,8 @@ class Collector:
             self.definitions.append(f"{name} = {type(value).__name__}()")
         else:
             self._late.add(name)
-        awaited, self._awaits = self._awaits, False
+        awaited = self._awaits
+        self._awaits = False
         self._making[id(value)] = name
         expression = self._made(name, value, user)
         del self._making[id(value)]

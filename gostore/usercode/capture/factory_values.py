@@ -34,7 +34,8 @@ def substitute_expressions(found: Definition, made: Mapping[ast.expr, str]) -> D
     text = "".join(found.lines).encode()
     for expression, value in sorted(made.items(), key=lambda each: _span(each[0]), reverse=True):
         line, column, last, end = _span(expression)
-        before, after = text[: starts[line - found.first] + column], text[starts[last - found.first] + end :]
+        before = text[: starts[line - found.first] + column]
+        after = text[starts[last - found.first] + end :]
         text = before + f"({value}".encode() + b"\n" * (last - line) + b")" + after
     new = {_span(expression): ast.parse(value, mode="eval").body for expression, value in made.items()}
     node = copy_tree(found.node, lambda part: new.get(_span(part)) if isinstance(part, ast.expr) else None)

@@ -59,7 +59,8 @@ class CodeFingerprint:
     """
 
     def __init__(self, function: Callable[..., Any], *more: object) -> None:
-        former, whole = _BytecodeHasher(whole=False), _BytecodeHasher(whole=True)
+        former = _BytecodeHasher(whole=False)
+        whole = _BytecodeHasher(whole=True)
         called = _called_elsewhere(str(getattr(function, "__module__", None)))
         there = (
             [_BytecodeHasher(whole=False, called=called), _BytecodeHasher(whole=True, called=called)] if called else []

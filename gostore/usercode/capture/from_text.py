@@ -213,7 +213,8 @@ def _closure(statements: list[_Statement], class_name: str) -> list[_Statement]:
     chosen: set[int] = set()
     # A function body sees the final binding of a name; code that runs at definition time sees the binding so far.
     first = class_name, len(statements)
-    wanted, known = [first], {first}
+    wanted = [first]
+    known = {first}
     while wanted:
         name, end = wanted.pop()
         # `Mine.seen.append(1)` mutates a class, but `Mine.run()` rarely does, and `plt.figure().show()` mutates no

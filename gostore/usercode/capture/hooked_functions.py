@@ -52,7 +52,8 @@ class HookedFunctions:
 
 
 def _compile_with_hooks(function: FunctionType, hooks: Iterable[str]) -> CodeType | None:
-    original, definition = function.__code__, definition_of(function)
+    original = function.__code__
+    definition = definition_of(function)
     if definition is None:
         return None
     node: Any = copy_tree(definition.node, lambda part: None)

@@ -43,7 +43,8 @@ def with_modules(source: str, names: Iterable[str]) -> str:
         if name in bundle or not is_protocol_code(name):
             continue
         module = sys.modules[name]
-        file, folder = getattr(module, "__file__", None) or "", next(iter(getattr(module, "__path__", ())), "")
+        file = getattr(module, "__file__", None) or ""
+        folder = next(iter(getattr(module, "__path__", ())), "")
         known = module_text(module) if file else None
         text = f"raise ImportError({f'{file} {how_to_reload(name)}'!r})" if file else ""
         if known is not None:
@@ -79,7 +80,8 @@ def _assigned(values: Mapping[str, Any], named: Mapping[str, Any]) -> tuple[str,
     ``named`` holds the explicitly assigned attributes. Other collections in ``values`` were mutated in place and may
     have aliases, so they are refilled rather than rebound.
     """
-    lines, modules = [""], list[str]()
+    lines = [""]
+    modules = list[str]()
     for path, value in {**values, **named}.items():
         target = mangled(path)
         if value is NOTHING:

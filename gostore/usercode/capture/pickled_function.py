@@ -97,7 +97,8 @@ def pack_calls(
     around: dict[str, Any] = {}
     names: list[tuple[type, str, str]] = []
     homes: dict[str, None] = {}
-    waiting, seen = [*used], {id(thing) for thing in used}
+    waiting = [*used]
+    seen = {id(thing) for thing in used}
     while waiting:
         thing = waiting.pop(0)
         homes[thing.__name__ if isinstance(thing, types.ModuleType) else str(getattr(thing, "__module__", ""))] = None
@@ -126,7 +127,8 @@ def pack_calls(
         sent = _dump(pickler, stream, (function, around, names), "the function")
     except BadRequest as error:
         raise BadRequest(_at_fault([function, *used]) or error.message) from None
-    memo, continuations = pickler.memo.copy(), []
+    memo = pickler.memo.copy()
+    continuations = []
     for values in arguments:
         pickler.memo = memo
         continuations.append(_dump(pickler, stream, values, "a setting") if values else b"")

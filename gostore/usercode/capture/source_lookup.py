@@ -143,7 +143,8 @@ class _Text:
                 if isinstance(node, ast.ClassDef):
                     path += "."
                 else:
-                    path, variables = f"{path}.<locals>.", variables | variables_of(node)
+                    path = f"{path}.<locals>."
+                    variables = variables | variables_of(node)
             inside = [inner for inner in ast.iter_child_nodes(node) if self._lambdas or not isinstance(inner, ast.expr)]
             for inner in reversed(inside):  # A lambda in a decorator or a default belongs to the enclosing scope.
                 scope = enclosing if inner in outside else (path, variables)

@@ -240,7 +240,8 @@ def changes_in(
     untold: dict[str, Any] = {}
     contradictions = 0
     for name, expression in assignments_in(body).items():
-        expected, actual = value_of(expression, scope), live.get(name, NOTHING)
+        expected = value_of(expression, scope)
+        actual = live.get(name, NOTHING)
         if expected is not NOTHING:
             if not same_value(expected, actual):
                 contradictions += 1

@@ -268,7 +268,8 @@ def is_user_code(thing: object) -> bool:
 
 def _is_compiled(cls: type) -> bool:
     """Return whether a class is written in C. Cython's own classes are in a module that has no file."""
-    heap_type, immutable = 1 << 9, 1 << 8
+    heap_type = 1 << 9
+    immutable = 1 << 8
     return (
         cls.__flags__ & (heap_type | immutable) != heap_type
         or not isinstance(cls.__module__, str)
@@ -311,7 +312,8 @@ def globals_and_imports(code: types.CodeType) -> tuple[tuple[str, ...], tuple[st
             if "GLOBAL" in step.opname or step.opname == "LOAD_NAME":
                 names.add(step.argval)
             elif step.opname == "IMPORT_NAME":
-                level, members = steps[index - 2].argval, steps[index - 1].argval
+                level = steps[index - 2].argval
+                members = steps[index - 1].argval
                 module = "." * level + step.argval
                 prefix = f"{module}." if step.argval else module
                 imports.append(module)

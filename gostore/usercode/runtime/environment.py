@@ -100,7 +100,9 @@ class ProtocolEnvironment:
         return self._given[name]
 
     def _shown(self) -> Clock:
-        wall_s, steady_s, begun_s = self.clock.wall_s, self.clock.steady_s, self.clock.begun_s
+        wall_s = self.clock.wall_s
+        steady_s = self.clock.steady_s
+        begun_s = self.clock.begun_s
         if steady_s is None:
             return self.clock
         # Freeze the clocks during loading, so that module-level readings are equal on all nodes and after a restart.

@@ -41,7 +41,8 @@ def collecting() -> Iterator[list[str]]:
 def quiet() -> Iterator[None]:
     """Neither log nor warn about the failures of nodes in this block, because the caller reports them itself."""
     log = logging.getLogger("gostore.protocol")
-    before, log.disabled = log.disabled, True
+    before = log.disabled
+    log.disabled = True
     try:
         with collecting():
             yield

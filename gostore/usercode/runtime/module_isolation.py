@@ -56,7 +56,8 @@ class IsolatedModules:
     def __init__(
         self, given: Callable[[str], Any], note: Callable[..., None], steps: Mapping[str, Any], hooks: Mapping[str, Any]
     ) -> None:
-        self._steps, self._hooks = steps, hooks
+        self._steps = steps
+        self._hooks = hooks
         self._given = given
         self._note = note
         self.known: dict[str, ModuleTemplate] = {}

@@ -40,7 +40,8 @@ NEW_SETS: Final = NewSets()
 def set_expressions(tree: ast.AST) -> Iterator[ast.expr]:
     """Yield the expressions in the functions of ``tree`` that create a set, or an object that will."""
     inside: dict[ast.AST, None] = {}
-    views, tested = set[str](), set[ast.AST]()
+    views = set[str]()
+    tested = set[ast.AST]()
     for node in ast.walk(tree):  # parents come before their children
         if node in inside or isinstance(node, _FUNCTIONS):
             inside |= dict.fromkeys(ast.iter_child_nodes(node))

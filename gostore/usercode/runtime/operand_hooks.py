@@ -95,7 +95,9 @@ def _defer_hook(call: ast.Call) -> None:
     keywords = ast.Dict([*names], [keyword.value for keyword in call.keywords])
     parts = ast.Tuple([call.func, ast.Tuple(call.args, ast.Load()), keywords], ast.Load())
     hook = ast.Call(ast.Name(THEN, ast.Load()), [ast.Name(APPLIED, ast.Load())], [])
-    call.func, call.args, call.keywords = ast.BinOp(parts, ast.MatMult(), hook), [], []
+    call.func = ast.BinOp(parts, ast.MatMult(), hook)
+    call.args = []
+    call.keywords = []
     fill_locations(call)
 
 
@@ -113,7 +115,8 @@ def _around_suspensions(node: ast.AST, hooks: dict[ast.AST, str]) -> dict[ast.AS
 
 def _augmented_operands(statement: ast.AugAssign) -> dict[ast.AST, str]:
     """Return the hooks for a statement such as ``self.number %= 2``, which may now read its target once more."""
-    target, value = statement.target, statement.value
+    target = statement.target
+    value = statement.value
     if not _is_plain_lookup(target):
         return {value: COMPUTED}
     operand = copy.deepcopy(target)

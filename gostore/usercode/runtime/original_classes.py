@@ -51,7 +51,8 @@ def compare_across_copies(cls: Any, original: type) -> None:
 
     @functools.wraps(equals)
     def accepting_copies(self: Any, other: Any) -> Any:
-        kind, own = type(other), type(self)
+        kind = type(other)
+        own = type(self)
         is_copy = kind is not own and kind.__name__ == own.__name__
         if is_copy and (kind is original or compares_with(kind, original)):
             other = _member_like(other, own) if is_enum else _converted(other, own)

@@ -72,7 +72,8 @@ class NodeOutput:
             self.write(line)
 
     def flush(self) -> None:
-        rest, self._unfinished = self._unfinished, ""
+        rest = self._unfinished
+        self._unfinished = ""
         if rest:
             self.note(rest)
 
@@ -176,7 +177,8 @@ def _hook_logging() -> None:
 
     A handler on the root logger could do neither without changing the logging of the user's program.
     """
-    is_enabled_for, call_handlers = logging.Logger.isEnabledFor, logging.Logger.callHandlers
+    is_enabled_for = logging.Logger.isEnabledFor
+    call_handlers = logging.Logger.callHandlers
 
     def is_enabled_on_node(self: logging.Logger, level: int) -> bool:
         if is_enabled_for(self, level):

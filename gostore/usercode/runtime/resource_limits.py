@@ -141,7 +141,8 @@ class ResourceLimits:
         self.limit()  # reporting a failure may have lifted the limit
         if self._allowed_bytes is not None and not can_cap_memory():
             _check_memory(self._allowed_bytes, frame)
-        previous, self._begun = self._begun, next(CALLBACKS)
+        previous = self._begun
+        self._begun = next(CALLBACKS)
         if self._begun != previous + 1:  # a new callback has started since the last tick
             self._ticks = 0
             return

@@ -103,7 +103,8 @@ class StepBudget:
             raise GeneratorExit
         count = CAUGHT_STEPS if error is not None else 0  # `finally` also runs without an exception
         while error is not None:
-            count, error = count + 1, error.__context__
+            count = count + 1
+            error = error.__context__
         next(itertools.islice(self.left, count, count), None)
 
 

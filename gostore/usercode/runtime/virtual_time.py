@@ -67,7 +67,9 @@ def functions_of(clock: Clock) -> dict[str, Callable[..., Any]]:
 
     The result is empty if the node uses the machine's clocks and does not record them.
     """
-    wall_s, steady_s, begun_s = clock.wall_s, clock.steady_s, clock.begun_s
+    wall_s = clock.wall_s
+    steady_s = clock.steady_s
+    begun_s = clock.begun_s
     if steady_s is None:
         return {} if clock.through is None else _noted_functions(clock.through)
 

@@ -31,7 +31,8 @@ def animate_frames(drawn: Sequence[str]) -> str:
     total_s = SHOWN_S * (len(drawn) - 1) + LAST_SHOWN_S
     out = []
     for i, frame in enumerate(drawn):
-        begin, end = i * SHOWN_S / total_s, (i + 1) * SHOWN_S / total_s
+        begin = i * SHOWN_S / total_s
+        end = (i + 1) * SHOWN_S / total_s
         last = i == len(drawn) - 1
         changes = [(0.0, "none"), (begin, "inline"), (end, "none")][1 if i == 0 else 0 : 2 if last else 3]
         out.append(

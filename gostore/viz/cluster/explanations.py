@@ -53,7 +53,8 @@ def why(about: str, moment: DisplayState) -> Words:
 
 
 def _node(name: str, moment: DisplayState) -> Words:
-    state, past = moment.states[name], moment.past
+    state = moment.states[name]
+    past = moment.past
     if moment.sides and state in ("online", "cut off") and moment.snapshot.get("kind") == "protocol":
         return f"Which nodes can {name} reach?", _cut(name, moment)[0]
     match state:
@@ -122,7 +123,8 @@ def _cut_off(name: str, moment: DisplayState) -> Words:
 
 
 def _dead(name: str, moment: DisplayState) -> Words:
-    node, past = moment.node(name), moment.past
+    node = moment.node(name)
+    past = moment.past
     life = node.get("life")
     if life == "stopped" and not moment.snapshot.get("running", True):
         return f"Why is {name} stopped?", "It was stopped with the whole cluster."
@@ -182,7 +184,10 @@ def _master(moment: DisplayState) -> Words:
 
 
 def _group(group: Mapping[str, Any], moment: DisplayState) -> Words:
-    name, leader, voters, past = group["name"], group["leader"], group["voters"], moment.past
+    name = group["name"]
+    leader = group["leader"]
+    voters = group["voters"]
+    past = moment.past
     alone = ""
     if group.get("decides_alone"):
         alone = f" Only {group['decides_alone']} can vote: the group cannot survive its loss."

@@ -14,7 +14,8 @@ GROUP_NAMES_MAX: Final = 12
 
 def fault_words(data: Mapping[str, Any]) -> str:
     """Describe a ``fault`` event, given its data. An example is "messages to n3 take 0.5 s longer"."""
-    kind, arguments = str(data["fault"]), data.get("arguments") or {}
+    kind = str(data["fault"])
+    arguments = data.get("arguments") or {}
     if (words := _WORDS.get(kind)) is not None:
         return words(arguments)
     return " ".join([kind.replace("_", " "), *(f"{name} {value}" for name, value in arguments.items())])
@@ -66,7 +67,8 @@ def _messages(arguments: Mapping[str, Any]) -> str:
 
 
 def _delay(arguments: Mapping[str, Any]) -> str:
-    delay_s, jitter_s = arguments.get("delay_s", 0), arguments.get("jitter_s", 0)
+    delay_s = arguments.get("delay_s", 0)
+    jitter_s = arguments.get("jitter_s", 0)
     if jitter_s:
         return f"{_messages(arguments)} take {delay_s:g} to {delay_s + jitter_s:g} s longer"
     return f"{_messages(arguments)} take " + (f"{delay_s:g} s longer" if delay_s else "no longer than usual")
@@ -81,7 +83,9 @@ def _some(happens: str) -> Callable[[Mapping[str, Any]], str]:
 
 
 def _skew(arguments: Mapping[str, Any]) -> str:
-    node, offset_s, drift = arguments["node"], arguments.get("offset_s", 0), arguments.get("drift", 0)
+    node = arguments["node"]
+    offset_s = arguments.get("offset_s", 0)
+    drift = arguments.get("drift", 0)
     clock = f"the clock of {node} is " + (
         f"{abs(offset_s):g} s {'fast' if offset_s > 0 else 'slow'}" if offset_s else "right"
     )

@@ -49,7 +49,8 @@ def _story(moment: DisplayState) -> tuple[str, str]:
         return troubles, _what_next(moment)
     if moment.missing:
         return "Re-replication is in progress.", f"{_copies(moment.missing).capitalize()} missing."
-    online, stopped = moment.named("online"), moment.named("stopped")
+    online = moment.named("online")
+    stopped = moment.named("stopped")
     head = f"{number_of(len(online)).capitalize()} node{_s(online)}, all healthy."
     away = f" {names_of(stopped)} {_is(stopped)} stopped." if stopped else ""
     if leaderless := [group for group in moment.groups if group["state"] in LEADERLESS]:
@@ -67,7 +68,8 @@ def _story(moment: DisplayState) -> tuple[str, str]:
 
 def _returning(moment: DisplayState) -> bool:
     """Return whether all nodes that are not online are merely recovering from a partition that has healed."""
-    healed, names = moment.past.healed(), moment.named("joining", "suspected")
+    healed = moment.past.healed()
+    names = moment.named("joining", "suspected")
     faults = [moment.past.blow(name) for name in names]
     return (
         healed is not None
@@ -141,7 +143,8 @@ def _election(moment: DisplayState) -> list[str]:
     faults = [moment.past.blow(name) for name in moment.named("down", "cut off", "paused")]
     if won is None or not any(fault is not None and fault.stamp < won.stamp for fault in faults):
         return []
-    need, voters = len(masters["voters"]) // 2 + 1, len(masters["voters"])
+    need = len(masters["voters"]) // 2 + 1
+    voters = len(masters["voters"])
     votes = sum(
         r.get("vote") == moment.master and r.get("term") == masters["term"] for r in masters["replicas"].values()
     )
@@ -150,8 +153,10 @@ def _election(moment: DisplayState) -> list[str]:
 
 
 def _partition(moment: DisplayState) -> tuple[str, str]:
-    sides, snapshot = moment.sides, moment.snapshot
-    first, rest = sides[0], [name for side in sides[1:] for name in side.nodes]
+    sides = moment.sides
+    snapshot = moment.snapshot
+    first = sides[0]
+    rest = [name for side in sides[1:] for name in side.nodes]
     also = f" {_troubles(moment)}".rstrip()
     if not first.decides:
         return (

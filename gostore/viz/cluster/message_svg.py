@@ -30,7 +30,8 @@ def draw_pulses(pulses: Sequence[Sequence[Any]], places: Places) -> list[str]:
     """Return a symbol on the link of each pulse, as in the live view's legend."""
     parts = []
     for sender, receiver, kind, *_ in pulses:
-        start, end = _centre(sender, places), _centre(receiver, places)
+        start = _centre(sender, places)
+        end = _centre(receiver, places)
         at = start + (end - start) * (0.42 if kind == "gossip" else 0.6)
         if kind == "drop":
             parts.append(cross_paths([at]))
@@ -66,7 +67,8 @@ def draw_walkthrough(walkthrough: Mapping[str, Any], places: Places) -> list[str
     radius = next(iter(places.values()))[2]
     parts = []
     for sender, receiver, kind in arrows:
-        start, end = _centre(sender, places), _centre(receiver, places)
+        start = _centre(sender, places)
+        end = _centre(receiver, places)
         aside = 0 if is_rumour else cmath.rect(4, cmath.phase(end - start)) * -1j  # a reply runs beside its request
         parts += arrow_paths([(start + aside, end + aside)], radius + 2, DROP if kind == "lost" else INK, 1.8)
     if is_rumour:

@@ -18,7 +18,10 @@ from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
 
-LEFT_PX, TOP_PX, WIDTH_PX, HEIGHT_PX = 12, 40, 464, 424
+LEFT_PX = 12
+TOP_PX = 40
+WIDTH_PX = 464
+HEIGHT_PX = 424
 """The area of the nodes. The key is below it."""
 LINE_PX: Final = 13
 LETTER_PX: Final = 6.4
@@ -85,7 +88,8 @@ def _messages(
     lanes: Counter[tuple[str, str, int]] = Counter()
     named = set()
     for sender, receiver, label, progress in flights:
-        start, end = points.get(sender, CLIENTS), points.get(receiver, CLIENTS)
+        start = points.get(sender, CLIENTS)
+        end = points.get(receiver, CLIENTS)
         unit = cmath.rect(1, cmath.phase(end - start))
         lane = lanes[sender, receiver, round(6 * progress)]  # messages that travel together are drawn side by side
         lanes[sender, receiver, round(6 * progress)] += 1
@@ -103,7 +107,8 @@ def _messages(
 
 def _projection(picture: Picture) -> Callable[[complex], complex]:
     nodes = picture["nodes"]
-    xs, ys = [node["x"] for node in nodes] or [0], [node["y"] for node in nodes] or [0]
+    xs = [node["x"] for node in nodes] or [0]
+    ys = [node["y"] for node in nodes] or [0]
     margin = 12 + 150 / math.sqrt(max(len(nodes), 5))
     scale_x = (WIDTH_PX - 2 * margin) / (max(xs) - min(xs) or 1e-12)
     if len(nodes) <= MESH_MAX:  # a label that had to move aside would seem to belong to the neighbour
@@ -139,7 +144,9 @@ def cross_paths(points: Iterable[complex]) -> str:
 
 def arrow_paths(segments: Iterable[Segment], radius: float, color: str, width: float) -> list[str]:
     """Return arrows that end at the rims of discs of this radius."""
-    shafts, heads, size = [], [], 2 + 3.4 * width
+    shafts = []
+    heads = []
+    size = 2 + 3.4 * width
     for start, end in segments:
         unit = cmath.rect(1, cmath.phase(end - start))
         tip = end - unit * (radius + 1)
@@ -190,7 +197,8 @@ def _fits(text: str, radius: float) -> bool:
 
 
 def _disc(node: Node, at: complex, radius: float) -> str:
-    fill, outline = LINE if node["plain"] else node["color"], f'stroke="{MUTED}" stroke-width="{radius / 20:.2g}"'
+    fill = LINE if node["plain"] else node["color"]
+    outline = f'stroke="{MUTED}" stroke-width="{radius / 20:.2g}"'
     if node["state"] == "failed":
         fill, outline = "#f5d7bf", f'stroke="{DROP}" stroke-width="3"'
     elif node["state"] in ("down", "paused", "cut off"):
@@ -199,7 +207,8 @@ def _disc(node: Node, at: complex, radius: float) -> str:
     word = node["role"] if node["state"] in ("online", "stopped") else node["state"]
     lines = [node["id"], word] if word and radius > 20 else [node["id"]]
     lines = [line for line in lines if _fits(line, radius)]
-    top, size = at.imag + 9.5 - 6 * len(lines), 11 if radius > 12 else 9
+    top = at.imag + 9.5 - 6 * len(lines)
+    size = 11 if radius > 12 else 9
     texts = (
         text_at(at.real, top + 12 * row, line, size=size, color=node["ink"], anchor="middle")
         for row, line in enumerate(lines)
@@ -260,11 +269,13 @@ def _place_labels(
         for a, b in arrows["pairs"]:
             directions[a].append(points[b] - points[a])
             directions[b] += [points[a] - points[b]] * 2  # a hidden head is worse than a hidden shaft
-    parts, missing = [], 0
+    parts = []
+    missing = 0
     for node, lines in texts.items():
         if not lines:
             continue
-        point, half = points[node], complex(max(map(len, lines)) * LETTER_PX + 4, len(lines) * LINE_PX) / 2
+        point = points[node]
+        half = complex(max(map(len, lines)) * LETTER_PX + 4, len(lines) * LINE_PX) / 2
         down = (radius + 2 + half.imag) * (-1j if is_round and point.imag < TOP_PX + HEIGHT_PX / 2 else 1j)
         aside = math.copysign(radius + 2 + half.real, point.real - LEFT_PX - WIDTH_PX / 2)
         offsets = sorted((down, aside, -aside, -down), key=partial(_arrows_behind, directions[node]))
@@ -292,13 +303,15 @@ def _key(picture: Picture, remark: str) -> Iterator[str]:
     entries += [([LINE if color == GONE else color], short(text, 14), INK) for text, color, _ in key["swatches"]]
     entries.append(((), f"and {key['unlisted']} more" if key["unlisted"] else "", MUTED))
     entries += [((), f"→ {one['name']}", color) for one, color in zip(picture["arrows"], ARROW_COLORS, strict=False)]
-    x, y = 2.0 * LEFT_PX, TOP_PX + HEIGHT_PX + 16
+    x = 2.0 * LEFT_PX
+    y = TOP_PX + HEIGHT_PX + 16
     for swatches, text, ink in [*entries, ((), short(remark, 70), MUTED)]:
         indent = 10 * len(swatches) + 4 * bool(swatches)
         if not text:
             continue
         if x + indent + len(text) * LETTER_PX > LEFT_PX + WIDTH_PX:
-            x, y = 2.0 * LEFT_PX, y + LINE_PX + 1
+            x = 2.0 * LEFT_PX
+            y = y + LINE_PX + 1
         for number, color in enumerate(swatches):
             yield f'<rect x="{x + 10 * number:.1f}" y="{y - 9}" width="10.4" height="10" fill="{color}"/>'
         yield text_at(x + indent, y, text, size=11, color=ink)

@@ -146,7 +146,8 @@ def _about(group: Group) -> str:
 
 def _cell(name: str, replica: Mapping[str, Any], group: Group) -> dict[str, Any]:
     look = _look(name, replica, group)
-    last, transfer = replica["last"], _transfer(replica)
+    last = replica["last"]
+    transfer = _transfer(replica)
     lag = None if last is None else max(group["committed"] - last, 0)
     fill = 0.0 if lag is None else max(1 - math.log1p(lag) / math.log1p(LAG_FULL), 0.0)
     text = "?" if lag is None else f"\u2212{_short(lag)}" if lag else ""
@@ -223,7 +224,8 @@ _LOOKS: Final = {
 
 def _about_cell(name: str, replica: Mapping[str, Any], look: str, lag: int | None) -> str:
     if look == "snapshot":
-        sent, whole = replica.get("sent_bytes", 0), replica.get("size_bytes", 0)
+        sent = replica.get("sent_bytes", 0)
+        whole = replica.get("size_bytes", 0)
         words = [f"{name} is receiving a snapshot, {sent / 1000:,.0f} of about {whole / 1000:,.0f} kB"]
     else:
         words = [f"{name} {_LOOKS[look]}"]

@@ -61,7 +61,8 @@ class RecentEvents:
 
     def restarted(self, node: str) -> bool:
         """Return whether a restart of the node was requested after its latest fault."""
-        restart, fault = self.last("fault", fault="restart", arguments={"node": node}), self.blow(node)
+        restart = self.last("fault", fault="restart", arguments={"node": node})
+        fault = self.blow(node)
         return restart is not None and (fault is None or fault.stamp < restart.stamp)
 
     def life(self, node: str) -> list[Event]:

@@ -58,7 +58,8 @@ class RingAnnotations:
         """Yield the magnified walk in the centre of the ring: the key, and each token up to the last replica."""
         if not walk["strip"]:
             return
-        left, y = self._centre.real - STRIP_PX / 2, self._centre.imag
+        left = self._centre.real - STRIP_PX / 2
+        y = self._centre.imag
         box = f'x="{left - 16:.1f}" y="{y - 44:.1f}" width="{STRIP_PX + 32}" height="76" rx="8"'
         yield f'<rect {box} fill="{PAPER}" stroke="{LINE}"/>'
         yield text_at(self._centre.real, y - 30, "clockwise, magnified →", size=11, color=MUTED, anchor="middle")

@@ -76,7 +76,8 @@ def moment_of(snapshot: Mapping[str, Any], past: RecentEvents | None = None) -> 
     sides = sides_of(snapshot)
     side_of = {name: side for side in sides for name in side.nodes}
     members = {node["name"] for node in snapshot["nodes"] if _is_active_member(node)}
-    states, doubts = {}, {}
+    states = {}
+    doubts = {}
     for node in snapshot["nodes"]:
         name = node["name"]
         side = side_of.get(name)
@@ -108,7 +109,8 @@ def state_of(node: Mapping[str, Any], side: PartitionSide | None = None, *, doub
 
     ``side`` is the node's side of a partition, if there is one. ``doubted`` tells whether members suspect it.
     """
-    member, life = str(node.get("state", "online")), node.get("life")
+    member = str(node.get("state", "online"))
+    life = node.get("life")
     if not node.get("alive", True):
         return "stopped" if life == "stopped" or member == "left" else "down"
     if node.get("paused"):
@@ -135,7 +137,8 @@ def _without_dead_leader(
     group: Mapping[str, Any], sides: Sequence[PartitionSide], states: Mapping[str, str]
 ) -> Mapping[str, Any]:
     """Return a Raft group's status without its leader if that is down, paused, or partitioned from a majority."""
-    leader, voters = group["leader"], group["voters"]
+    leader = group["leader"]
+    voters = group["voters"]
     if leader is None:
         return group
     sides_able = [side for side in sides if majority(side.nodes, voters)]

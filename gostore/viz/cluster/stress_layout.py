@@ -86,7 +86,8 @@ def _fill_disc(points: Mapping[str, complex]) -> dict[str, complex]:
     radius = 0
     while waiting:
         radius += 1
-        circle, waiting = waiting[: 6 * radius], waiting[6 * radius :]
+        circle = waiting[: 6 * radius]
+        waiting = waiting[6 * radius :]
         circle.sort(key=lambda name: cmath.phase(points[name]))
         slots = [cmath.rect(radius, math.tau * index / len(circle)) for index in range(len(circle))]
         # Turn the circle so that its nodes move least.
@@ -131,7 +132,8 @@ def _spread(points: dict[str, complex]) -> dict[str, complex]:
     for _ in range(SPREADING_PASSES if gap else 0):
         cells: dict[tuple[int, int], list[str]] = {}
         for name, point in points.items():
-            x, y = math.floor(point.real / gap), math.floor(point.imag / gap)
+            x = math.floor(point.real / gap)
+            y = math.floor(point.imag / gap)
             near = [other for i in (-1, 0, 1) for j in (-1, 0, 1) for other in cells.get((x + i, y + j), ())[-4:]]
             for other in near:
                 offset = points[name] - points[other] or 1e-6j
@@ -145,15 +147,18 @@ def _spread(points: dict[str, complex]) -> dict[str, complex]:
 def _pack(components: Sequence[Mapping[str, complex]]) -> dict[str, tuple[float, float]]:
     boxes = []
     for points in sorted(components, key=len, reverse=True):
-        xs, ys = [point.real for point in points.values()], [point.imag for point in points.values()]
+        xs = [point.real for point in points.values()]
+        ys = [point.imag for point in points.values()]
         boxes.append((points, complex(min(xs), min(ys)), max(xs) - min(xs) + 1, max(ys) - min(ys) + 1))
     row_width = 1.2 * math.sqrt(sum(width * height for _, _, width, height in boxes))
     positions = {}
     left = top = bottom = 0.0
     for points, corner, width, height in boxes:
         if left >= row_width:
-            left, top = 0.0, bottom
+            left = 0.0
+            top = bottom
         for name, point in points.items():
             positions[name] = left + (point - corner).real, top + (point - corner).imag
-        left, bottom = left + width, max(bottom, top + height)
+        left = left + width
+        bottom = max(bottom, top + height)
     return positions

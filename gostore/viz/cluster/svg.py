@@ -142,10 +142,13 @@ def _ring_stage(
 
 def _headline(picture: Picture, walkthrough: Mapping[str, Any] | None) -> str:
     """Return three lines: the author's caption or else the headline, and then as much of the rest as fits."""
-    head, more = picture["story"]["head"], picture["story"]["more"]
+    head = picture["story"]["head"]
+    more = picture["story"]["more"]
     if walkthrough:
-        steps, hop = walkthrough["steps"], walkthrough.get("hop", math.inf)
-        head, more = walkthrough["title"], steps[hop]["caption"] if hop < len(steps) else walkthrough["note"]
+        steps = walkthrough["steps"]
+        hop = walkthrough.get("hop", math.inf)
+        head = walkthrough["title"]
+        more = steps[hop]["caption"] if hop < len(steps) else walkthrough["note"]
     if picture.get("caption"):
         head, more = picture["caption"], head
     lines = textwrap.wrap(head, HEADLINE_CHARACTERS, max_lines=3, placeholder=" …")
@@ -204,7 +207,8 @@ def node_places(
         on_ring = len(nodes) >= ON_RING_MIN
         reach = radius - BAND_PX / 2 if on_ring else radius * 0.68
     else:
-        on_ring, reach = False, radius * 0.88
+        on_ring = False
+        reach = radius * 0.88
     gap = 2 * math.pi * reach / max(len(nodes), 1)
     disc = min(26.0, gap * (0.3 if on_ring else 0.38)) if len(nodes) > 1 else 26.0
     if not ringed:
@@ -304,10 +308,13 @@ def _curve(start: tuple[float, float], end: tuple[float, float], radius: float, 
     """
     (x1, y1), (x2, y2) = start, end
     if start == end:
-        near, far = 0.6 * radius, radius * (4.5 + 2.5 * aside)
+        near = 0.6 * radius
+        far = radius * (4.5 + 2.5 * aside)
         return [x1 - near, y1 - 0.8 * radius, x1, y1 - far, x1 + near, y1 - 0.8 * radius]
-    kx, ky = (x1 + x2) / 2 + (y2 - y1) * aside, (y1 + y2) / 2 - (x2 - x1) * aside
-    first, last = math.hypot(kx - x1, ky - y1) or 1.0, math.hypot(x2 - kx, y2 - ky) or 1.0
+    kx = (x1 + x2) / 2 + (y2 - y1) * aside
+    ky = (y1 + y2) / 2 - (x2 - x1) * aside
+    first = math.hypot(kx - x1, ky - y1) or 1.0
+    last = math.hypot(x2 - kx, y2 - ky) or 1.0
     return [
         x1 + (kx - x1) * radius / first, y1 + (ky - y1) * radius / first, kx, ky,
         x2 - (x2 - kx) * radius / last, y2 - (y2 - ky) * radius / last,
@@ -324,7 +331,8 @@ def _edge(link: Mapping[str, Any], start: tuple[float, float], end: tuple[float,
     )
     length = math.hypot(x2 - kx, y2 - ky)
     if link["directed"] and length > 3:
-        ux, uy = (x2 - kx) / length, (y2 - ky) / length
+        ux = (x2 - kx) / length
+        uy = (y2 - ky) / length
         back = 8
         out += (
             f'<path d="M{x2:.1f} {y2:.1f}L{x2 - ux * back - uy * 4:.1f} {y2 - uy * back + ux * 4:.1f}'
@@ -343,7 +351,8 @@ def _nodes(
     on_ring = has_ring and picture["mode"] == "cluster" and len(places) >= ON_RING_MIN
     for node in picture["nodes"]:
         x, y, radius = places[node["id"]]
-        look, color = node["look"], node["color"]
+        look = node["look"]
+        color = node["color"]
         wide = _stroke_px(look, radius, woven=bool(node.get("texture")))
         dash = {"suspect": "5 4", "paused": "5 4", "arriving": "1 3", "departing": "1 3"}.get(look)
         out.append(
@@ -372,7 +381,8 @@ def _protocol_panels(picture: Picture, x: float, y: float) -> tuple[list[str], f
     """Return a protocol's message types, invariants and first log, and the y coordinate below them."""
     out = []
     for number, (label, _) in enumerate(picture["types"][:8]):
-        left, top = x + 140 * (number % 2), y + 16 * (number // 2)
+        left = x + 140 * (number % 2)
+        top = y + 16 * (number // 2)
         out.append(f'<circle cx="{left + 4:g}" cy="{top - 4:g}" r="4" fill="{TYPE_COLORS["light"][number]}"/>')
         out.append(text_at(left + 14, top, short(label, 18), size=11))
     y += 16 * math.ceil(len(picture["types"][:8]) / 2)
@@ -424,7 +434,8 @@ def _label(node: Mapping[str, Any], x: float, y: float, radius: float, *, on_rin
     ink = MUTED if node["look"] == "gone" else INK
     if on_ring:
         side = "middle" if abs(node["x"]) < 0.3 else "start" if node["x"] > 0 else "end"
-        x, y = x + node["x"] * (radius + 5), y + node["y"] * (radius + 10) + 4
+        x = x + node["x"] * (radius + 5)
+        y = y + node["y"] * (radius + 10) + 4
         return [text_at(x, y, node["label"], size=11, color=ink, anchor=side)]
     if len(node["label"]) * 7 > 2 * radius - 4:
         # The label is too long for the disc, so draw it above.

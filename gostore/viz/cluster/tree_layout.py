@@ -10,7 +10,9 @@ Node = TypeVar("Node", bound=Hashable)
 
 def rows_by_hop(children: Mapping[Node, Sequence[Node]], roots: Sequence[Node]) -> list[list[Node]]:
     """Return the nodes at each distance from the roots. A row follows the order of the parents, so no edges cross."""
-    rows, row, seen = [], list(roots), set(roots)
+    rows = []
+    row = list(roots)
+    seen = set(roots)
     while row:
         rows.append(row)
         row = list(dict.fromkeys(child for node in row for child in children.get(node, ()) if child not in seen))

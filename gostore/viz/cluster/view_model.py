@@ -238,7 +238,9 @@ def _cluster_node(node: Mapping[str, Any], moment: DisplayState) -> dict[str, An
 
 
 def _node_facts(data: Mapping[str, Any], moment: DisplayState) -> list[list[str]]:
-    name, about, groups = data["name"], moment.snapshot, moment.groups
+    name = data["name"]
+    about = moment.snapshot
+    groups = moment.groups
     facts = [["state", moment.states[name] + (" · master" if moment.master == name else "")]]
     if moment.doubts[name] and moment.states[name] == "suspected":
         facts.append(["suspected by", ", ".join(moment.doubts[name])])
@@ -273,7 +275,8 @@ def _node_facts(data: Mapping[str, Any], moment: DisplayState) -> list[list[str]
 
 
 def _summary(moment: DisplayState) -> list[list[str]]:
-    about, nodes = moment.snapshot, moment.snapshot["nodes"]
+    about = moment.snapshot
+    nodes = moment.snapshot["nodes"]
     facts = [["cluster", str(about["name"])]] if about.get("name") else []
     if about.get("world"):
         facts.append(["backend", str(about["world"])])
@@ -301,9 +304,11 @@ def _slow(data: Mapping[str, Any]) -> bool:
 
 
 def _link(a: Hashable, b: Hashable, data: Mapping[str, Any]) -> dict[str, Any]:
-    look, words = "slow", []
+    look = "slow"
+    words = []
     if is_cut(data):
-        look, words = "blocked", ["blocked"]
+        look = "blocked"
+        words = ["blocked"]
     else:
         if data.get("drop"):
             words.append(f"loses {data['drop'] * 100:.0f} %")
@@ -385,7 +390,8 @@ def _edge_bends(edges: Sequence[tuple[Any, Any, Any]]) -> list[float]:
 
 def _spread(values: Sequence[float]) -> list[float]:
     """Shift and scale the values so that they span -1..1."""
-    low, high = min(values), max(values)
+    low = min(values)
+    high = max(values)
     return [(2 * value - low - high) / ((high - low) or 1.0) for value in values]
 
 
@@ -393,9 +399,11 @@ def _fit(places: Sequence[tuple[float, float]]) -> list[tuple[float, float]]:
     """Shift and scale points into -1..1, keeping the aspect ratio. Points that already fit well are unchanged."""
     if all(abs(x) <= 1 and abs(y) <= 1 for x, y in places) and any(max(abs(x), abs(y)) > 0.6 for x, y in places):
         return list(places)
-    xs, ys = [x for x, _ in places], [y for _, y in places]
+    xs = [x for x, _ in places]
+    ys = [y for _, y in places]
     half = max(max(xs) - min(xs), max(ys) - min(ys)) / 2 or 1.0
-    middle_x, middle_y = (max(xs) + min(xs)) / 2, (max(ys) + min(ys)) / 2
+    middle_x = (max(xs) + min(xs)) / 2
+    middle_y = (max(ys) + min(ys)) / 2
     return [((x - middle_x) / half, (y - middle_y) / half) for x, y in places]
 
 
@@ -461,11 +469,13 @@ def _plain_node(node_id: str, data: Mapping[str, Any], position: tuple[float, fl
 
 
 def _edge(a: str, b: str, data: Mapping[str, Any], *, directed: bool, tint: str) -> dict[str, Any]:
-    color, width = data.get("color"), data.get("width")
+    color = data.get("color")
+    width = data.get("width")
     if width is None and "share" in data:
         # In a cluster's graph an edge means replication: use the first owner's colour, and a width that grows with the
         # share of the ring.
-        color, width = color or tint, 0.5 + 16 * data["share"]
+        color = color or tint
+        width = 0.5 + 16 * data["share"]
     return {
         "a": a,
         "b": b,

@@ -144,7 +144,8 @@ class Document:
     def _add_rows(self, run: Run, first: int, sent: dict[int, int]) -> list[int]:
         """Append rows and their items. Return each row's index here; a hidden row gets that of the row before."""
         nodes, steps, times, kinds, firsts = self._rows.values()
-        inputs, origin_s = run.history.inputs, run.origin_s
+        inputs = run.history.inputs
+        origin_s = run.origin_s
         is_counterexample = run.history.step_starts is not None
         faults = {id(event) for event in run.faults}
         indexes = [len(nodes) - 1] * first
@@ -223,26 +224,28 @@ class Document:
         data = event.data
         number = sent[id(event)] = len(self._messages)
         self._sends.append((event, number))
-        to, content = data.get("to") or "an address", data.get("content", b"")
+        to = data.get("to") or "an address"
+        content = data.get("content", b"")
         if data.get("service") != PROTOCOL:
-            label, text = (
-                _store_type(data),
-                self._texts[repr({name: data.get(name) for name in ("frame", "request", "bytes")})],
-            )
+            label = _store_type(data)
+            text = self._texts[repr({name: data.get(name) for name in ("frame", "request", "bytes")})]
         else:
-            label, text = data["function"], self._text_of(run.contents.get(id(event), content))
+            label = data["function"]
+            text = self._text_of(run.contents.get(id(event), content))
             if data["bytes"] > LARGE_BYTES:
                 self._large.setdefault((event.node, len(self) - 1), deque()).append(number)
         self._messages.append((self._nodes[event.node], self._texts[to], self._types[label], text))
         return number
 
     def _receive(self, run: Run, row: Row, event: Event, sent: dict[int, int]) -> None:
-        data, send = event.data, run.causality.cause(event)
+        data = event.data
+        send = run.causality.cause(event)
         arrived = run.history.inputs[row.input].what[2] if row.input >= 0 else None
         if send is not None:
             number = self._send(run, send, sent)
         else:  # the journal lacks the send
-            number, is_own = len(self._messages), data.get("service") == PROTOCOL
+            number = len(self._messages)
+            is_own = data.get("service") == PROTOCOL
             text = self._texts[""] if arrived is None else self._text_of(arrived)
             label = data["function"] if is_own else _store_type(data)
             self._messages.append((self._nodes[str(data["from"])], self._texts[event.node], self._types[label], text))
@@ -343,7 +346,8 @@ class Document:
         first row in which its state is unknown, and the reason.
         """
         self._encode_changes()
-        history, times = self._run.history, self._rows["time"]
+        history = self._run.history
+        times = self._rows["time"]
         is_complete = history.is_complete or history.inputs[history.replayed].time_s > self._run.until_s
 
         def row_at(time_s: float) -> int:

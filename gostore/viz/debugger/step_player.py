@@ -83,7 +83,8 @@ def frames_of(
         parts = [describe_diagram_event(event, causality.cause(event)) for event in row.events]
         frame = {"time_s": row.time_s, "kind": row.kind, "node": row.node, "from": None, "text": "", "nodes": {}}
         if first is not None and row.node == TESTBED:
-            node, fault = first.data.get("arguments", {}).get("node"), first.data.get("fault")
+            node = first.data.get("arguments", {}).get("node")
+            fault = first.data.get("fault")
             state = "down" if fault in DOWN else {"pause": "paused", "resume": ""}.get(str(fault))
             nodes = {} if node is None or state is None else {node: {"state": state}}
             yield frame | {"node": node, "words": parts[0], "nodes": nodes}

@@ -105,7 +105,8 @@ class DebuggerWidget(FallbackWidget):
 
     def html(self) -> str:
         """Return the debugger as one HTML page that needs neither a kernel nor a network."""
-        script, style = str(self._esm), str(self._css)
+        script = str(self._esm)
+        style = str(self._css)
         return PAGE.format(
             title=escape(printable(self.title)), style=style, script=script, still=self.space_time().image(),
             data=packed(self.document(is_complete=True) | {"offline": True}), panels=self._panels_html(),
@@ -171,7 +172,8 @@ class Debugger(DebuggerWidget):
         )  # fmt: skip
 
     def handle(self, request: Any) -> None:
-        run, self._note = self._run, ""
+        run = self._run
+        self._note = ""
         try:
             match request:
                 case {"type": "states", "start": int(start)} if start >= 0:
@@ -196,7 +198,8 @@ class Debugger(DebuggerWidget):
     def _analyse(self) -> None:
         """Find the turning point, if the run has a violation whose turning point is not known yet."""
         run = self._run
-        analyse, run.analyse = run.analyse, None
+        analyse = run.analyse
+        run.analyse = None
         if analyse is None or run.too_late is not None:
             return
         try:

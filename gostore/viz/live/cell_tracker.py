@@ -45,7 +45,8 @@ class CellTracker:
 
     def close(self) -> None:
         """Unregister from IPython's cell events. Calling it again has no effect."""
-        events, self._events = self._events, None
+        events = self._events
+        self._events = None
         if events is not None:
             events.unregister("pre_run_cell", self._begin)
             events.unregister("post_run_cell", self._end)

@@ -135,7 +135,8 @@ class LiveViewController(Following, Filming):
         self._event_count = 0
         """A counter that grows with each event relevant to the "why?" explanations; it tells when to rebuild ``_past``.
         """
-        self._past, self._past_event_count = RecentEvents(), -1
+        self._past = RecentEvents()
+        self._past_event_count = -1
         self._quiet_s = 0.0
         self._update_s = update_s
         # The first drawing may nudge these before they are started.
@@ -376,7 +377,8 @@ class LiveViewController(Following, Filming):
             if at_once or not self._sampler.quiet:
                 self._snapshots.interval_s = SNAPSHOT_S
             self._quiet_s = 0.0
-            quiet, time_s = self._sampler.quiet, self._sampler.time_s
+            quiet = self._sampler.quiet
+            time_s = self._sampler.time_s
             pulses, lines, states = self._sampler.take()
         if states:
             self._draw_states(states)
@@ -429,10 +431,12 @@ class LiveViewController(Following, Filming):
         """Take a snapshot, draw it, and return it."""
         watch = self._protocol
         try:
-            snapshot, note = self._take_snapshot(), ""
+            snapshot = self._take_snapshot()
+            note = ""
         except Exception as error:  # show any error in the view, and retry at the next refresh
             with self._drawing:
-                snapshot, note = self._snapshot, f"no answer: {str(error) or type(error).__name__}"
+                snapshot = self._snapshot
+                note = f"no answer: {str(error) or type(error).__name__}"
         if self._clock is not None and self._protocol is None and self._sampler.has_states:
             self._send_tick(at_once=True)  # the changes that have led to this snapshot precede it in the film
         locate = self._locator
@@ -445,7 +449,8 @@ class LiveViewController(Following, Filming):
             if watch is not self._protocol or self._ended:  # the snapshot is of a cluster that is no longer shown
                 return self._snapshot
             self._gauges.add(snapshot)
-            self._snapshot, self._note = snapshot, note
+            self._snapshot = snapshot
+            self._note = note
             self._draw()
             if (summary := frame_signature(self.picture)) != self._kept:
                 self._kept, self._kept_s = summary, self.picture["time_s"]
@@ -474,10 +479,12 @@ class LiveViewController(Following, Filming):
         graph = ClusterGraph({**self._snapshot, "below": self._gauges.below, "former_tokens": self._former_tokens})
         if self._past_event_count != self._event_count:
             with self._counting:
-                events, self._past_event_count = list(self._recent_events), self._event_count
+                events = list(self._recent_events)
+                self._past_event_count = self._event_count
             self._past = RecentEvents(events, started_ms=self._snapshot.get("started_ms") or 0)
         picture = cluster_picture(graph, self._past)
-        changes, ring = [], self._with_joined_keys(ring_of(graph))
+        changes = []
+        ring = self._with_joined_keys(ring_of(graph))
         picture["mark"], picture["note"] = shown_mark(self._mark, picture, ring), self._note
         if self._protocol is not None:
             self._protocol.decorate(picture, self._snapshot)
@@ -549,7 +556,8 @@ class LiveViewController(Following, Filming):
         self._on_visibility_change()
 
     def _on_visibility_change(self) -> None:
-        before, self._was_seen = self._was_seen, self.seen
+        before = self._was_seen
+        self._was_seen = self.seen
         if self._was_seen and not before:
             self._send_film(self._unseen_since_s)
             self.send_state(list(TRAITS))
@@ -572,7 +580,8 @@ class LiveViewController(Following, Filming):
                 target = str(content.get("text", "")).strip()[:MARK_TEXT_MAX] or SAMPLE_PATH
                 self._perform("write", "", lambda: self.follow_write(target))
             case {"type": "follow", "what": "rumour"}:
-                node, epoch = content.get("node"), content.get("epoch")
+                node = content.get("node")
+                epoch = content.get("epoch")
                 self._perform("rumour", "", lambda: self.follow_rumour(node, epoch=epoch))
             case {"type": "follow", "what": "nothing"}:
                 self._close_walkthrough()

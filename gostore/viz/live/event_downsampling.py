@@ -94,8 +94,10 @@ class Sampler:
         A pulse, ``[from, to, kind, count, time_s]``, counts the messages of one kind on one link for the animation.
         Call this method often, because events that change a state are buffered without a limit.
         """
-        links, self._links = self._links, {}
-        states, self._states = self._states, []
+        links = self._links
+        self._links = {}
+        states = self._states
+        self._states = []
         busiest = sorted(links.items(), key=lambda item: (-item[1][0], item[0]))
         chosen = busiest[:PULSES_MAX]
         if len(busiest) > PULSES_MAX:
@@ -151,7 +153,8 @@ class Gauges:
         time_s = float(snapshot.get("time_s", 0.0))
         if self._time_s is not None and time_s <= self._time_s:
             return
-        first, elapsed_s = self._time_s is None, time_s - (self._time_s or 0.0)
+        first = self._time_s is None
+        elapsed_s = time_s - (self._time_s or 0.0)
         points = 1 if first else min(max(round(elapsed_s), 1), GAUGE_POINTS_MAX)
         counts = _counts(snapshot)
         for name, (_, counters) in GAUGES.items():
@@ -165,7 +168,8 @@ class Gauges:
                 self.points[name].extend([0.0 if first else round(grown / max(elapsed_s, RATE_S_MIN), 2)] * points)
         self.below = self._missing(snapshot)
         self.points["missing"].extend([float(self.below)] * points)
-        self._time_s, self._counts = time_s, counts
+        self._time_s = time_s
+        self._counts = counts
 
     def _missing(self, snapshot: Mapping[str, Any]) -> int:
         """Estimate how many replicas of file chunks are missing, for the live view's chart.
@@ -182,7 +186,8 @@ class Gauges:
         ):  # every remaining node holds every chunk, so repair has no target for new copies
             return max(reported, short * held // sum(bool(node.get("alive", True)) for node in snapshot["nodes"]))
         if not lost:
-            self._copies, self._repaired = held, True
+            self._copies = held
+            self._repaired = True
             return reported
         if repair.get("active") or reported:
             self._repaired = False
@@ -221,7 +226,8 @@ def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any
     This lets the view react immediately; the next snapshot then confirms the change.
     """
     nodes: dict[str, dict[str, Any]] = {node["name"]: dict(node) for node in snapshot["nodes"]}
-    master, epoch = snapshot.get("master"), snapshot.get("epoch", 0)
+    master = snapshot.get("master")
+    epoch = snapshot.get("epoch", 0)
     groups = snapshot.get("groups", [])
     for event in events:
         data = event.data
@@ -241,7 +247,8 @@ def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any
                 for name in affected_nodes(data.get("arguments") or {}, list(nodes)):
                     nodes[name]["alive"] = False
             case "master" if data["epoch"] >= epoch:
-                master, epoch = data["member"], data["epoch"]
+                master = data["member"]
+                epoch = data["epoch"]
             case "raft_leader":
                 groups = [
                     with_leader(group, data["leader"], data["term"]) if group["name"] == data["group"] else group

@@ -165,7 +165,8 @@ class Ticker:
 
 def describe(line: Line) -> str:
     """Return the text of one line in the live view's event list, which may stand for several similar events."""
-    event, words = line.event, _WORDS.get(line.event.kind)
+    event = line.event
+    words = _WORDS.get(line.event.kind)
     if words is None:
         text = f"{event.node} {describe_diagram_event(event)}"
     else:

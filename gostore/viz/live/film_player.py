@@ -82,7 +82,8 @@ class FilmPlayer(PictureView):
         if not self._film.is_stepwise:
             raise BadRequest("this film has no steps; pass time_s= instead")
         frames = self._film.frames
-        first, last = frames[0].picture["step"], frames[-1].picture["step"]
+        first = frames[0].picture["step"]
+        last = frames[-1].picture["step"]
         if type(step) is not int or not first <= step <= last:
             raise BadRequest(f"step must be an integer from {first:,} to {last:,}, got {step!r:.40}")
         return next(frame.position for frame in frames if frame.picture["step"] >= step)

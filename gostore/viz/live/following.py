@@ -71,7 +71,8 @@ class Following:
 
     def _extend_rumour(self) -> None:
         """Add the nodes that the displayed rumour has reached since it was traced."""
-        shown, number = self._rumour, self.walkthrough.get("id")
+        shown = self._rumour
+        number = self.walkthrough.get("id")
         if shown is not None and number is not None:
             with contextlib.suppress(NotFound):  # the journal has dropped its events
                 rumour = self._store_method("follow_rumour")(shown.member, epoch=shown.epoch)

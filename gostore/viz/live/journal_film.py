@@ -60,7 +60,10 @@ def film_of_journal(events: Iterable[Event], *, title: str = "", started_ms: int
         film.add_picture(Position(time_s), picture, {"owners": [], "arcs": []})
 
     add_picture(0.0)
-    pictures, pulses, next_s, at_s = 1, 0, TICK_S, 0.0
+    pictures = 1
+    pulses = 0
+    next_s = TICK_S
+    at_s = 0.0
     for event in ordered:
         at_s = max((stamp_wall_ms(event.stamp) - started_ms) / 1000, 0.0)
         if at_s >= next_s:
@@ -77,7 +80,8 @@ def film_of_journal(events: Iterable[Event], *, title: str = "", started_ms: int
         sampler.add(event)
         if event.kind in KINDS:
             relevant.append(event)
-        before, snapshot = snapshot, _apply_event(snapshot, event)
+        before = snapshot
+        snapshot = _apply_event(snapshot, event)
         has_changed = any(snapshot[part] != before[part] for part in ("nodes", "links", "master"))
         if has_changed and pictures < PICTURES_MAX:
             pictures += 1
@@ -171,7 +175,8 @@ def _apply_event(snapshot: dict[str, Any], event: Event) -> dict[str, Any]:
 
 def _apply_fault(event: Event, nodes: dict[str, dict[str, Any]], links: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Update the cluster snapshot's ``nodes`` for a recorded fault, and return the links blocked afterwards."""
-    word, arguments = event.data["fault"], event.data.get("arguments") or {}
+    word = event.data["fault"]
+    arguments = event.data.get("arguments") or {}
     node = nodes.get(str(arguments.get("node", "")))
     if node is not None:
         match word:

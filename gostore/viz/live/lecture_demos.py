@@ -88,7 +88,9 @@ class DemoContext:
     """The context of a running lecture demo: the cluster, its test files, and callbacks that control the display."""
 
     def __init__(self, cluster: Any, show: Callable[..., None], wait: Callable[[], None]) -> None:
-        self.cluster, self._show, self._wait = cluster, show, wait
+        self.cluster = cluster
+        self._show = show
+        self._wait = wait
         self.names = own_nodes(cluster)
         self.files = [f"{HOME}/{number:02d}/notes" for number in range(FILES)]
         self.master = ""
@@ -233,7 +235,8 @@ def _ask_cut(stage: DemoContext) -> Question:
 
 
 def _play_cut(stage: DemoContext) -> Ending:
-    alone, path = stage.others()[-1], f"{HOME}/alone"
+    alone = stage.others()[-1]
+    path = f"{HOME}/alone"
     with stage.stop_at(
         f"{{node}} gets no answer from {alone}. A partition looks like a dead node.",
         alone,
@@ -259,7 +262,8 @@ def _ask_leader(stage: DemoContext) -> Question:
 
 
 def _play_leader(stage: DemoContext) -> Ending:
-    old, voters = stage.master, _ask_leader(stage).choices
+    old = stage.master
+    voters = _ask_leader(stage).choices
     events = stage.cluster.events
     since = events.position
     with stage.stop_at(
@@ -275,7 +279,8 @@ def _play_leader(stage: DemoContext) -> Ending:
         )  # fmt: skip
     except Timeout:
         return -1, "No node has been elected."
-    new, term = elected.data["leader"], elected.data["term"]
+    new = elected.data["leader"]
+    term = elected.data["term"]
     return list(voters).index(new), f"{new} asked first, and a majority voted for it, in term {term}."
 
 
@@ -343,7 +348,8 @@ class DemoRunner:
     """
 
     def __init__(self, cluster: Any, changed: Callable[[], None]) -> None:
-        self._cluster, self._changed = cluster, changed
+        self._cluster = cluster
+        self._changed = changed
         self._thread: threading.Thread | None = None
         self._go = threading.Event()
         self._ended = threading.Event()

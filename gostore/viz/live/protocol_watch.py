@@ -175,7 +175,8 @@ class ProtocolWatch:
 
     def check_encodings(self) -> None:
         """Raise :class:`BadRequest` if a function has failed on all nodes, or a name is no attribute of the class."""
-        paths, show = self._state.paths(), self.encodings.show
+        paths = self._state.paths()
+        show = self.encodings.show
         for name, error in next(iter(self._errors.values()), {}).items():
             if all(name in errors for errors in self._errors.values()):
                 raise BadRequest(error)
@@ -306,7 +307,8 @@ class ProtocolWatch:
                 self._state.sample(self._running, time_s)
             while self._samples:
                 self._state.series.add(*self._samples.popleft())
-            self._callbacks_at_read, self._callbacks_at_sample = control.progress[1], 0
+            self._callbacks_at_read = control.progress[1]
+            self._callbacks_at_sample = 0
             outlines = control.outlines(self._fields_of)
             self._take_in(outlines, control.now_s)
             # A step without events may be one of a hidden layer.
@@ -351,7 +353,8 @@ class ProtocolWatch:
             timers = tuple(timer for timer in outline.timers if timer[0] != _ROUND_TIMER_TEXT)
             self._changes += self._state.observe(node, outline._replace(timers=timers), time_s)
         self._state.sample(outlines, time_s)
-        self._running, self._time_s = list(outlines), time_s
+        self._running = list(outlines)
+        self._time_s = time_s
 
     def take_changes(self) -> list[Change]:
         """Return the changes of drawn attributes since the last call, oldest first."""
@@ -408,7 +411,8 @@ class ProtocolWatch:
 
     def _menu(self) -> list[dict[str, Any]]:
         """Return, for each channel, what it shows and what it could show."""
-        names, layout = self._attribute_names(), self.encodings.layout
+        names = self._attribute_names()
+        layout = self.encodings.layout
         menu = {key: {"channel": key, "chosen": self.encodings.names(key), "options": names} for key in SELECTORS_MAX}
         menu["chart"]["options"] = list(dict.fromkeys([*self._state.series.names(), *self._properties]))
         menu["layout"]["options"] = [*LAYOUTS, *names]
@@ -421,7 +425,8 @@ class ProtocolWatch:
         sent = {row["type"]: row["sent"] for row in snapshot.get("messages", ())}
         with self._lock:
             if not snapshot["running"]:
-                self._running, self._flights = [], []
+                self._running = []
+                self._flights = []
             self._state.decorate(picture, snapshot["nodes"], self._topology)
             picture["menu"] = self._menu()
             picture["types"] = [[label, sent.get(label, 0)] for label in list(self._types)]
@@ -432,7 +437,8 @@ class ProtocolWatch:
 
     def _tell_step(self, picture: Picture) -> None:
         """Make the latest step the headline. The cluster's condition, such as a node that is down, moves below it."""
-        step, story = self._narrator.latest, picture["story"]
+        step = self._narrator.latest
+        story = picture["story"]
         picture["is_finished"] = self._is_finished
         if step is None or not self._narrator.has_acted:
             return

@@ -104,7 +104,8 @@ class RunNavigator:
                 cluster.always(original.invariants)
         else:
             cluster.start_sync()
-        self.changes, self._description = ClassChanges(cluster.origin), "Restarted with the current code"
+        self.changes = ClassChanges(cluster.origin)
+        self._description = "Restarted with the current code"
         self._show(cluster, None, is_same_run=False)
 
     def open_run(self, index: StepIndex, description: str) -> None:
@@ -152,7 +153,8 @@ class RunNavigator:
 
     def cursor(self) -> dict[str, Any] | None:
         """Return the step that is shown, or None if the run has no steps to return to."""
-        present, rerun = self.present, self.rerun
+        present = self.present
+        rerun = self.rerun
         if not isinstance(present, SimProtocolCluster) or not can_rerun(present):
             return None
         last = present.interventions.count_steps()

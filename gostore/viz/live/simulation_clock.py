@@ -55,7 +55,9 @@ class SimulationClock:
         """Let virtual time pass from the next update on. Raises :class:`BadRequest` for an invalid speed."""
         if speed is not None:
             self.set_speed(speed)
-        self._advanced_s, self._error, self.playing = time.monotonic(), "", True
+        self._advanced_s = time.monotonic()
+        self._error = ""
+        self.playing = True
 
     def pause(self) -> None:
         """Stop the clock. No virtual time passes after this method has returned."""
@@ -65,11 +67,13 @@ class SimulationClock:
 
     def set_speed(self, speed: Any) -> None:
         if isinstance(speed, str) and speed == AUTO and self._slow_motion is not None:
-            self.speed, self.is_auto = 1.0, True
+            self.speed = 1.0
+            self.is_auto = True
             return
         if isinstance(speed, bool) or not isinstance(speed, int | float) or not 0 < speed <= SPEED_MAX:
             raise BadRequest(f"speed = {speed!r:.40}: expected a number above 0 and up to {SPEED_MAX:g}")
-        self.speed, self.is_auto = float(speed), False
+        self.speed = float(speed)
+        self.is_auto = False
 
     def step(self, seconds: Any = None) -> None:
         """Pause, and advance by ``seconds`` or by one step. Errors of the simulation propagate."""
@@ -89,7 +93,8 @@ class SimulationClock:
             return False
         with self.lock:
             now_s = time.monotonic()
-            elapsed_s, self._advanced_s = min(now_s - self._advanced_s, SLICE_S_MAX), now_s
+            elapsed_s = min(now_s - self._advanced_s, SLICE_S_MAX)
+            self._advanced_s = now_s
             if not (self.playing and visible) or self._is_held():
                 return False
             try:

@@ -115,7 +115,8 @@ class Steering:
         """If the view shows a class that a lab has graded, offer to play the check that it fails, and restart it."""
         if not self._runs().changes.has_class(class_name):
             return
-        is_news, self._failed_check = failed != self._failed_check, failed
+        is_news = failed != self._failed_check
+        self._failed_check = failed
         if restart:
             self._perform("run", "", self.restart)
         elif is_news:
@@ -296,7 +297,8 @@ class Steering:
         if time_s is None and (rerun := runs.rerun) is not None:
             count = next((number for number, row in enumerate(rows, 1) if row.step >= rerun.steps), count)
         # Without the nodes' input logs, the debugger infers the steps, and may count them differently.
-        cursor, last = runs.cursor(), max((row.step for row in rows), default=0)
+        cursor = runs.cursor()
+        last = max((row.step for row in rows), default=0)
         self._debugged_step = cursor["step"] if cursor and last == (cursor["last"] or cursor["step"]) else None
         return Debugger(diagram, start=max(count - 1, 0))
 

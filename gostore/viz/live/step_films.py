@@ -106,7 +106,8 @@ def film_steps(index: StepIndex, steps: StepRange, style: ProtocolWatch) -> tupl
     with _rerun(index) as rerun:
         cluster = rerun.cluster
         rerun.run_to_step(steps.first)
-        watch, camera = ProtocolWatch(cluster, style.encodings, rerun), Camera()
+        watch = ProtocolWatch(cluster, style.encodings, rerun)
+        camera = Camera()
         watch.adopt_choices(style)
         camera.begin(watch)
         cluster.events.subscribe(watch.add)
@@ -158,7 +159,9 @@ def film_counterexample(replay: Any, encodings: Encodings) -> Film:
     style.catch_up()
     style.snapshot()
     style.check_encodings()
-    film, camera, previous = Film(is_stepwise=True), Camera(), None
+    film = Film(is_stepwise=True)
+    camera = Camera()
+    previous = None
     for step in range(replay.step + 1):
         cluster = replay.at(step).cluster
         watch = ProtocolWatch(cluster, encodings)

@@ -114,5 +114,6 @@ def _tree_of(rumour: Rumour, nodes: Iterable[str]) -> dict[str, Any]:
     headings = [f"hop {hop}" if hop else "origin" for hop in range(len(rows))]
     placed = {node for row in rows for node in row}
     if others := [node for node in nodes if node not in placed]:
-        rows, headings = [*rows, others], [*headings, "not reached"]
+        rows = [*rows, others]
+        headings = [*headings, "not reached"]
     return {"rows": headings, "places": {node: list(place) for node, place in row_positions(rows).items()}}

@@ -240,7 +240,8 @@ class GraphView(PictureView):
     """
 
     def __init__(self, graph: nx.Graph, *, layout: str = "auto", title: str = "") -> None:
-        self._layout, self._title = layout, title
+        self._layout = layout
+        self._title = title
         self._graph = graph
         super().__init__(picture=graph_picture(graph, layout=layout, title=title), ring=_graph_ring(graph))
 

@@ -137,7 +137,8 @@ class AttributeChooser:
 
     def learn(self, before: Iterable[Field], after: Iterable[Field]) -> list[tuple[Field, Field]]:
         """Record a node's new state, and return the old and new value of each field that has changed."""
-        old, changes = {one.path: one for one in before}, []
+        old = {one.path: one for one in before}
+        changes = []
         for new in after:
             previous = old.get(new.path)
             if previous == new or (new.path not in self._evidence and len(self._evidence) >= PATHS_MAX):
@@ -241,7 +242,8 @@ class AttributeChooser:
         return next(((one.text, one) for one in classes), ("", None))
 
     def _is_enumeration(self, one: Field) -> bool:
-        evidence, words = self._evidence[one.path], words_in(one.path) - _FILLERS
+        evidence = self._evidence[one.path]
+        words = words_in(one.path) - _FILLERS
         if len(words) > 1:  # such as peer_status, which describes another node
             return False
         if "enum" in evidence.kinds:

@@ -45,7 +45,8 @@ class Encodings:
 
     def updated(self, changes: Mapping[str, Any]) -> Encodings:
         """Return these encodings with some channels replaced. Raises :class:`BadRequest`."""
-        channels, layout = dict(self.channels), self.layout
+        channels = dict(self.channels)
+        layout = self.layout
         for channel, given in changes.items():
             if channel not in SELECTORS_MAX:
                 raise BadRequest(f"the encoding {channel!r} does not exist; use {', '.join(SELECTORS_MAX)}")

@@ -43,7 +43,8 @@ def delivery_table(nodes: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """Return the table of the values that the nodes have passed to ``me.deliver``, if one has delivered several."""
     cells = {}
     for node in nodes:
-        recent, count = node.get("delivered", ()), node.get("counters", {}).get("delivered", 0)
+        recent = node.get("delivered", ())
+        count = node.get("counters", {}).get("delivered", 0)
         cells[node["name"]] = [(position, "", text) for position, text in enumerate(recent, count - len(recent) + 1)]
     is_sequence = any(len(row) > 1 for row in cells.values())
     return [_table("delivered", cells, {}, "")] if is_sequence and len(cells) <= ROWS_MAX else []

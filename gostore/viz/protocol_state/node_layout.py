@@ -51,7 +51,8 @@ class NodeLayout:
             edges = arrows
             if topology is not None and not (follows_arrows and arrows):
                 edges = [*((a, b) for a, b, _ in topology.edges()), *topology.failed]
-            self._positions, self._inputs = self._compute(names, topology, edges), inputs
+            self._positions = self._compute(names, topology, edges)
+            self._inputs = inputs
         return self._positions
 
     def _compute(self, names: Sequence[str], topology: Topology | None, edges: Sequence[Pair]) -> NodePositions:
@@ -109,7 +110,8 @@ def _call_networkx(function: Any, names: Sequence[str], topology: Topology | Non
 
 
 def _from_dictionary(given: Mapping[Any, Any], names: Sequence[str], topology: Topology | None) -> NodePositions:
-    points, known = {}, set(names)
+    points = {}
+    known = set(names)
     for label, value in given.items():
         name = topology.name_of(label) if topology else label
         if (point := given_position({"pos": value})) is None:
@@ -125,7 +127,8 @@ def _graph_positions(topology: Topology) -> dict[str, Point]:
     """Return the positions in the nodes' attributes or, as in a grid, in their labels; none unless most have one."""
     points = {}
     for name in topology:
-        data, label = topology.data.get(name, {}), topology.labels[name]
+        data = topology.data.get(name, {})
+        label = topology.labels[name]
         candidates = [data, *({"x": data.get(x), "y": data.get(y)} for x, y in COORDINATES)]
         if isinstance(label, tuple) and len(label) == 2:
             candidates.append({"pos": label})

@@ -89,7 +89,8 @@ class StatePicture:
             return []
         old_role = self._choose(node, before.fields).role
         changes = self._chooser.learn(before.fields, outline.fields)
-        choice, names = self._choose(node, outline.fields), names_for(outline.fields)
+        choice = self._choose(node, outline.fields)
+        names = names_for(outline.fields)
         mark = f"{node} {choice.role}" if choice.role != old_role and choice.role.lower() in PROMINENT else ""
         texts = [describe_change(old, new, names) for old, new in changes if new.path in choice.watched]
         return [Change(node, time_s, f"{node}: {text}", "" if number else mark) for number, text in enumerate(texts)]
@@ -205,9 +206,11 @@ class StatePicture:
         paths = self.encodings.names("color")
         if paths is None and len(picture["nodes"]) > LABELLED_MAX and not self._chooser.has_roles:
             paths = self._default_color(choices, [arrows["name"] for arrows in picture["arrows"]])
-        name, fields = "", {}
+        name = ""
+        fields = {}
         if paths:
-            name, fields = paths[0], self._column(paths[0], choices)
+            name = paths[0]
+            fields = self._column(paths[0], choices)
         elif paths is None:
             fields = {node: Field("", "word", role) for node, role in roles.items()}
         if self._scale.name != name:

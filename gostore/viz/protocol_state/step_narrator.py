@@ -70,7 +70,8 @@ class StepNarrator:
         """
         step = self.latest
         if self._is_open and step is not None:
-            first, expiry = step.events[0], expiries.get(step.node)
+            first = step.events[0]
+            expiry = expiries.get(step.node)
             if first.kind in _EFFECTS and expiry is not None and abs(expiry.time_s - first.time_s) <= self._gap_s:
                 self.latest = step._replace(timer=expiry.timer)
         elif expiries and tells_silent:

@@ -14,8 +14,12 @@ from gostore.trace.export import TESTBED
 from gostore.viz.cluster.recent_events import affected_nodes
 from gostore.viz.spacetime.labels import ENTER, LEAVE, describe_diagram_event, grants_lock
 
-DOWN, PAUSED, NETWORK, DISK = "down", "paused", "network", "disk"
-INSIDE, BOTH = "inside", "both"
+DOWN = "down"
+PAUSED = "paused"
+NETWORK = "network"
+DISK = "disk"
+INSIDE = "inside"
+BOTH = "both"
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +61,8 @@ def bands_of(
         if id(event) in row_of:
             return event.time_s, row_of[id(event)]
         # An event that is not drawn goes before the first row of its instant that follows it.
-        first, end = bisect_left(times, event.time_s), bisect_right(times, event.time_s)
+        first = bisect_left(times, event.time_s)
+        end = bisect_right(times, event.time_s)
         following = next((row for row in range(first, end) if causality.position(rows[row]) > position), end)
         return event.time_s, following - 1 + (position + 1) / (len(causality.events) + 1)
 
@@ -93,7 +98,8 @@ def _critical_sections(
     since: dict[tuple[str, str], Place] = {}
     held: list[tuple[str, str, Place, Place]] = []
     for event in asked:
-        name, operation = event.data["name"], (event.node, event.data["operation"])
+        name = event.data["name"]
+        operation = (event.node, event.data["operation"])
         if event.kind == "request":
             lock_label = " ".join(["inside", *event.data["args"]])
             if name in ENTER:
@@ -106,14 +112,16 @@ def _critical_sections(
     held = [section for section in held if section[0] in nodes and section[2] <= rows[-1] and section[3] >= rows[0]]
 
     def band(node: str, look: str, begun: Place, ended: Place, label: str) -> Iterator[Band]:
-        first, last = bisect_left(rows, begun), bisect_right(rows, ended) - 1
+        first = bisect_left(rows, begun)
+        last = bisect_right(rows, ended) - 1
         if first <= last:
             yield Band(node, look, first, last, label)
 
     for node, lock_label, begun, ended in held:
         yield from band(node, INSIDE, begun, ended, lock_label)
         for other, same, other_begun, other_ended in held:
-            first, last = max(begun, other_begun), min(ended, other_ended)
+            first = max(begun, other_begun)
+            last = min(ended, other_ended)
             if (other, same) == (other, lock_label) and other != node and first < last:
                 yield from band(node, BOTH, first, last, f"{other} is {lock_label}, too")
 
@@ -131,7 +139,8 @@ class _Bands:
         self._open: list[tuple[Place, str, str, str, str]] = []
 
     def take(self, event: Event, at: Place) -> None:
-        kind, arguments = event.data.get("fault"), event.data.get("arguments", {})
+        kind = event.data.get("fault")
+        arguments = event.data.get("arguments", {})
         node = event.node if event.kind == "node_started" else arguments.get("node")
         if event.kind == "node_started" or kind == "restart":
             self.close(at, (DOWN, PAUSED), node)
@@ -179,7 +188,8 @@ def effective_faults(faults: Iterable[Event]) -> list[Event]:
     slow: set[tuple[str, Any]] = set()
     effective = []
     for event in faults:
-        kind, arguments = event.data.get("fault"), event.data.get("arguments", {})
+        kind = event.data.get("fault")
+        arguments = event.data.get("arguments", {})
         disk = event.node, arguments.get("node")
         no_effect = _has_zero_strength(arguments) and (
             kind in NETWORK_FAULTS or (kind == "slow_disk" and disk not in slow)

@@ -98,7 +98,8 @@ def _request_effects(causality: Causality, request: Event, most: int) -> list[Ev
 
 def _message_path(causality: Causality, first: Event, last: Event) -> list[Event]:
     """Return the sends and receives on the shortest message path from ``first`` to ``last``; empty if there is none."""
-    start, end = causality.position(first), causality.position(last)
+    start = causality.position(first)
+    end = causality.position(last)
     after: dict[int, int] = {}
     waiting = deque([(end, end)])
     while waiting and start not in after:
@@ -113,9 +114,11 @@ def _message_path(causality: Causality, first: Event, last: Event) -> list[Event
             waiting.appendleft((causality.position(before), position))
     if start not in after:
         return []
-    path, position = [first], start
+    path = [first]
+    position = start
     while position != end:
-        before, position = causality.events[position], after[position]
+        before = causality.events[position]
+        position = after[position]
         if causality.events[position].node != before.node:
             path += [before, causality.events[position]]
     return [*path, last]
@@ -127,7 +130,8 @@ def _lost_between(causality: Causality, facts: Sequence[Event], selected: Sequen
     Only losses between the first and the last of ``facts``, the events that violate a property, count.
     """
     nodes = {event.node for event in selected}
-    begin, end = facts[0].time_s, facts[-1].time_s
+    begin = facts[0].time_s
+    end = facts[-1].time_s
     lost = [
         event for event in causality.events
         if event.kind == "drop" and begin <= event.time_s <= end and {event.node, event.data.get("peer")} <= nodes
@@ -153,7 +157,8 @@ def _late_messages(causality: Causality, facts: Sequence[Event]) -> list[Event]:
     late: dict[tuple[str, str], tuple[int, Event, Event]] = {}
     for event in sorted([*causality.past(*facts), *facts], key=causality.position):
         if event.kind == "recv" and event.data.get("service") == "protocol" and (send := causality.cause(event)):
-            link, position = (send.node, event.node), causality.position(send)
+            link = (send.node, event.node)
+            position = causality.position(send)
             if (behind := newest.get(link, -1) - position) > (late[link][0] if link in late else 0):
                 late[link] = behind, send, event
             newest[link] = max(position, newest.get(link, -1))
@@ -276,7 +281,8 @@ def consequences(causality: Causality, event: Event, most: int) -> list[Event]:
     """Return up to ``most`` events that ``event`` caused, directly or through messages, with causes before effects."""
     effects = {causality.position(event): event}
     for later in causality.events[causality.position(event) + 1 :]:
-        before, cause = causality.before(later), causality.cause(later)
+        before = causality.before(later)
+        cause = causality.cause(later)
         same_step = later.kind not in REACTIONS and before is not None and later.time_s - before.time_s <= PAUSE_S
         if any(
             other is not None and causality.position(other) in effects

@@ -96,7 +96,9 @@ def _list(values: Sequence[Any]) -> str:
 
 
 def describe_lost_writes(data: Mapping[str, Any]) -> str:
-    file, written, kept = printable(data["file"]), data["written"], data["kept"]
+    file = printable(data["file"])
+    written = data["written"]
+    kept = data["kept"]
     if kept < 0:
         return f"loses the unsynced file {file}"
     if written < 0:

@@ -223,7 +223,8 @@ def space_time(
     """
     _within("events_max", events_max, 1, EVENTS_LIMIT)
     _within("width_px", width_px, WIDTH_PX_MIN, WIDTH_PX_MAX)
-    causality, categories = _causality(source), None if categories is None else tuple(categories)
+    causality = _causality(source)
+    categories = None if categories is None else tuple(categories)
     targets = _known(causality, [] if event is None else [event] if isinstance(event, Event) else event)
     run = Run(
         causality, states, facts=_known(causality, violation) or targets, is_violation=bool(violation), branch=branch,
@@ -245,7 +246,8 @@ def space_time(
     shown = _sort_by_time(causality, sorted([*shown, *visible], key=causality.position))
     if by_steps:
         shown = _if_causal(causality, sorted(shown, key=run.row_of)) or shown
-    rows, row_of = _rows(causality, shown), {id(e): index for index, e in enumerate(shown)}
+    rows = _rows(causality, shown)
+    row_of = {id(e): index for index, e in enumerate(shown)}
     marked = tuple(sorted({row_of[id(e)] for e in run.facts if id(e) in row_of}))
     faults = run.faults if categories is None or "fault" in categories else []
     bands = bands_of(causality, faults, shown, shown_nodes)

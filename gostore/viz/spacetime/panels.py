@@ -66,9 +66,11 @@ def graph_panel(topology: Topology) -> Panel | None:
         return None
     title = "The graph at the end of the run"
     points = _graph_points(list(topology), links)
-    lines, labels = [], []
+    lines = []
+    labels = []
     for link in links:
-        start, end = points[link.source], points[link.target]
+        start = points[link.source]
+        end = points[link.target]
         look = "s-fault dash" if link.has_failed else "s-life"
         lines.append(f'<path {ink(look)} d="M{start.real:.1f} {start.imag:.1f}L{end.real:.1f} {end.imag:.1f}"/>')
         if topology.is_directed and start != end:

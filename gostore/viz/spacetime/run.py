@@ -53,7 +53,8 @@ class Run:
 
     def attach(self, journal: Journal) -> None:
         """Take the node states, the origin of time and the debugger's actions from the events' journal."""
-        position, cluster = journal.position, journal.cluster()
+        position = journal.position
+        cluster = journal.cluster()
 
         def states() -> StateHistory | None:
             if journal.position != position:  # the run has continued since the events were read

@@ -135,7 +135,8 @@ def mistake(
     operations = sorted(history, key=lambda operation: operation.invoked_s or 0.0)
     write, read = _pair(operations, guilty, like)
     events = list(events)
-    near, far = _node(read), _node(write)
+    near = _node(read)
+    far = _node(write)
     wall = _wall(events, near, far, read.invoked_s or 0.0)
     lines = [*_operation_lines(write, 3, 2, wrong=False), *_operation_lines(read, 0, 1, wrong=bool(guilty))]
     if wall and wall[0] <= (write.invoked_s or 0.0) <= wall[1]:
@@ -189,7 +190,8 @@ def _wall(events: Iterable[Event], near: str, far: str, at_s: float) -> tuple[fl
     for event in events:
         if event.kind != "fault":
             continue
-        word, arguments = event.data["fault"], event.data.get("arguments") or {}
+        word = event.data["fault"]
+        arguments = event.data.get("arguments") or {}
         if word in ("partition", "isolate") and _separates(arguments, near, far):
             began = event.time_s
         elif word == "heal" and began is not None:
@@ -240,7 +242,8 @@ def _panel(panel: Panel, height: int) -> str:
     if panel.wall:
         first = sum(line.time_s < panel.wall[0] for line in panel.lines)
         last = sum(line.time_s <= panel.wall[1] for line in panel.lines)
-        y, end = TOP_PX + ROW_PX * first - 8, TOP_PX + ROW_PX * last + 4
+        y = TOP_PX + ROW_PX * first - 8
+        end = TOP_PX + ROW_PX * last + 4
         out.append(f'<rect x="{WALL_X - 6}" y="{y}" width="12" height="{end - y}" fill="{DROP}" fill-opacity="0.3"/>')
         out.append(text_at(WALL_X, y - 6, "partition", size=13, color=DROP, weight=700, anchor="middle"))
     for index, line in enumerate(panel.lines):
@@ -258,8 +261,10 @@ def _line(line: Line, y: float) -> str:
             f'<rect x="{x - wide / 2:.0f}" y="{y - 14}" width="{wide:.0f}" height="22" rx="5" fill="#eef1f4"/>'
             + text_at(x, y + 2, line.words, size=13, anchor="middle")
         )
-    x1, x2 = float(LANES[line.start]), float(LANES[line.end])
-    lost, unheard = line.look == "lost", (line.start, line.end) == (2, 1)
+    x1 = float(LANES[line.start])
+    x2 = float(LANES[line.end])
+    lost = line.look == "lost"
+    unheard = (line.start, line.end) == (2, 1)
     middle = (x1 + x2) / 2
     if lost:  # the arrow stops at the partition, or halfway
         x2 = WALL_X + 8.0 if unheard else middle

@@ -243,7 +243,8 @@ def _lifelines(diagram: SpaceTime, layout: Layout) -> list[str]:
     looks = {(band.node, band.look, band.first, band.last): band for band in diagram.bands}
     for band in sorted(looks.values(), key=lambda band: list(BANDS).index(band.look), reverse=True):
         x = layout.columns[band.node]
-        first, last = layout.ys[band.first], layout.ys[band.last]
+        first = layout.ys[band.first]
+        last = layout.ys[band.last]
         # A band that reaches the last row extends to the bottom of the diagram.
         end = layout.bottom if band.last == len(diagram.rows) - 1 else last
         held = band.look in (INSIDE, BOTH)
@@ -307,7 +308,8 @@ def _band(x: float, y: float, width: float, height: float, look: str, title: str
 
 
 def _times(diagram: SpaceTime, layout: Layout) -> list[str]:
-    out, before = [], ""
+    out = []
+    before = ""
     for row, y in zip(diagram.rows, layout.ys, strict=True):
         now = f"{row.event.time_s - diagram.origin_s:.{4 if diagram.clock == 'seconds' else 0}f}"
         if now != before:
@@ -364,7 +366,8 @@ class _ArrowLabels:
         text = _cut(label, ARROW_CHARACTERS)
         half = len(text) * 5.6 / 2 + 2
         for part in ARROW_LABELS if text else ():
-            x, y = x1 + (x2 - x1) * part, y1 + (y2 - y1) * part
+            x = x1 + (x2 - x1) * part
+            y = y1 + (y2 - y1) * part
             if all(abs(y - other_y) >= 11 or abs(x - other) >= half + wide for other, other_y, wide in self._boxes):
                 self._boxes.append((x, y, half))
                 box = f'x="{x - half + 2:.1f}" y="{y - 6:.1f}" width="{2 * half - 4:.1f}" height="11" rx="2"'
@@ -387,7 +390,8 @@ def _stub(event: Event, x: float, y: float, layout: Layout) -> str:
 def _marks(diagram: SpaceTime, layout: Layout) -> list[str]:
     out = []
     for index, (row, y) in enumerate(zip(diagram.rows, layout.ys, strict=True)):
-        event, x = row.event, layout.columns.get(row.event.node)
+        event = row.event
+        x = layout.columns.get(row.event.node)
         about = f"{event.node}, {event.time_s - diagram.origin_s:.6f} s: {row.words} (event {event.seq})"
         tooltip = f"<title>{escape(about)}</title>"
         out.append(f'<g data-row="{index}">{tooltip}')
@@ -454,9 +458,12 @@ def _arrow(
     x1: float, y1: float, x2: float, y2: float, color: str, *, gap: float = 0, dashed: bool = False, about: str = ""
 ) -> str:
     length = max(((x2 - x1) ** 2 + (y2 - y1) ** 2) ** 0.5, 0.001)
-    ux, uy = (x2 - x1) / length, (y2 - y1) / length
-    x2, y2 = x2 - ux * gap, y2 - uy * gap
-    back, half = 7, 3.2
+    ux = (x2 - x1) / length
+    uy = (y2 - y1) / length
+    x2 = x2 - ux * gap
+    y2 = y2 - uy * gap
+    back = 7
+    half = 3.2
     dash = " dash" if dashed else ""
     title = f"<title>{escape(about)}</title>" if about else ""
     return (

@@ -29,7 +29,8 @@ def text_diagram(diagram: SpaceTime) -> str:
     columns = {node: CELL // 2 + CELL * index for index, node in enumerate(diagram.nodes)}
     width = CELL * len(columns)
     header = "".join(short(node, CELL - 1).center(CELL) for node in diagram.nodes)
-    steps, dividers = diagram.steps(), diagram.dividers()
+    steps = diagram.steps()
+    dividers = diagram.dividers()
     has_steps = diagram.clock == "seconds" and any(step is not None for step in steps)
     lines = [
         diagram.title,

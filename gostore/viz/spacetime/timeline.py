@@ -106,7 +106,8 @@ def _rows_of(
     has_timers: bool,
 ) -> Iterator[Row]:  # fmt: skip
     """Yield the rows of one node. ``events`` and ``inputs`` hold each item with its index in the whole run."""
-    first, offset = events[0][1], len(history.inputs)
+    first = events[0][1]
+    offset = len(history.inputs)
     logged_from_s = inputs[0][1].time_s if inputs else float("inf")
     # The journal may have forgotten the beginning of the run.
     begin_s = first.time_s if first.kind != "node_started" or first.data["incarnation"] > 1 else float("-inf")
@@ -114,7 +115,8 @@ def _rows_of(
     row: Row | None = None
     last_s = 0.0
     for position, event in events:
-        kinds, time_s = _INPUT_OF.get(event.kind), event.time_s
+        kinds = _INPUT_OF.get(event.kind)
+        time_s = event.time_s
         fits = False
         while waiting:
             index, step = waiting[-1]
@@ -165,7 +167,8 @@ def _number(rows: Sequence[Row], history: StateHistory) -> None:
             number = bisect_right(starts, row.time_s)
             row.step = number if number or not history.has_prologue else NO_STEP
         return
-    step, logged_s = 0, history.inputs[-1].time_s if history.inputs else float("-inf")
+    step = 0
+    logged_s = history.inputs[-1].time_s if history.inputs else float("-inf")
     for row in rows:
         if row.input >= 0:
             row.step = step = row.input + 1

@@ -59,7 +59,8 @@ def _use_of(node: ast.expr, parents: Mapping[ast.AST, ast.AST]) -> DictUse:
     """Follow the lookups that begin with the attribute ``node`` to the expression that uses their result."""
     key_tests = 0
     for level in range(LEVELS_MAX):
-        parent, here = parents[node], 1 << level
+        parent = parents[node]
+        here = 1 << level
         call = parents.get(parent)
         is_called = isinstance(call, ast.Call) and call.func is parent
         match parent:
@@ -71,7 +72,8 @@ def _use_of(node: ast.expr, parents: Mapping[ast.AST, ast.AST]) -> DictUse:
             case ast.Subscript(value=value) if value is node:
                 node = parent
             case ast.Attribute(attr="get" | "setdefault" | "pop") if is_called and isinstance(call, ast.Call):
-                node, key_tests = call, key_tests | here
+                node = call
+                key_tests = key_tests | here
             case ast.Attribute(attr="clear") if is_called:
                 return DictUse(key_tests=key_tests)
             case ast.Attribute(attr="items" | "keys") if is_called and call and _is_sorted(parents[call]):

@@ -76,7 +76,8 @@ class FastCopier:
         if len(requests) > 1 and len({id(getattr(self._core.app, name)) for name, *_ in requests}) < len(requests):
             return None  # two references to one request differ from two equal requests
         _requests_seen[0] = 0
-        data, pickler = self._data, self._pickler
+        data = self._data
+        pickler = self._pickler
         data.seek(0)
         data.truncate()
         pickler.clear_memo()

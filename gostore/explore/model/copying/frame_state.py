@@ -70,7 +70,8 @@ def frame_of(owner: Any) -> FrameType | None:
 
 def values_in(owner: Any) -> list[Any]:
     """Return the values of the variables of a coroutine or generator, and the object that it awaits."""
-    frame, awaited = frame_of(owner), getattr(owner, "cr_await", None)
+    frame = frame_of(owner)
+    awaited = getattr(owner, "cr_await", None)
     return [] if frame is None else [*frame.f_locals.values(), *([] if awaited is None else [awaited])]
 
 
@@ -85,7 +86,9 @@ def _read(owner: Any) -> FrameState | None:
     frame = frame_of(owner)
     if frame is None:
         return None
-    code, variables, slots = frame.f_code, frame.f_locals, gc.get_referents(owner)
+    code = frame.f_code
+    variables = frame.f_locals
+    slots = gc.get_referents(owner)
     first = next((at for at in range(1, len(slots)) if slots[at] is code and type(slots[at - 1]) is FunctionType), None)
     if first is None:
         raise UnreadableFrame
@@ -106,7 +109,8 @@ def _stack_integers(owner: Any) -> tuple[int, ...]:
     the top of the stack.
     """
     word_bytes = struct.calcsize("P")
-    start, end = id(owner) + type(owner).__basicsize__, id(owner) + owner.__sizeof__()
+    start = id(owner) + type(owner).__basicsize__
+    end = id(owner) + owner.__sizeof__()
     words = memoryview(ctypes.string_at(id(owner), end - id(owner))).cast("P").tolist()
     header_words = type(owner).__basicsize__ // word_bytes
     tops = [word for word in words[:header_words] if start <= word <= end]
@@ -120,7 +124,8 @@ def _sort_slots(
     code: CodeType, position: int, variables: Mapping[str, Any], slots: list[Any]
 ) -> tuple[list[tuple[str, Any]], list[Any], list[Any]]:
     """Split the occupied slots of a frame into its live variables, its dead variables and the rest."""
-    names_read, at = _live_names(code, position), 0
+    names_read = _live_names(code, position)
+    at = 0
     live: list[tuple[str, Any]] = []
     dead: list[Any] = []
     for index, name in enumerate(code.co_varnames):
@@ -187,7 +192,8 @@ def _liveness(code: CodeType) -> dict[int, frozenset[str]]:
 @functools.cache
 def is_readable() -> bool:
     """Return whether this Python exposes variables, operands and the progress of loops as this module expects."""
-    operand, variable = object(), object()
+    operand = object()
+    variable = object()
 
     def probe(kept: object) -> Iterator[Any]:
         for _ in (0, 0, 0):

@@ -44,7 +44,8 @@ class _Attributes(Mapping[str, Any]):
     """The attributes ``names`` of a function or closure cell, as a mapping."""
 
     def __init__(self, holder: Any, *names: str) -> None:
-        self._holder, self._names = holder, names
+        self._holder = holder
+        self._names = names
 
     def __getitem__(self, name: str) -> Any:
         try:

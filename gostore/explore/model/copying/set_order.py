@@ -45,10 +45,12 @@ class OrderProbe:
     current: ClassVar[OrderProbe]
 
     def __init__(self, order: int, rank: Callable[[Any], str]) -> None:
-        self._order, self._rank = order, rank
+        self._order = order
+        self._rank = rank
         self.watch = Substitution(_stand_in).apply
         """Returns a value with watched sets in place of its sets. Mutable containers and objects are modified."""
-        self.observed, self.size = "", 0
+        self.observed = ""
+        self.size = 0
 
     def arranged(self, members: Any) -> list[Any]:
         """Return the members of a watched set in this probe's order."""
@@ -200,7 +202,8 @@ def order_dependence(
     def result_of(batches: Batches) -> tuple[Any, ...]:
         return state_key(), effects_of(batches), _channels_of(batches)
 
-    watched, expected = [], []
+    watched = []
+    expected = []
     for run in branches:
         batches = run(probe := OrderProbe(0, rank))
         if probe.size:
@@ -208,7 +211,9 @@ def order_dependence(
             expected.append(result_of(batches))
     if not watched:
         return None
-    observed, size, found = watched[0][1].observed, max(probe.size for _, probe in watched), None
+    observed = watched[0][1].observed
+    size = max(probe.size for _, probe in watched)
+    found = None
     for order in range(1, 2 if size == 2 else min(size + 1, ROTATIONS_MAX + 2)):
         results = [result_of(run(OrderProbe(order, rank))) for run, _ in watched]
         if not _have_same_items([result[:2] for result in results], [result[:2] for result in expected]):

@@ -33,7 +33,10 @@ def set_uses(*texts: str) -> SetUses:
     trees = [parse(text) for text in texts]
     nodes = [node for tree in trees for node in ast.walk(tree)]  # parents come before their children
     unordered = _unordered_operands(nodes)
-    attributes, variables, used_attributes, used_variables = set[str](), set[str](), set[str](), set[str]()
+    attributes = set[str]()
+    variables = set[str]()
+    used_attributes = set[str]()
+    used_variables = set[str]()
     for node in nodes:
         match node:
             case ast.Attribute(attr=name) if node not in unordered:

@@ -347,7 +347,8 @@ class Frames:
             return label
         if isinstance(shared, types.ModuleType):
             return shared.__name__
-        name, home = getattr(shared, "__qualname__", type(shared).__name__), getattr(shared, "__module__", "")
+        name = getattr(shared, "__qualname__", type(shared).__name__)
+        home = getattr(shared, "__module__", "")
         return name if is_node_module(home) else f"{home}.{name}"
 
     def note_unidentified(self, what: str) -> None:
@@ -427,8 +428,12 @@ class _Keys:
         members = unwatched(members)
         if EXACT_ATOMS.issuperset(map(type, members)):
             return sorted(members, key=repr)
-        was_in_set, self._is_in_set = self._is_in_set, True
-        seen, owners, has_identities, keyed = len(self._seen), len(self._frames.owners), False, []
+        was_in_set = self._is_in_set
+        self._is_in_set = True
+        seen = len(self._seen)
+        owners = len(self._frames.owners)
+        has_identities = False
+        keyed = []
         for member in members:  # The number of an object must not depend on the members that happen to precede it.
             keyed.append((self.of(member, depth), member))
             while len(self._seen) > seen:
@@ -504,7 +509,8 @@ class _Keys:
     def _frame(self, owner: Any, depth: int) -> Any:
         """Return the key of a coroutine or generator. If a part of it has no key, record that instead of raising."""
         self._frames.owners.append(owner)
-        was_in_frame, self._is_in_frame = self._is_in_frame, True
+        was_in_frame = self._is_in_frame
+        self._is_in_frame = True
         try:
             state = read_frame(owner)
             if state is None:

@@ -188,7 +188,8 @@ class Quorum:
     def on_view(self, view: View) -> None:
         owners = self._group.owners(view)
         if owners != self._owners:
-            before, self._owners = self._owners, owners
+            before = self._owners
+            self._owners = owners
             me = self._group.name
             self._ready = self._ready and me in before and me in owners
             if self._ready:
@@ -209,7 +210,8 @@ class Quorum:
         """Raise ``NotOwner`` or ``Unavailable`` unless this replica can serve a request that needs a quorum of
         ``needed`` replicas.
         """
-        shard, name = self._group.shard, self._group.name
+        shard = self._group.shard
+        name = self._group.name
         if name not in self._owners:
             owner = self._owners[0] if self._owners else None
             raise NotOwner(f"shard {shard}: {name} is no replica of it, {owner} is", owner=owner)
@@ -239,7 +241,8 @@ class Quorum:
             del self._outcomes[entry.name]
 
     def _stamp(self, payload: bytes) -> TimestampedEntry:
-        log, shard = self._log, self._group.shard
+        log = self._log
+        shard = self._group.shard
         if len(log.entries) >= LOG_ENTRIES_MAX or log.size_bytes + len(payload) > LOG_SIZE_BYTES_MAX:
             raise TooLarge(
                 f"shard {shard} is full: {len(log.entries)} commands, {log.size_bytes} bytes. The policy quorum is "
@@ -249,7 +252,9 @@ class Quorum:
         return TimestampedEntry(stamp, self._origin, log.count(self._origin) + 1, payload)
 
     async def _replicate(self, entry: TimestampedEntry, needed: int, deadline_s: float) -> None:
-        tasks, shard, others = self._group.env.tasks, self._group.shard, self._others
+        tasks = self._group.env.tasks
+        shard = self._group.shard
+        others = self._others
         tally = _Tally(needed, 1 + len(others))
         tasks.start(self._sync(tally), name=f"db-sync-{shard}")
         for name in others:
@@ -292,7 +297,9 @@ class Quorum:
     # Reads
 
     async def read_barrier(self, deadline_s: float) -> None:
-        needed, shard, others = self._group.read_quorum, self._group.shard, self._others
+        needed = self._group.read_quorum
+        shard = self._group.shard
+        others = self._others
         self._check(needed, "read")
         if needed == 1:
             return
@@ -338,7 +345,8 @@ class Quorum:
     async def _give(self, name: str, theirs: Vector) -> Vector:
         """Send a replica the log entries that its version vector ``theirs`` lacks, and return its new vector."""
         while entries := self._log.lacking(theirs):
-            before, theirs = theirs, await self._send(entries, name)
+            before = theirs
+            theirs = await self._send(entries, name)
             if theirs == before:
                 break  # The replica was cleared meanwhile, or rejects the entries.
         return theirs
@@ -391,7 +399,8 @@ class Quorum:
         They are durable after the next ``wal.sync()``. ``quiet`` means that another node serves these commands, so this
         one applies them as a backup. Raises the errors of the write-ahead log.
         """
-        wal, first = self._group.wal, None
+        wal = self._group.wal
+        first = None
         try:
             for entry in entries:
                 if self._log.is_next(entry):
@@ -407,7 +416,8 @@ class Quorum:
         """Execute the entries from this log position on in timestamp order, rolling back first if necessary."""
         if position < self._applied:
             self._roll_back(position)
-        machine, entries = self._group.machine, self._log.entries
+        machine = self._group.machine
+        entries = self._log.entries
         self._quiet = quiet
         try:
             while self._applied < len(entries):
@@ -419,7 +429,8 @@ class Quorum:
                     # The entry fails on every replica. Skipping it would make this replica diverge, so stop the node.
                     self._group.env.fatal(f"shard {self._group.shard}: entry {entry.name} cannot be applied: {error}")
                     raise
-                self._applied, self._index = self._applied + 1, index
+                self._applied = self._applied + 1
+                self._index = index
                 if entry.name in self._outcomes:
                     self._outcomes[entry.name] = outcome
                 if self._applied % CHECKPOINT_ENTRIES == 0:
@@ -469,7 +480,8 @@ class Quorum:
 
     async def _catch_up(self) -> bool:
         """Exchange log entries with all other online replicas, and return whether this one can now serve requests."""
-        owners, self._obstacle = self._owners, "the other replicas are being asked"
+        owners = self._owners
+        self._obstacle = "the other replicas are being asked"
         if not await self._exchange_all(self._online) or self._owners != owners:
             return False
         self._ready = True
@@ -492,7 +504,9 @@ class Quorum:
 
         Return whether this succeeded.
         """
-        held, owners, online = self._log.vector, self._owners, self._online
+        held = self._log.vector
+        owners = self._owners
+        online = self._online
         if not online or not await self._exchange_all(online):
             return False
         if self._owners != owners or self._log.vector != held:
@@ -522,7 +536,8 @@ class Quorum:
         return self._group.name if self._ready else None
 
     def status(self) -> ShardStatus:
-        role, held = self.role, len(self._log.entries)
+        role = self.role
+        held = len(self._log.entries)
         details: dict[str, Any] = {"late": self._late}
         if role == "recovering":
             details["obstacle"] = self._obstacle

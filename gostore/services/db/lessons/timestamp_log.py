@@ -91,7 +91,8 @@ class TimestampedLog:
 
 def to_wire(entries: Iterable[TimestampedEntry]) -> tuple[list[list[Any]], bytes]:
     """Serialize log entries as a list of (timestamp, creator, sequence number, size) and their joined payloads."""
-    heads, payloads = [], []
+    heads = []
+    payloads = []
     for entry in entries:
         heads.append([entry.stamp, entry.origin, entry.number, len(entry.payload)])
         payloads.append(entry.payload)

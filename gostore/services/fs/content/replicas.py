@@ -201,7 +201,8 @@ class Replicas:
 
     async def _spread(self, keys: Sequence[str], names: Sequence[str]) -> None:
         """Ask a holder to re-replicate these chunks, with backoff until one replies or the membership view changes."""
-        version, pause_s = self._cls.view.version, SPREAD_PAUSE_S[0]
+        version = self._cls.view.version
+        pause_s = SPREAD_PAUSE_S[0]
         while not await self.spread_now(keys, names) and self._cls.view.version == version:
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, SPREAD_PAUSE_S[1])
@@ -279,7 +280,8 @@ class Replicas:
 
     async def _put_some_on(self, node: str, batch: Mapping[str, bytes]) -> None:
         """Store several chunks on another node with one message. Raises the same errors as :meth:`put_on`."""
-        sizes, data = [len(data) for data in batch.values()], b"".join(batch.values())
+        sizes = [len(data) for data in batch.values()]
+        data = b"".join(batch.values())
         with self._abandoning():
             await self._peers.call(node, "chunks", "put_all", list(batch), sizes, data=data, timeout_s=PUT_TIMEOUT_S)
 
@@ -525,7 +527,8 @@ def _in_messages(chunks: Mapping[str, bytes]) -> Iterator[dict[str, bytes]]:
     for key, data in chunks.items():
         if batch and size + len(data) > MESSAGE_SIZE_BYTES:
             yield batch
-            batch, size = {}, 0
+            batch = {}
+            size = 0
         batch[key] = data
         size += len(data)
     if batch:

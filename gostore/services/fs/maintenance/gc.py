@@ -352,7 +352,8 @@ class Collector:
 
         Returns False if its writer has removed or extended it since it was read.
         """
-        read, write = PointRead(INTENTS, intent.key, intent.version), Write("delete", INTENTS, intent.key)
+        read = PointRead(INTENTS, intent.key, intent.version)
+        write = Write("delete", INTENTS, intent.key)
         try:
             await self._transactions.commit([read], [write])
         except Conflict:
@@ -443,7 +444,8 @@ class Collector:
         - ``unreached``: nodes that did not reply.
         """
         await self._tree.ready()
-        view, work = self._cls.view, WorkTimer()
+        view = self._cls.view
+        work = WorkTimer()
         holders: dict[str, list[str]] = {}
         unreached: list[str] = []
         for node in view.online:

@@ -75,7 +75,8 @@ async def lost_files(entries: AsyncIterator[Entry], chunks: Mapping[str, Sequenc
 
 
 def _path(homes: Mapping[str, tuple[str, str]], directory_id: str, name: str) -> str:
-    parts, visited = [name], {directory_id: None}
+    parts = [name]
+    visited = {directory_id: None}
     while directory_id in homes:
         directory_id, above = homes[directory_id]
         parts.append(above)

@@ -182,12 +182,17 @@ class Repair:
 
     async def _settle(self) -> None:
         """Run re-replication passes, with backoff, until no local chunk still needs its copies checked."""
-        number, fruitless_passes, started_version = 0, 0, (-1, 0)
+        number = 0
+        fruitless_passes = 0
+        started_version = (-1, 0)
         while True:
             self._wake.clear()
-            view, copied = self._cls.view, self.copied
+            view = self._cls.view
+            copied = self.copied
             if view.version not in (started_version, self._examined):
-                number, fruitless_passes, started_version = 0, 0, view.version
+                number = 0
+                fruitless_passes = 0
+                started_version = view.version
                 self._copied = self._copied_bytes = 0
                 self._pending = dict.fromkeys(self._holder.keys())
             try:
@@ -261,7 +266,8 @@ class Repair:
         for key in filter(self._held, keys):
             if batch and (budget < self._holder.size(key) or len(batch) == BATCH):
                 yield batch
-                batch, budget = [], CHECKED_SIZE_BYTES
+                batch = []
+                budget = CHECKED_SIZE_BYTES
             batch.append(key)
             budget -= self._holder.size(key)
         if batch:

@@ -127,12 +127,14 @@ class PathResolver:
         try:
             return await self._at(names, job), None
         except _MissingDirectory as missing:
-            parent_id, depth = missing.parent_id, missing.depth
+            parent_id = missing.parent_id
+            depth = missing.depth
             while len(names) - depth > MADE_TOGETHER:  # too many for one transaction
                 pending = await self._making(names[: depth + MADE_TOGETHER], parent_id, depth, missing.moves)
                 await self._transactions.commit(pending.reads, pending.writes)
                 self.made(pending)
-                parent_id, depth = pending.directory_id, depth + MADE_TOGETHER
+                parent_id = pending.directory_id
+                depth = depth + MADE_TOGETHER
             return None, await self._making(names, parent_id, depth, missing.moves)
 
     async def _making(self, names: tuple[str, ...], parent_id: str, depth: int, moves: int) -> PendingDirectories:
@@ -191,11 +193,13 @@ class PathResolver:
         directory_id = ROOT_ID
         depth = 0
         while depth < len(names):
-            name, here = names[depth], names[: depth + 1]
+            name = names[depth]
+            here = names[: depth + 1]
             cached = self._links.get((directory_id, name))
             if cached is not None:
                 self._links.move_to_end((directory_id, name))
-                directory_id, depth = cached, depth + 1
+                directory_id = cached
+                depth = depth + 1
                 continue
             entry = await self._kv.get(ENTRIES, entry_key(directory_id, name))
             if entry.found:
@@ -203,7 +207,8 @@ class PathResolver:
                 if not header.is_directory:
                     raise NotADirectory(f"{header.path} is a file, not a directory")
                 self._remember(directory_id, name, header.directory_id, moves)
-                directory_id, depth = header.directory_id, depth + 1
+                directory_id = header.directory_id
+                depth = depth + 1
             else:
                 await self.own_version(directory_id, here[:-1], trust=False)
                 raise _MissingDirectory(names, directory_id, depth, moves)

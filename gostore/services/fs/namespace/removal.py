@@ -192,7 +192,8 @@ async def _remove_tree(tree: Tree, top: _Link, moves: int, removed: RemovalProgr
     ``moves`` is the version of the counter of directory renames from before ``top`` was looked up. If it is stale, the
     first round conflicts.
     """
-    batch_size, conflicts = REMOVE_PAGE, 0
+    batch_size = REMOVE_PAGE
+    conflicts = 0
     while True:
         walk = _Walk(tree, top, removed, batch_size, moves)
         before = removed.entries

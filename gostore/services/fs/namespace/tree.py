@@ -251,7 +251,8 @@ class Tree:
 
         Returns None if the scan finds nothing, in which case the directory may no longer exist.
         """
-        prefix, most = own_key(directory_id), limit
+        prefix = own_key(directory_id)
+        most = limit
         while True:
             try:
                 # Request one extra row on the first page, which begins with the directory's own object.

@@ -107,7 +107,8 @@ def _entries(
     """Convert scanned db rows to listing entries, and also return the subdirectories. Raises ``Corrupt``."""
     entries: list[list[Any]] = []
     below: list[PendingListing] = []
-    base, skip = directory.path.rstrip("/"), len(own_key(directory.directory_id))
+    base = directory.path.rstrip("/")
+    skip = len(own_key(directory.directory_id))
     for key, _, packed in rows:
         if not (name := key[skip:]):
             continue  # the directory's own object

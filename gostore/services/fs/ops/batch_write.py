@@ -62,7 +62,8 @@ class SmallFile:
         """
         if not isinstance(wire, list) or not 1 <= len(wire) <= FILES_MAX:
             raise BadRequest(f"files: expected a list of 1 to {FILES_MAX}")
-        files, offset = [], 0
+        files = []
+        offset = 0
         for file in wire:
             match file:
                 case [str(path), str(type_), dict(options), int(size)] if 0 <= size <= len(data) - offset:
@@ -210,7 +211,8 @@ class _BatchWrite:
             reads: list[Read] = [PointRead(ENTRIES, own_key(directory.directory_id), own)]
             writes: list[Write] = []
         else:
-            reads, writes = list(directory.making.reads), list(directory.making.writes)
+            reads = list(directory.making.reads)
+            writes = list(directory.making.writes)
         headers = []
         for number, (writer, entry) in enumerate(zip(writers, old, strict=True)):
             write_id = blake2b(f"{number} {self._write_id}".encode(), digest_size=12).hexdigest()

@@ -100,7 +100,8 @@ def check_size(size: int, chunk_size_bytes: int) -> None:
 
 async def _rest_before_append(store: ChunkStore, old: Content) -> _RetainedContent:
     """Return the content ``old`` with the chunks fetched that an append merges with its new bytes."""
-    kept, tail_size = len(old.chunks), 0
+    kept = len(old.chunks)
+    tail_size = 0
     for index in reversed(range(len(old.chunks))):
         size = old.chunks[index].size
         tail_size += size

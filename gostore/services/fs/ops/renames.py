@@ -204,7 +204,8 @@ async def _copy_below(
 
 
 def _both(shop: WriterContext, source: str, target: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    old, new = shop.tree.parts(source), shop.tree.parts(target)
+    old = shop.tree.parts(source)
+    new = shop.tree.parts(target)
     if not old or not new:
         raise BadRequest("the root cannot be moved, copied or replaced; name a file or directory in it")
     return old, new

@@ -392,10 +392,12 @@ class Writer:
         """Release this writer's share of the node's transfer memory budget: with ``storing`` only that of the stored
         batch, otherwise all.
         """
-        slots, self._held_storing = self._held_storing, 0
+        slots = self._held_storing
+        self._held_storing = 0
         self._shop.room.storing -= slots
         if not storing:
-            slots, self._held = slots + self._held, 0
+            slots = slots + self._held
+            self._held = 0
         if slots:
             self._shop.room.give(slots)
 
@@ -410,7 +412,8 @@ class Writer:
 
     def abort(self) -> None:
         """Cancel the write. The chunks that it has already stored are garbage-collected."""
-        storing, self._storing = self._storing, None
+        storing = self._storing
+        self._storing = None
         self._buffer.clear()
         self._leave()
         if storing is None and self._intent is None:
@@ -422,7 +425,8 @@ class Writer:
         if storing is not None:
             storing.cancel()
             await asyncio.wait([storing])
-        intent, self._intent = self._intent, None
+        intent = self._intent
+        self._intent = None
         if intent is not None:
             await self._shop.intents.give_up(intent)
         self._shop.collector.want()
@@ -505,7 +509,8 @@ class UploadSessions:
 
     async def run(self) -> None:
         """Periodically abort the upload sessions that have been idle for longer than their lease, until cancelled."""
-        loop, lease_s = asyncio.get_running_loop(), self._shop.config.intent_lease_s
+        loop = asyncio.get_running_loop()
+        lease_s = self._shop.config.intent_lease_s
         while True:
             await asyncio.sleep(lease_s / 4)
             for session, upload in list(self._sessions.items()):

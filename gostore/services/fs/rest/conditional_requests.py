@@ -53,7 +53,8 @@ def seconds(text: str | None) -> int | None:
 
 def write_condition(fields: HeaderFields, plain: Mapping[str, str]) -> Condition:
     """Build the precondition of a write from ``If-Match``, ``If-None-Match`` and ``If-Unmodified-Since``."""
-    match, none_match = tags(fields, "If-Match", weak=False), tags(fields, "If-None-Match", weak=True)
+    match = tags(fields, "If-Match", weak=False)
+    none_match = tags(fields, "If-None-Match", weak=True)
     date_s = seconds(plain.get("If-Unmodified-Since")) if match is None else None
     if match is None and none_match is None and date_s is None:
         return ALWAYS

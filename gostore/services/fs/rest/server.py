@@ -115,7 +115,8 @@ class RestServer:
 
     async def stop(self) -> None:
         """Stop the server, giving requests in flight :data:`STOP_TIMEOUT_S` seconds to finish."""
-        runner, self._runner = self._runner, None
+        runner = self._runner
+        self._runner = None
         if runner is not None:
             await runner.cleanup()
 
@@ -214,7 +215,8 @@ class RestServer:
 
     def _shared(self, request: web.BaseRequest) -> dict[str, str]:
         """Return the CORS headers that let the web origins in the setting ``rest.cors_origins`` read the response."""
-        origin, allowed = request.headers.get("Origin"), self._config.cors_origins
+        origin = request.headers.get("Origin")
+        allowed = self._config.cors_origins
         if not allowed:
             return {}
         if origin is None or (origin not in allowed and "*" not in allowed):

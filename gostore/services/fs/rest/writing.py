@@ -72,7 +72,8 @@ class WriteHandler:
     ) -> web.StreamResponse:
         if what == "restore":
             return _written(await self._fs.restore(path, query.number(request, "restore", 0, 1), condition))
-        source, overwrite = request.rel_url.query[what], query.flag(request, "overwrite")
+        source = request.rel_url.query[what]
+        overwrite = query.flag(request, "overwrite")
         if what == "move":
             return _written(await self._fs.move(source, path, overwrite=overwrite, replacing=condition))
         recursive = query.flag(request, "recursive")
