@@ -15,7 +15,7 @@ from gostore.core.rest_token import rest_token
 
 SECRET_VARIABLE = "GOSTORE_SECRET"  # noqa: S105 - the name of a variable
 CLUSTER_VARIABLE = "GOSTORE_CLUSTER"
-TOKEN_VARIABLE = "GOSTORE_REST__TOKEN"  # noqa: S105
+TOKEN_VARIABLE = "GOSTORE_REST__TOKEN"  # noqa: S105 - the name of a variable
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,4 +95,5 @@ def host_for(addresses: list[Address]) -> str:
     """Return the local address to which a client binds: loopback if all nodes are on loopback, else a wildcard."""
     if all(address.host in ("127.0.0.1", "localhost") for address in addresses):
         return "127.0.0.1"
-    return "::" if any(":" in address.host for address in addresses) else "0.0.0.0"  # noqa: S104
+    uses_ipv6 = any(":" in address.host for address in addresses)
+    return "::" if uses_ipv6 else "0.0.0.0"  # noqa: S104 - replies come from other machines

@@ -13,7 +13,7 @@ import logging
 import secrets
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.client.commit_batching import CommitBatcher
@@ -125,6 +125,21 @@ def client_env() -> Env:
     return Env(name, RealClock(), real_rng(), cast(Disk, NoDisk()), log, aes=has_aes())
 
 
+@dataclass(slots=True)
+class _Request:
+    """A request to a cluster, and the rules for retrying it. :meth:`Connection.call` describes the fields."""
+
+    service: str
+    function: str
+    args: tuple[Any, ...]
+    data: bytes | memoryview
+    repeatable: bool
+    tells_repeats: bool
+    via: str | None
+    first: str | None
+    alive: str
+
+
 class Connection:
     """Sends calls to one cluster, with failover and retries. Use it only on the event loop that opened it.
 
@@ -162,13 +177,13 @@ class Connection:
             config=config or CommConfig(),
             client=True,
         )
-        self._turn = 0
+        self._turn = 0  # Counts the choices of a node, for round-robin order.
         # A restarted node numbers its requests from 1 again, so the id includes the incarnation.
         client_id = f"{self.endpoint.name}.{self.endpoint.incarnation}"
         self.requests = RequestIds(client_id)
         self.file_requests = RequestIds(f"{client_id}.files")
-        self._shunned: dict[str, None] = {}
-        self._ended: dict[str, None] = {}
+        self._shunned: dict[str, None] = {}  # Unresponsive nodes, which are tried last.
+        self._ended: dict[str, None] = {}  # Nodes whose process is known to have exited.
         self._refreshed_s = 0.0
         self._closed = False
         self.limits = WIDEST
@@ -182,6 +197,7 @@ class Connection:
         """A predicate that is false for a node that the testbed has killed or paused. Such a node is tried last."""
 
     def address(self, name: str) -> Address | None:
+        """Return the address of the member ``name``, or None if it is unknown."""
         return self.members.get(name)
 
     async def open(self) -> None:
@@ -204,41 +220,43 @@ class Connection:
         The requests are staggered by :data:`STAGGER_S`, so that an unresponsive node does not block the others. Raises
         the last error if no such node replies.
         """
+        loop = asyncio.get_running_loop()
         candidates: list[str | Address] = [*self._order(), *self.seeds]
-        last: GoStoreError = Unreachable("no member of the cluster is known; give its HOST:PORT")
-        deadline_s = asyncio.get_running_loop().time() + timeout_s
-        running: dict[asyncio.Task[Reply], str | Address] = {}
+        last_error: GoStoreError = Unreachable("no member of the cluster is known; give its HOST:PORT")
+        deadline_s = loop.time() + timeout_s
+        in_flight: dict[asyncio.Task[Reply], str | Address] = {}
         try:
-            while candidates or running:
+            while candidates or in_flight:
                 if candidates:
-                    left_s = max(deadline_s - asyncio.get_running_loop().time(), 0.01)
-                    to = candidates.pop(0)
-                    call = self._send(to, "admin", "status", timeout_s=left_s)
-                    running[asyncio.ensure_future(call)] = to
-                await asyncio.wait(
-                    running, timeout=STAGGER_S if candidates else None, return_when=asyncio.FIRST_COMPLETED
-                )
-                for task in [task for task in running if task.done()]:
-                    to = running.pop(task)
+                    left_s = max(deadline_s - loop.time(), 0.01)
+                    node = candidates.pop(0)
+                    call = self._send(node, "admin", "status", timeout_s=left_s)
+                    in_flight[asyncio.ensure_future(call)] = node
+                wait_s = STAGGER_S if candidates else None
+                await asyncio.wait(in_flight, timeout=wait_s, return_when=asyncio.FIRST_COMPLETED)
+                finished = [task for task in in_flight if task.done()]
+                for task in finished:
+                    node = in_flight.pop(task)
                     try:
                         status: Mapping[str, Any] = task.result().value
                         if not status["members"]:
-                            raise NodeNotJoined(to)
+                            raise NodeNotJoined(node)
                     except NodeNotJoined as error:
-                        last = error
-                        if asyncio.get_running_loop().time() + STAGGER_S < deadline_s:
+                        last_error = error
+                        # The node is starting, so ask it again if there is time.
+                        if loop.time() + STAGGER_S < deadline_s:
                             await asyncio.sleep(STAGGER_S)
-                            candidates.append(to)
+                            candidates.append(node)
                     except (Timeout, Unreachable, Unavailable) as error:
-                        last = error
+                        last_error = error
                     else:
                         self.learn(status)
                         return status
-            raise last
+            raise last_error
         finally:
-            for task in running:
+            for task in in_flight:
                 task.cancel()
-            await asyncio.gather(*running, return_exceptions=True)
+            await asyncio.gather(*in_flight, return_exceptions=True)
 
     async def find_running(self, names: Sequence[str], timeout_s: float) -> dict[str, int | None]:
         """Return those of the members ``names`` whose process replies, each with its incarnation.
@@ -346,14 +364,16 @@ class Connection:
         ``what`` names the subject of the call, such as a path, in the error message.
         """
         call = asyncio.ensure_future(self.call_node(node, service, function, *args, data=data, timeout_s=timeout_s))
-        silence = asyncio.ensure_future(self._wait_unresponsive(node, len(data) / SLOW_LINK_BYTES_S))
+        transfer_s = len(data) / SLOW_LINK_BYTES_S
+        silence = asyncio.ensure_future(self._wait_unresponsive(node, transfer_s))
         try:
             await asyncio.wait([call, silence], return_when=asyncio.FIRST_COMPLETED)
             if call.done():
                 return call.result()
             self.shun(node)
             doubt = f"during {function} of {what}, which may be partly done"
-            if silence.result():
+            has_lost_majority = silence.result()
+            if has_lost_majority:
                 raise Timeout(
                     f"{node} lost contact with a majority of the nodes {doubt}; restart the nodes that are down, or "
                     "repair the network, and try again"
@@ -365,7 +385,10 @@ class Connection:
             await asyncio.wait([call, silence])
 
     async def _wait_unresponsive(self, node: str, extra_s: float) -> bool:
-        """Ping the node repeatedly. Return False when a ping fails, and True when the node has lost the majority."""
+        """Ping the node repeatedly. Return False when a ping fails, and True when the node has lost the majority.
+
+        ``extra_s`` is added to the timeout of each ping, which may be queued behind a large request.
+        """
         while True:
             await asyncio.sleep(PING_S)
             try:
@@ -398,69 +421,68 @@ class Connection:
         has already made. ``first``: the node to try first. ``alive``: the subject of a long-running call, for error
         messages; such a call fails over only when its node stops replying to pings.
         """
+        request = _Request(service, function, args, data, repeatable, tells_repeats, via, first, alive)
         wait_s = TIMEOUT_S if timeout_s is None else timeout_s
-        ask = partial(
-            self._ask, service, function, args, data, repeatable, tells_repeats, via, wait_s, after, first, alive
-        )
-        if timeout_s is not None or (service, function) not in THROTTLED:
-            return await ask()
+        is_throttled = timeout_s is None and (service, function) in THROTTLED
+        if not is_throttled:
+            return await self._ask(request, wait_s, after)
         async with self.window.turn():
-            return await ask()
+            return await self._ask(request, wait_s, after)
 
-    async def _ask(
-        self,
-        service: str,
-        function: str,
-        args: tuple[Any, ...],
-        data: bytes | memoryview,
-        repeatable: bool,
-        tells_repeats: bool,
-        via: str | None,
-        timeout_s: float,
-        after: GoStoreError | None,
-        first: str | None,
-        alive: str,
-    ) -> Reply:
+    async def _ask(self, request: _Request, timeout_s: float, last_error: GoStoreError | None) -> Reply:
+        """Try the nodes in rounds, with a growing pause between two rounds, until one replies or the time is up.
+
+        ``last_error`` is the error of an attempt that the caller has already made, if any.
+        """
+        via = request.via
         if via is not None:
             await self._check_node(via)
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + timeout_s
-        # An unresponsive node must not use up the whole timeout, but the wait grows if every node is slow.
-        pause_s = BACKOFF_S[0]
-        silent = 0
-        last = after
-        all_definite = after is None or after.definite
+        pause_s, pause_max_s = BACKOFF_S
+        timeouts = 0
+        # While this is true, no attempt can have taken effect.
+        all_definite = last_error is None or last_error.definite
         while True:
-            for node in self._order(first) if via is None else [via]:
+            nodes = self._order(request.first) if via is None else [via]
+            for node in nodes:
                 left_s = deadline_s - loop.time()
                 if left_s <= 0:
                     break
-                patient_s = None
+                patience_s = None
                 if via is None and len(self.members) > 1:
-                    patient_s = self.endpoint.pace.at_least(PATIENCE_S * 2.0 ** (silent // SILENT), HOPS)
-                    patient_s += len(data) / SLOW_LINK_BYTES_S
-                sent = (*args, not all_definite) if tells_repeats else args
+                    # An unresponsive node must not use up the whole timeout, but the wait grows if every node is slow.
+                    doublings = timeouts // SILENT
+                    patience_s = self.endpoint.pace.at_least(PATIENCE_S * 2.0**doublings, HOPS)
+                    patience_s += len(request.data) / SLOW_LINK_BYTES_S
+                args = request.args
+                if request.tells_repeats:
+                    args = (*args, not all_definite)
                 try:
-                    if alive and patient_s is not None:
+                    if request.alive and patience_s is not None:
                         return await self.call_alive(
-                            node, service, function, *sent, what=alive, data=data, timeout_s=left_s
-                        )
+                            node, request.service, request.function, *args,
+                            what=request.alive, data=request.data, timeout_s=left_s,
+                        )  # fmt: skip
                     return await self._send(
-                        node, service, function, *sent, data=data, timeout_s=left_s, patience_s=patient_s,
-                        repeatable=repeatable,
+                        node, request.service, request.function, *args,
+                        data=request.data, timeout_s=left_s, patience_s=patience_s, repeatable=request.repeatable,
                     )  # fmt: skip
                 except (Unreachable, Unavailable, Timeout, Forgotten) as error:
-                    last = error
+                    last_error = error
                     all_definite = all_definite and error.definite
-                    silent += isinstance(error, Timeout)
-                    if self._closed or not (error.definite or repeatable):
+                    if isinstance(error, Timeout):
+                        timeouts += 1
+                    # A retry is safe if this attempt had no effect, or if a second execution does no harm.
+                    may_retry = error.definite or request.repeatable
+                    if self._closed or not may_retry:
                         raise
                     if not isinstance(error, Unavailable):
                         self.shun(node)
             if loop.time() + pause_s >= deadline_s:
-                raise self._final_error(last, all_definite)
+                raise self._final_error(last_error, all_definite)
             await asyncio.sleep(pause_s)
-            pause_s = min(2 * pause_s, BACKOFF_S[1])
+            pause_s = min(2 * pause_s, pause_max_s)
             await self._refresh_if_old(deadline_s)
 
     def _final_error(self, last: GoStoreError | None, all_definite: bool) -> GoStoreError:
@@ -472,7 +494,9 @@ class Connection:
         if last is None:
             return Unreachable("no member of the cluster is known")
         silent = [name for name in self.members if name in self._shunned or not self.is_usable(name)]
-        if len(silent) < len(self.members) <= 2 * len(silent):
+        some_respond = len(silent) < len(self.members)
+        majority_responds = 2 * len(silent) < len(self.members)
+        if some_respond and not majority_responds:
             diagnosis = f"{last.message}; no majority of the nodes is reachable: no answer from {', '.join(silent)}"
             last = error_from_wire([last.code, diagnosis, last.definite, last.details])
         if last.definite and not all_definite:
@@ -490,6 +514,7 @@ class Connection:
             raise BadRequest(f"node {node!r} does not exist; existing nodes: {', '.join(self.members) or 'none yet'}")
 
     async def _refresh_if_old(self, deadline_s: float) -> None:
+        """Fetch the list of members again if it is empty or older than :data:`REFRESH_S`. Errors are ignored."""
         now_s = asyncio.get_running_loop().time()
         if now_s - self._refreshed_s < REFRESH_S and self.members:
             return
@@ -523,12 +548,13 @@ class Connection:
             pass
 
     async def _ping_until_back(self, node: str) -> None:
-        pause_s = SHUN_S[0]
+        """Ping an unresponsive node with growing pauses, and clear its mark once it replies or has left the cluster."""
+        pause_s, pause_max_s = SHUN_S
         while True:
             await asyncio.sleep(pause_s)
             if node not in self._shunned or node not in self.members:
                 break
-            pause_s = min(2 * pause_s, SHUN_S[1])
+            pause_s = min(2 * pause_s, pause_max_s)
             # The node may have moved to another address or left the cluster. The other members know.
             await self._refresh_if_old(asyncio.get_running_loop().time() + PATIENCE_S)
             try:
@@ -552,4 +578,5 @@ class Connection:
         self._turn += 1
         start = self._turn % len(names) if names else 0
         rotated = names[start:] + names[:start]
+        # False sorts before True, and the sort is stable, so nodes of equal rank keep their round-robin order.
         return sorted(rotated, key=lambda name: (not self.is_usable(name), name in self._shunned, name != first))

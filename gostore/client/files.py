@@ -78,7 +78,12 @@ class FsHandle(SyncTwins):
         """
 
     async def _ask(self, function: str, *args: Any, via: str | None = None, repeatable: bool = True) -> Any:
-        return (await self._connection().call("fs", function, *args, via=via, repeatable=repeatable)).value
+        """Call a remote function of the ``fs`` service, and return the value of its reply.
+
+        A ``repeatable`` call is retried at another node even if it may already have run.
+        """
+        reply = await self._connection().call("fs", function, *args, via=via, repeatable=repeatable)
+        return reply.value
 
     async def _ask_tree(
         self,
@@ -102,13 +107,14 @@ class FsHandle(SyncTwins):
             node = via or connection.pick(first)
             try:
                 subject = what or args[0]
-                return (
-                    await connection.call_alive(node, "fs", function, *args, what=subject, timeout_s=TREE_TIMEOUT_S)
-                ).value
+                reply = await connection.call_alive(node, "fs", function, *args, what=subject, timeout_s=TREE_TIMEOUT_S)
+                return reply.value
             except (Unavailable, Unreachable) as error:
-                if not (error.definite or repeatable) or attempt == TREE_ATTEMPTS_MAX:
+                may_retry = error.definite or repeatable
+                if not may_retry or attempt == TREE_ATTEMPTS_MAX:
                     raise
-                indefinite_error = indefinite_error if error.definite else error
+                if not error.definite:
+                    indefinite_error = error
                 connection.shun(node)
             except (NotFound, PreconditionFailed):
                 if indefinite_error is None:
@@ -161,10 +167,16 @@ class FsHandle(SyncTwins):
         source = open_source(content)
         try:
             local_attributes = attributes(os.fstat(source.fileno())) if isinstance(content, os.PathLike) else {}
-            options = write_options(**local_attributes) | write_options(
-                if_match=if_match, if_none_match=if_none_match, mode=mode, modified_ns=modified_ns,
-                meta=dict(meta) if meta is not None else None, keep=keep,
-            )  # fmt: skip
+            default_options = write_options(**local_attributes)
+            given_options = write_options(
+                if_match=if_match,
+                if_none_match=if_none_match,
+                mode=mode,
+                modified_ns=modified_ns,
+                meta=dict(meta) if meta is not None else None,
+                keep=keep,
+            )
+            options = default_options | given_options
             return await self._writer.write(stored_path(path), source, type, options, None, via)
         finally:
             if source is not content:
@@ -182,7 +194,7 @@ class FsHandle(SyncTwins):
             content: Bytes, a text (stored as UTF-8), a ``pathlib.Path`` of a local file, or an open binary file.
             via: The name of the node that the client asks. By default the client chooses one.
         """
-        return await self._patch(path, None, False, content, via)
+        return await self._patch(path, offset=None, cut=False, content=content, via=via)
 
     append_sync = sync_twin(append)
 
@@ -197,7 +209,7 @@ class FsHandle(SyncTwins):
             content: Bytes, a text (stored as UTF-8), a ``pathlib.Path`` of a local file, or an open binary file.
             via: The name of the node that the client asks. By default the client chooses one.
         """
-        return await self._patch(path, offset, False, content, via)
+        return await self._patch(path, offset=offset, cut=False, content=content, via=via)
 
     write_at_sync = sync_twin(write_at)
 
@@ -209,13 +221,17 @@ class FsHandle(SyncTwins):
             size: The new size in bytes.
             via: The name of the node that the client asks. By default the client chooses one.
         """
-        return await self._patch(path, size, True, b"", via, if_match="*")
+        return await self._patch(path, offset=size, cut=True, content=b"", via=via, if_match="*")
 
     truncate_sync = sync_twin(truncate)
 
     async def _patch(
         self, path: str, offset: int | None, cut: bool, content: Content, via: str | None, **options: Any
     ) -> Header:
+        """Write ``content`` into a file at ``offset``, or at its end if that is None, and return the new header.
+
+        With ``cut``, the file ends after the written bytes. ``options`` are sent to the node with the write.
+        """
         source = open_source(content)
         try:
             return await self._writer.write(stored_path(path), source, "", options, [offset, cut], via)
@@ -283,45 +299,61 @@ class FsHandle(SyncTwins):
         via: str | None = None,
         known: Header | None = None,
     ) -> AsyncGenerator[tuple[Header, bytes | memoryview], None]:
-        """Yield ``(file metadata, data)`` for consecutive byte ranges of a file.
+        """Yield ``(header, data)`` for consecutive byte ranges of a file. The arguments are those of :meth:`read`.
 
-        The first read determines the size and version.
+        The first read returns the header, which determines the size and the version. The remaining ranges are read
+        concurrently. All come from the same content, even if the file has grown since. Raises :class:`Conflict` if it
+        was replaced.
 
-        All ranges come from the same content, even if the file has grown since. Raises :class:`Conflict` if it was
-        replaced. ``known``: the metadata from an earlier read, to continue reading the same content.
+        ``known`` is the header from an earlier read. It replaces the first read, to continue with the same content.
         """
         if size is not None and size < 0:
             raise BadRequest(f"size = {size}: expected 0 or more, or None to read to the end")
         start = offset
         if known is None:
-            header, first = await self._read(path, offset, -1 if size is None else size, version, local, via)
-            yield header, first
-            start += len(first)
+            wire_size = -1 if size is None else size
+            header, first_piece = await self._read(path, offset, wire_size, version, local, via)
+            yield header, first_piece
+            start += len(first_piece)
         else:
             header = known
-        end = header["size"] if size is None else min(offset + size, header["size"])
-
-        async def newest(start: int, size: int) -> bytes:
-            return (await self._read(path, start, size, 0, local, via))[1]
+        end = header["size"]
+        if size is not None:
+            end = min(offset + size, end)
 
         async def read(wanted: ReadRange) -> bytes | memoryview:
-            start = wanted.start
-            wanted_size = wanted.size
-            piece = None if local else await read_parts(self._connection(), wanted, via)
-            if piece is None:
-                try:
-                    current_header, piece = await self._read(path, start, wanted_size, header["version"], local, via)
-                    check_same(path, header, current_header)
-                except Conflict:
-                    piece = await read_verified(path, header, start, wanted_size, newest)
-            if len(piece) != wanted_size:
-                raise Corrupt(f"{path}: asked for {wanted_size} bytes at offset {start}, got {len(piece)}")
-            return piece
+            return await self._read_range(path, header, wanted, local, via)
 
+        # If the caller has chosen the node, there is no need to know who stores the chunks.
         owners = {} if local or via else await owners_of(self._connection(), header, end - start)
-        async with aclosing(map_in_order(pieces(header, start, end, owners), read, READS_AHEAD)) as results:
+        ranges = pieces(header, start, end, owners)
+        async with aclosing(map_in_order(ranges, read, READS_AHEAD)) as results:
             async for piece in results:
                 yield header, piece
+
+    async def _read_range(
+        self, path: str, header: Header, wanted: ReadRange, local: bool, via: str | None
+    ) -> bytes | memoryview:
+        """Read one byte range of the content that ``header`` describes.
+
+        The range is read by the keys of its chunks if possible, and otherwise by the file's path and version. If that
+        version is gone, the bytes come from the newest version, and are verified against ``header``.
+        """
+
+        async def read_newest(start: int, size: int) -> bytes:
+            _, data = await self._read(path, start, size, 0, local, via)
+            return data
+
+        piece = None if local else await read_parts(self._connection(), wanted, via)
+        if piece is None:
+            try:
+                current_header, piece = await self._read(path, wanted.start, wanted.size, header["version"], local, via)
+                check_same(path, header, current_header)
+            except Conflict:
+                piece = await read_verified(path, header, wanted.start, wanted.size, read_newest)
+        if len(piece) != wanted.size:
+            raise Corrupt(f"{path}: asked for {wanted.size} bytes at offset {wanted.start}, got {len(piece)}")
+        return piece
 
     async def _read_more(self, path: str, offset: int, size: int, known: Header) -> bytes:
         """Read a byte range of the file content that ``known``, the metadata from an earlier read, describes.
@@ -335,6 +367,10 @@ class FsHandle(SyncTwins):
     async def _read(
         self, path: str, offset: int, size: int, version: int, local: bool, via: str | None
     ) -> tuple[Header, bytes]:
+        """Send one read request, and return the file's header and the bytes. A ``size`` of -1 means "to the end".
+
+        The node may return only the beginning of a large range.
+        """
         reply = await self._connection().call(
             "fs", "read", stored_path(path), offset, size, version, local, via=via, repeatable=True
         )
@@ -409,22 +445,30 @@ class FsHandle(SyncTwins):
         Raises:
             NotEmpty: The directory is not empty, and ``recursive`` is false.
         """
-        args = [stored_path(path), recursive]
-        if if_match or not recursive:
-            options = [write_options(if_match=if_match)] if if_match else []
-            ask = self._ask_tree if recursive else self._ask
-            return int((await ask("delete", *args, *options, via=via, repeatable=recursive))["entries"])
+        path = stored_path(path)
+        if recursive and not if_match:
+            return await self._delete_current_tree(path, recursive, via)
+        options = [write_options(if_match=if_match)] if if_match else []
+        ask = self._ask_tree if recursive else self._ask
+        report = await ask("delete", path, recursive, *options, via=via, repeatable=recursive)
+        return int(report["entries"])
+
+    async def _delete_current_tree(self, path: str, recursive: bool, via: str | None) -> int:
+        """Delete the tree that is now at ``path``, and return the number of deleted entries.
+
+        The request is conditional on the tree's etag. It is therefore safe to repeat at another node: it can never
+        delete a tree that replaces this one later.
+        """
         previous_etag = ""
         for attempt in range(1, TREE_ATTEMPTS_MAX + 1):
-            # The etag makes every attempt delete the current tree, never one that replaces it later.
-            etag = (await self._ask("header", args[0]))["etag"]
+            header = await self._ask("header", path)
+            etag = header["etag"]
             # Nodes of an earlier release cannot tell trees apart by etag, so they get an unconditional request.
             conditional = etag != previous_etag and not etag.endswith("-")
             try:
                 options = [write_options(if_match=etag)] if conditional else []
-                return int(
-                    (await self._ask_tree("delete", *args, *options, via=via, repeatable=conditional))["entries"]
-                )
+                report = await self._ask_tree("delete", path, recursive, *options, via=via, repeatable=conditional)
+                return int(report["entries"])
             except PreconditionFailed:
                 if attempt == TREE_ATTEMPTS_MAX:
                     raise
@@ -446,9 +490,8 @@ class FsHandle(SyncTwins):
             AlreadyExists: ``target`` exists, unless ``overwrite`` is set and both are files.
         """
         options = write_options(if_match=if_match)
-        return dict(
-            await self._ask("rename", stored_path(path), stored_path(target), overwrite, options, repeatable=False)
-        )
+        header = await self._ask("rename", stored_path(path), stored_path(target), overwrite, options, repeatable=False)
+        return dict(header)
 
     move_sync = sync_twin(move)
 
@@ -599,7 +642,8 @@ class FsHandle(SyncTwins):
         header = await self.stat(path)
         if not header["directory"]:
             return int(header["size"])
-        return sum(entry.size for entries in (await list_tree(self, path)).values() for entry in entries)
+        entries_by_directory = await list_tree(self, path)
+        return sum(entry.size for entries in entries_by_directory.values() for entry in entries)
 
     size_sync = sync_twin(size)
 
@@ -615,7 +659,8 @@ class FsHandle(SyncTwins):
             paths: The absolute paths of the directories.
         """
         wanted: dict[str, dict[str, Any]] = {stored_path(path): {} for path in paths}
-        for path in await mkdir_in_batches(self._connection(), wanted):
+        remaining = await mkdir_in_batches(self._connection(), wanted)
+        for path in remaining:
             await self.mkdir(path)
 
     mkdir_many_sync = sync_twin(mkdir_many)
@@ -633,17 +678,20 @@ class FsHandle(SyncTwins):
         total = {"files": 0, "bytes": 0}
 
         async def write(group: builtins.list[tuple[str, Content]]) -> None:
-            small = [SmallFile.of(*file) for file in group] if len(group) > 1 else []
-            if small and await self._writer.write_together(small):
-                total["files"] += len(small)
-                total["bytes"] += sum(len(file.data) for file in small)
-                return
+            """Write a group of files as one batch if possible, and otherwise one by one."""
+            if len(group) > 1:
+                batch = [SmallFile.of(*file) for file in group]
+                if await self._writer.write_together(batch):
+                    total["files"] += len(batch)
+                    total["bytes"] += sum(len(file.data) for file in batch)
+                    return
             for path, content in group:
                 header = await self.write(path, content)
                 total["files"] += 1
                 total["bytes"] += header["size"]
 
-        async with aclosing(map_as_completed(batch_small_files(files, directory_and_size), write, in_flight)) as done:
+        groups = batch_small_files(files, directory_and_size)
+        async with aclosing(map_as_completed(groups, write, in_flight)) as done:
             async for _ in done:
                 pass
         return total
@@ -661,19 +709,25 @@ class FsHandle(SyncTwins):
         """
 
         async def read(group: builtins.list[str]) -> builtins.list[tuple[str, bytes | GoStoreError]]:
+            """Read a group of files as one batch, and then one by one those that the batch did not return."""
             batch_results = await read_together(self._connection(), group)
-            return [
-                (path, await alone(path) if batch_result is None else batch_result[1])
-                for path, batch_result in zip(group, batch_results, strict=True)
-            ]
+            contents: builtins.list[tuple[str, bytes | GoStoreError]] = []
+            for path, batch_result in zip(group, batch_results, strict=True):
+                if batch_result is None:
+                    contents.append((path, await read_alone(path)))
+                else:
+                    _, content = batch_result
+                    contents.append((path, content))
+            return contents
 
-        async def alone(path: str) -> bytes | GoStoreError:
+        async def read_alone(path: str) -> bytes | GoStoreError:
             try:
                 return await self.read(path)
             except GoStoreError as error:
                 return error
 
-        async with aclosing(map_as_completed(batch_small_files(paths, folder_of), read, in_flight)) as done:
+        groups = batch_small_files(paths, folder_of)
+        async with aclosing(map_as_completed(groups, read, in_flight)) as done:
             async for results in done:
                 for result in results:
                     yield result
@@ -811,8 +865,8 @@ class FsHandle(SyncTwins):
         pause_s = FLUSH_PAUSE_S
         while True:
             left_s = max(deadline_s - loop.time(), FLUSH_PAUSE_S)
-            call = self._connection().call("fs", "flush", stored_path(path), repeatable=True, timeout_s=left_s)
-            lacking = (await call).value
+            reply = await self._connection().call("fs", "flush", stored_path(path), repeatable=True, timeout_s=left_s)
+            lacking = reply.value
             if not lacking:
                 return
             if loop.time() + pause_s > deadline_s:
@@ -832,7 +886,7 @@ class FsHandle(SyncTwins):
         summary: dict[str, Any] = {"checked": 0, "damaged": 0, "unreached": []}
         for node in sorted(self._connection().members):
             start: str | None = None
-            while start != "":
+            while start != "":  # The last page has an empty ``next_start``.
                 try:
                     page = await self._ask("scrub", start or "", via=node)
                 except (Timeout, Unreachable, Unavailable, BadRequest):
@@ -857,8 +911,9 @@ class FsHandle(SyncTwins):
             An entry for each file, with ``path``, ``version`` (0 for the newest), ``nodes`` (those with a damaged
             replica), ``reason`` and ``action``.
         """
+        args = [True] if away else []
         try:
-            return builtins.list(await self._ask("lost", *([True] if away else []), via=None))
+            return builtins.list(await self._ask("lost", *args, via=None))
         except UnknownFunction:  # The node runs an earlier release.
             return []
 
@@ -885,6 +940,7 @@ class FsHandle(SyncTwins):
 
         Other processes can use the returned object too, if they have access to the cluster's directory.
         """
+        # The adapter depends on this module, because it opens a new client when it is used in another process.
         from gostore.client.fsspec import GoStoreFileSystem
 
         return GoStoreFileSystem(handle=self)

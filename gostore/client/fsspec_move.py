@@ -64,9 +64,10 @@ class CheckedMove(LiteralPaths):
 
     async def _plan_move(self, path1: Any, path2: Any, recursive: bool, maxdepth: int | None) -> dict[str, str]:
         """Return the target of each file and directory that is to be moved."""
-        for path in path1 if isinstance(path1, list) else ():
-            if not await self._is_pattern(path):
-                await self._info(path)  # A recursive expansion would skip a missing path.
+        if isinstance(path1, list):
+            for path in path1:
+                if not await self._is_pattern(path):
+                    await self._info(path)  # A recursive expansion would skip a missing path.
         moves: dict[str, str] = {}
         for source, target in zip(*await self._plan_copy(path1, path2, recursive, maxdepth), strict=True):
             if moves.setdefault(source, target) != target:

@@ -169,7 +169,7 @@ def client_thread() -> ClientThread:
 
 def _forget_after_fork() -> None:
     # The lock may have been held by a thread that does not exist in the child.
-    global _lock, _shared  # noqa: PLW0603
+    global _lock, _shared  # noqa: PLW0603 - the child process needs its own
     _lock = threading.Lock()
     _shared = None
 

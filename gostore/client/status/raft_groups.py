@@ -61,8 +61,9 @@ def _natural(name: str) -> tuple[str, int]:
 def _merged(name: str, reports: Told, fresh: Collection[str], alive: Collection[str]) -> dict[str, Any]:
     fresh_reports = {node: report for node, report in reports.items() if node in fresh}
     leader = _leader(fresh_reports, alive)
-    leads = leader is not None and leader in fresh_reports
-    best = fresh_reports[leader] if leader is not None and leads else _furthest(fresh_reports or reports)
+    leads = leader in fresh_reports
+    usable_reports = fresh_reports or reports
+    best = fresh_reports[leader] if leader is not None and leads else _furthest(usable_reports)
     followers: Mapping[str, Mapping[str, Any]] = best["followers"] if leads else {}
     members = dict.fromkeys([*best["voters"], *best["learners"], *best["outgoing"]])
     # A former member is shown as long as it reports that it holds a replica.
@@ -72,9 +73,7 @@ def _merged(name: str, reports: Told, fresh: Collection[str], alive: Collection[
         "kind": best["kind"],
         "state": _state(fresh_reports, leader, best["voters"], alive),
         "leader": leader,
-        "term": max(report["term"] for report in (fresh_reports or reports).values())
-        if leader is None
-        else best["term"],
+        "term": max(report["term"] for report in usable_reports.values()) if leader is None else best["term"],
         "quiet": bool(best["quiet"]),
         "last": best["last"],
         "committed": best["committed"],
@@ -142,8 +141,11 @@ def _position(
     replica = {key: own[key] for key in ("role", "term", "applied", "snapshot", "installed")} if own else {}
     if own and answers:  # Groups of other replication policies have neither field.
         replica |= {"vote": own.get("vote"), "timer": own.get("timer")}
-    # A node that replies without mentioning the group holds none of its log.
-    last = min(own["last"], best["last"]) if own else 0 if answers else None
+    last: int | None = None
+    if own:
+        last = min(own["last"], best["last"])
+    elif answers:
+        last = 0  # A node that replies without mentioning the group holds none of its log.
     if seen is None:
         return {**replica, "last": last, "state": None}
     if seen["state"] == "replicate" or seen["match"]:

@@ -71,7 +71,10 @@ def pieces(header: Mapping[str, Any], start: int, end: int, owners: Mapping[str,
     ``owners`` maps each chunk to the nodes that should hold it. A range is assigned to a node with most of its chunks.
     """
     chunks = iter(header["chunks"])
-    key, length, low = "", 0, 0  # The chunk in which the previous range ended, and its offset in the file.
+    # The chunk in which the previous range ended: its key, its length, and its offset in the file.
+    key = ""
+    length = 0
+    low = 0
     for number, first in enumerate(range(start, end, PIECE_SIZE_BYTES), 1):
         last = min(first + PIECE_SIZE_BYTES, end)
         parts: list[list[Any]] = []

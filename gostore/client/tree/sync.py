@@ -185,14 +185,12 @@ def plan(
             steps.same += kind != "dir"
             continue
         (steps.folders if kind == "dir" else steps.copy).append(path)
-    for path in target if delete else ():
-        if (
-            path not in source
-            and not _below(path, steps.drop)
-            and not _below(path, steps.blocked)
-            and known_whole(path)
-        ):
-            steps.drop[path] = None
+    if delete:
+        for path in target:
+            if path in source or _below(path, steps.drop) or _below(path, steps.blocked):
+                continue
+            if known_whole(path):
+                steps.drop[path] = None
     return steps
 
 
