@@ -86,11 +86,17 @@ class DirectorySyncs:
         await future
 
     async def _run(self, name: str) -> None:
+        """Sync the directory ``name`` again and again, until no caller waits for it.
+
+        A sync serves only the callers that arrived before it began, because it may miss later changes.
+        """
         served: list[asyncio.Future[None]] = []
+        # The waiting callers get this error if the task is cancelled.
         error: Exception | None = Unavailable("the node is stopping", definite=False)
         try:
             while self._waiting[name]:
-                served, self._waiting[name] = self._waiting[name], []
+                served = self._waiting[name]
+                self._waiting[name] = []
                 await self._env.disk.sync_dir(name)
                 self.syncs += 1
                 for future in served:
@@ -117,8 +123,8 @@ class BlobStore:
         self._bytes = 0
         self._unwritten = 0  # bytes of puts in flight that the disk's free space does not reflect yet
         self._busy: dict[str, asyncio.Future[None]] = {}  # keys with a put or remove in progress
-        self._made: dict[str, None] = {}  # fan-out directories that exist
-        self._fans: dict[str, None] = {}  # fan-out directories whose creation is durable
+        self._created_fans: dict[str, None] = {}  # fan-out directories that exist
+        self._durable_fans: dict[str, None] = {}  # fan-out directories whose creation is durable
         self._slots = asyncio.Semaphore(PUTS_IN_FLIGHT_MAX)
         self._syncs = DirectorySyncs(env)
         self._failed: str | None = None
@@ -140,27 +146,35 @@ class BlobStore:
         return store
 
     async def _recover(self) -> None:
+        """Rebuild the in-memory index from the disk, and make everything that it lists durable."""
         disk = self._env.disk
         disk.mkdir(self._directory)
         # A killed node may have left directory entries that exist only in the page cache. Sync them before relying on
         # them.
-        await disk.sync_dir(self._directory.rpartition("/")[0])
+        parent, _, _ = self._directory.rpartition("/")
+        await disk.sync_dir(parent)
         await disk.sync_dir(self._directory)
         for fan in disk.listdir(self._directory):
             if _FAN.fullmatch(fan) is None:
                 continue
-            path = f"{self._directory}/{fan}"
-            for name in disk.listdir(path):
-                if name.endswith(_TEMPORARY):
-                    disk.remove(f"{path}/{name}")
-                    self._statistics["unfinished"] += 1
-                elif _KEY.fullmatch(name) is not None and name.startswith(fan):
-                    with contextlib.closing(disk.open(f"{path}/{name}")) as file:
-                        self._sizes[name] = file.size()
-                        self._bytes += file.size()
-                        self._largest = max(self._largest, self._sizes[name])
-            await disk.sync_dir(path)
-            self._made[fan] = self._fans[fan] = None
+            self._index_fan(fan)
+            await disk.sync_dir(f"{self._directory}/{fan}")
+            self._created_fans[fan] = None
+            self._durable_fans[fan] = None
+
+    def _index_fan(self, fan: str) -> None:
+        """Add the blobs of one fan-out directory to the index, and delete the temporary files of unfinished puts."""
+        disk = self._env.disk
+        path = f"{self._directory}/{fan}"
+        for name in disk.listdir(path):
+            if name.endswith(_TEMPORARY):
+                disk.remove(f"{path}/{name}")
+                self._statistics["unfinished"] += 1
+            elif _KEY.fullmatch(name) is not None and name.startswith(fan):
+                with contextlib.closing(disk.open(f"{path}/{name}")) as file:
+                    self._sizes[name] = file.size()
+                    self._bytes += file.size()
+                    self._largest = max(self._largest, self._sizes[name])
 
     async def put(self, key: str, data: bytes | memoryview) -> bool:
         """Store a blob durably, replacing a corrupt copy if there is one. Return False if an intact copy already
@@ -185,15 +199,23 @@ class BlobStore:
                 try:
                     await self._store(key, data)
                 except Unavailable as error:
-                    if error.details.get("full") and (spare := self.spare_bytes()) is not None:
-                        self._rejected = (asyncio.get_running_loop().time() + FULL_REPORTED_S, spare)
+                    if error.details.get("full"):
+                        self._record_rejection()
                     raise
-            self._bytes += len(data) - self._sizes.get(key, 0)
+            replaced_bytes = self._sizes.get(key, 0)  # of a corrupt copy
+            self._bytes += len(data) - replaced_bytes
             self._sizes[key] = len(data)
-            self._note(key, data)
+            self._cache_checksum(key, data)
             self._statistics["puts"] += 1
             self._statistics["put_bytes"] += len(data)
         return True
+
+    def _record_rejection(self) -> None:
+        """Remember that the disk had no room for a blob, so that :meth:`refuses` reports it as full for a while."""
+        spare = self.spare_bytes()
+        if spare is not None:
+            reported_until_s = asyncio.get_running_loop().time() + FULL_REPORTED_S
+            self._rejected = (reported_until_s, spare)
 
     def _holds(self, key: str, data: bytes | memoryview) -> bool:
         """Return whether the blob ``key`` is on disk with exactly the content ``data``."""
@@ -231,10 +253,10 @@ class BlobStore:
             return xxh3_64_intdigest(data) == known
         if sha256(data).hexdigest() != key:
             return False
-        self._note(key, data)
+        self._cache_checksum(key, data)
         return True
 
-    def _note(self, key: str, data: bytes | memoryview) -> None:
+    def _cache_checksum(self, key: str, data: bytes | memoryview) -> None:
         """Cache a fast checksum of ``data``, the verified content of ``key``, if the blob is large."""
         if len(data) > AT_ONCE_SIZE_BYTES:
             self._hashes[key] = xxh3_64_intdigest(data)
@@ -292,11 +314,14 @@ class BlobStore:
         """
         spare = self._env.disk.spare_bytes()
         try:
-            self._leave_room(self._largest)
-            if spare is not None and (spare < self._unwritten + self._largest or self._is_still_full(spare)):
-                raise self._full()
+            self._check_log_reserve(self._largest)
+            if spare is not None:
+                largest_fits = spare >= self._unwritten + self._largest
+                if not largest_fits or self._is_still_full(spare):
+                    raise self._full()
         except Unavailable as error:
-            return error.message.partition(":")[0]
+            reason, _, _advice = error.message.partition(":")
+            return reason
         return self._failed or ""
 
     def _is_still_full(self, spare: int) -> bool:
@@ -304,8 +329,11 @@ class BlobStore:
         if self._rejected is None:
             return False
         until_s, spare_then = self._rejected
-        enough = max(self._largest, min(FREED_BYTES_MAX, (spare + self._bytes) // LOG_ROOM_SHARE))
-        return asyncio.get_running_loop().time() < until_s and spare < spare_then + enough
+        log_share_bytes = (spare + self._bytes) // LOG_ROOM_SHARE
+        enough_bytes = max(self._largest, min(FREED_BYTES_MAX, log_share_bytes))
+        freed_bytes = spare - spare_then
+        is_recent = asyncio.get_running_loop().time() < until_s
+        return is_recent and freed_bytes < enough_bytes
 
     def spare_bytes(self) -> int | None:
         """Return the free space of the disk in bytes, or None if it is unlimited."""
@@ -321,7 +349,8 @@ class BlobStore:
             await asyncio.wait([other])
         if self._failed is not None:
             raise Unavailable(f"the blobs of {self._env.name} cannot be changed: {self._failed}")
-        busy = self._busy[key] = asyncio.get_running_loop().create_future()
+        busy = asyncio.get_running_loop().create_future()
+        self._busy[key] = busy
         try:
             yield
         finally:
@@ -329,11 +358,15 @@ class BlobStore:
             busy.set_result(None)
 
     async def _store(self, key: str, data: bytes | memoryview) -> None:
+        """Write a blob's file atomically and durably. If that fails or is cancelled, delete what was written.
+
+        The content is synced before the rename, so a crash never leaves an incomplete file under the blob's name.
+        """
         path = self._path(key)
         try:
             await self._make_fan(key)
             await self._write(path + _TEMPORARY, data)
-            with self._space():
+            with self._reporting_full_disk():
                 self._env.disk.rename(path + _TEMPORARY, path)
             await self._syncs.sync(self._fan_path(key))
         except OSError as error:
@@ -344,13 +377,14 @@ class BlobStore:
             raise
 
     async def _write(self, name: str, data: bytes | memoryview) -> None:
-        self._leave_room(len(data))
-        with self._space():
+        """Write ``data`` to the new file ``name``, and sync it. Raises ``Unavailable`` if the disk is full."""
+        self._check_log_reserve(len(data))
+        with self._reporting_full_disk():
             file = self._env.disk.open(name, create=True)
         with contextlib.closing(file):
             self._unwritten += len(data)
             try:
-                with self._space():
+                with self._reporting_full_disk():
                     if len(data) <= AT_ONCE_SIZE_BYTES:
                         file.append(data)
                     else:
@@ -359,16 +393,15 @@ class BlobStore:
                 self._unwritten -= len(data)
             await file.sync()
 
-    def _leave_room(self, size: int) -> None:
-        """Raise ``Unavailable`` if storing ``size`` more bytes would use disk space that is reserved for the
-        write-ahead log.
-        """
+    def _check_log_reserve(self, size: int) -> None:
+        """Raise ``Unavailable`` if ``size`` more bytes would use the disk space reserved for the write-ahead log."""
         spare = self._env.disk.spare_bytes()
         if spare is None:
             return
         spare -= self._unwritten
-        room = min(LOG_ROOM_BYTES, (spare + self._bytes) // LOG_ROOM_SHARE)
-        if room >= LOG_ROOM_BYTES_MIN and spare < room + size:
+        reserve = min(LOG_ROOM_BYTES, (spare + self._bytes) // LOG_ROOM_SHARE)
+        is_reserve_useful = reserve >= LOG_ROOM_BYTES_MIN
+        if is_reserve_useful and spare < reserve + size:
             raise self._full(f", except for {max(spare, 0)} bytes reserved for the log")
 
     async def _make_fan(self, key: str) -> None:
@@ -377,19 +410,19 @@ class BlobStore:
         Once ``FANS_FEW`` such directories exist, all remaining ones are created too.
         """
         fan = key[:_FAN_OUT]
-        if fan in self._fans:
+        if fan in self._durable_fans:
             return
-        wanted = [fan] if len(self._made) < FANS_FEW else _FANS
-        with self._space():
+        wanted = [fan] if len(self._created_fans) < FANS_FEW else _FANS
+        with self._reporting_full_disk():
             for name in wanted:
-                if name not in self._made:
+                if name not in self._created_fans:
                     self._env.disk.mkdir(f"{self._directory}/{name}")
-                    self._made[name] = None
+                    self._created_fans[name] = None
         await self._syncs.sync(self._directory)
-        self._fans |= dict.fromkeys(wanted)
+        self._durable_fans |= dict.fromkeys(wanted)
 
     @contextlib.contextmanager
-    def _space(self) -> Iterator[None]:
+    def _reporting_full_disk(self) -> Iterator[None]:
         """Convert a "disk full" error inside the block into a definite ``Unavailable``.
 
         A full disk is not a disk failure: the put is rolled back and the node keeps running. A failed sync, in
@@ -403,6 +436,7 @@ class BlobStore:
             raise self._full() from error
 
     def _full(self, but: str = "") -> Unavailable:
+        """Return the error for a full disk. ``but`` is a qualification that follows "is full" in the message."""
         return Unavailable(f"the disk of {self._env.name} is full{but}: free space or store elsewhere", full=True)
 
     def _undo(self, key: str) -> None:
@@ -411,11 +445,15 @@ class BlobStore:
         An existing corrupt copy is kept.
         """
         path = self._path(key)
-        for name in (path + _TEMPORARY, *([path] if key not in self._sizes else [])):
+        leftovers = [path + _TEMPORARY]
+        if key not in self._sizes:
+            leftovers.append(path)
+        for name in leftovers:
             with contextlib.suppress(OSError):
                 self._env.disk.remove(name)
 
     def _fan_path(self, key: str) -> str:
+        """Return the path of the fan-out directory that holds the blob ``key``."""
         return f"{self._directory}/{key[:_FAN_OUT]}"
 
     def _path(self, key: str) -> str:
@@ -429,6 +467,7 @@ class BlobStore:
         )
 
     def _fail(self, what: str, error: OSError) -> Unavailable:
+        """Return the error for a disk failure during ``what``. The first failure also stops the node."""
         if self._failed is None:
             # Never retry: the kernel may already have dropped the unsynced data.
             self._failed = f"{what} failed: {error}; {advise_after_disk_error(error)}"
@@ -438,5 +477,6 @@ class BlobStore:
 
 
 def _check(key: str) -> None:
+    """Raise ``BadRequest`` unless ``key`` is a well-formed blob key."""
     if _KEY.fullmatch(key) is None:
         raise BadRequest(f"key = {key!r}: expected the SHA-256 of the blob, 64 hexadecimal digits in lower case")

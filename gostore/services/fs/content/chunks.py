@@ -65,6 +65,7 @@ class Blobs(Protocol):
 
 
 def checked_key(key: Any) -> str:
+    """Return ``key`` if it is a well-formed chunk key. Raises ``BadRequest`` otherwise."""
     if isinstance(key, str) and _KEY.fullmatch(key):
         return key
     raise BadRequest(f"chunk = {key!r:.100}: expected a sha256, 64 hexadecimal digits")
@@ -89,14 +90,15 @@ class LocalChunks:
         self._env = env
         self._blobs = blobs
         self._epoch = epoch
-        self._heard = 0
+        self._newest_epoch_heard = 0
         self._counter = 0
         # Chunk key -> counter value at its last touch. Only held chunks appear, so the blob store bounds the size.
         self._touched: dict[str, int] = {}
+        # Chunks that are being removed or replaced, each with a future that is done when that ends.
         self._leaving: dict[str, asyncio.Future[None]] = {}
-        self._lent: dict[str, int] = {}
-        self._arriving: dict[str, int] = {}
-        self._loose: dict[str, None] = {}
+        self._lent: dict[str, int] = {}  # the number of running copies of each chunk to other nodes
+        self._arriving: dict[str, int] = {}  # the number of running puts of each chunk
+        self._loose: dict[str, None] = {}  # chunks whose removal was requested during their put
         self.on_stored: Callable[[str, bool], None] = lambda _key, _outdated: None
         self.on_corrupt: Callable[[str], None] = lambda _key: None
         self.on_loose: Callable[[], None] = lambda: None
@@ -112,23 +114,26 @@ class LocalChunks:
 
     def heard(self, epoch: int) -> None:
         """Record that this node has served a request from a node whose membership view has the epoch ``epoch``."""
-        self._heard = max(self._heard, epoch)
+        self._newest_epoch_heard = max(self._newest_epoch_heard, epoch)
 
     @property
     def behind(self) -> bool:
         """Whether this node has served a request from a node with a newer membership view than its own."""
-        return self._heard > self._epoch()
+        return self._newest_epoch_heard > self._epoch()
 
     def _touch(self, key: str) -> None:
+        """Stamp a chunk with the next counter value, so that a removal with an earlier mark spares it."""
         self._counter += 1
         self._touched[key] = self._counter
 
     def has(self, key: str) -> bool:
+        """Return whether the chunk is stored here and is not being removed or replaced."""
         return key not in self._leaving and self._blobs.has(key)
 
     def pin(self, key: str) -> bool:
-        """Stamp a chunk as in use, so that removals that began their checks earlier spare it. Return False if it is not
-        held here.
+        """Stamp a chunk as in use, so that removals that began their checks earlier spare it.
+
+        Returns False if the chunk is not held here.
         """
         if not self.has(key):
             return False
@@ -137,10 +142,9 @@ class LocalChunks:
 
     @contextmanager
     def lent(self, key: str) -> Iterator[None]:
-        """Protect a chunk from removal while it is copied to another node, and stamp it as in use when the context
-        exits.
+        """Protect a chunk from removal inside this context, in which it is copied to another node.
 
-        Removals that began their checks before that stamp spare the chunk.
+        On exit, the chunk is stamped as in use, so that removals that began their checks earlier spare it too.
         """
         try:
             with _counted(self._lent, key):
@@ -150,9 +154,11 @@ class LocalChunks:
 
     def keys(self, *, arriving: bool = False) -> list[str]:
         """Return the sorted keys of the chunks held here. With ``arriving``, include those being stored."""
-        names = self._blobs.keys()
-        held = [key for key in names if key not in self._leaving]
-        return sorted({*held, *self._arriving}) if arriving and self._arriving else held
+        stored = self._blobs.keys()
+        held = [key for key in stored if key not in self._leaving]
+        if arriving and self._arriving:
+            return sorted({*held, *self._arriving})
+        return held
 
     def size(self, key: str) -> int:
         return self._blobs.size(key)
@@ -178,17 +184,21 @@ class LocalChunks:
         epoch = self._epoch() if epoch is None else epoch
         try:
             with _counted(self._arriving, key):
+                # A removal in progress would delete the new copy too, so it must finish first. Its future is shared,
+                # and the shield keeps the cancellation of this put from cancelling it.
                 while (leaving := self._leaving.get(key)) is not None:
                     await asyncio.shield(leaving)
                 self._touch(key)
                 new = await self._blobs.put(key, data)
         finally:
+            # A collection wanted to remove the chunk during a put. After the last put, it must look again.
             if key in self._loose and key not in self._arriving:
                 del self._loose[key]
                 self.on_loose()
         if new:
             self._env.events.publish("chunk_stored", chunk=key, bytes=len(data))
-            self.on_stored(key, epoch != self._epoch())
+            sender_has_other_view = epoch != self._epoch()
+            self.on_stored(key, sender_has_other_view)
         return new
 
     def get(self, key: str) -> bytes:
@@ -222,10 +232,15 @@ class LocalChunks:
         """
         if key in self._arriving:
             self._loose[key] = None
-        if not self.has(key) or key in self._lent or self._touched.get(key, 0) > mark or self.behind:
+        if not self.has(key):
             return False
-        self.moved += moved
-        with self._gone(key):
+        is_in_use = key in self._lent or self._touched.get(key, 0) > mark
+        if is_in_use or self.behind:
+            return False
+        if moved:
+            self.moved += 1
+        # Nothing is awaited between the checks and the start of the removal, so no put or pin can come in between.
+        with self._treat_as_missing(key):
             await self._blobs.remove(key)
             self._touched.pop(key, None)
         self.removed += 1
@@ -235,13 +250,14 @@ class LocalChunks:
         """Replace a corrupt copy with the verified ``data``. If storing fails, the corrupt copy remains."""
         if not self.has(key):
             return
-        with self._gone(key):
+        with self._treat_as_missing(key):
             await self._blobs.put(key, data)
 
     @contextmanager
-    def _gone(self, key: str) -> Iterator[None]:
+    def _treat_as_missing(self, key: str) -> Iterator[None]:
         """Treat the chunk as missing inside this context, and make puts of it wait until the context exits."""
-        done = self._leaving[key] = asyncio.get_running_loop().create_future()
+        done = asyncio.get_running_loop().create_future()
+        self._leaving[key] = done
         try:
             yield
         finally:
@@ -277,6 +293,7 @@ class CollectionMark(NamedTuple):
 
     @classmethod
     def from_wire(cls, wire: list[int]) -> CollectionMark:
+        """Build a mark from a node's reply. Any further fields in the reply are ignored."""
         return cls(*wire[: len(cls._fields)])
 
 
@@ -328,13 +345,14 @@ class ChunkService:
         All chunks are attempted before the first error is raised.
         """
         self._holder.heard(call.epoch)
-        checked = _bounded(keys)
-        if len(checked) != len(sizes) or min(sizes, default=0) < 0 or sum(sizes) != len(call.data):
+        checked = _checked_keys(keys)
+        sizes_match = len(checked) == len(sizes) and min(sizes, default=0) >= 0 and sum(sizes) == len(call.data)
+        if not sizes_match:
             raise BadRequest(f"expected {len(keys)} chunks of {sum(sizes)} bytes in total, but got {len(call.data)}")
-        ends = list(itertools.accumulate(sizes, initial=0))
+        boundaries = list(itertools.accumulate(sizes, initial=0))
         puts = [
             self._holder.put(key, bytes(call.data[start:end]), call.epoch)
-            for key, (start, end) in zip(checked, itertools.pairwise(ends), strict=True)
+            for key, (start, end) in zip(checked, itertools.pairwise(boundaries), strict=True)
         ]
         for result in await asyncio.gather(*puts, return_exceptions=True):
             if isinstance(result, BaseException):
@@ -355,21 +373,29 @@ class ChunkService:
         contents: list[bytes] = []
         sizes: list[int] = []
         budget = ANSWER_SIZE_BYTES_MAX
-        for key in _bounded(keys):
-            try:
-                data = self._holder.get(key) if self._holder.has(key) and self._holder.size(key) <= budget else None
-            except (NotFound, Corrupt):
-                data = None
-            sizes.append(-1 if data is None else len(data))
-            if data is not None:
+        for key in _checked_keys(keys):
+            data = self._read_if_fits(key, budget)
+            if data is None:
+                sizes.append(-1)
+            else:
+                sizes.append(len(data))
                 contents.append(data)
                 budget -= len(data)
         return Reply(sizes, b"".join(contents))
 
+    def _read_if_fits(self, key: str, size_bytes_max: int) -> bytes | None:
+        """Return a whole chunk, or None if it is missing, corrupt or larger than ``size_bytes_max``."""
+        try:
+            if self._holder.has(key) and self._holder.size(key) <= size_bytes_max:
+                return self._holder.get(key)
+        except (NotFound, Corrupt):
+            pass
+        return None
+
     @remote
     async def has(self, call: Call, keys: list[str]) -> list[bool]:
         """Return whether each chunk is here. Unlike :meth:`pin`, this does not protect them from removal."""
-        return [self._holder.has(key) for key in _bounded(keys)]
+        return [self._holder.has(key) for key in _checked_keys(keys)]
 
     @remote
     async def pin(self, call: Call, keys: list[str]) -> list[Any]:
@@ -379,14 +405,14 @@ class ChunkService:
         held.
         """
         self._holder.heard(call.epoch)
-        held = [self._holder.pin(key) for key in _bounded(keys)]
+        held = [self._holder.pin(key) for key in _checked_keys(keys)]
         return [*self._cls.view.version, held]
 
     @remote
     async def verify(self, call: Call, keys: list[str]) -> list[bool]:
         """Read each chunk now, and return whether it is present and intact. Corrupt ones are scheduled for repair."""
         intact = []
-        for key in _bounded(keys):
+        for key in _checked_keys(keys):
             intact.append(self._holder.is_intact(key))
             await asyncio.sleep(0)  # let other requests run
         return intact
@@ -399,7 +425,8 @@ class ChunkService:
         """
         keys = self._holder.keys(arriving=arriving)
         first = bisect_left(keys, start)
-        return keys[first : first + min(max(limit, 1), KEYS_MAX)]
+        page_size = min(max(limit, 1), KEYS_MAX)
+        return keys[first : first + page_size]
 
     @remote
     async def mark(self, call: Call) -> list[int]:
@@ -407,7 +434,8 @@ class ChunkService:
 
         A garbage collection later passes it to :meth:`sweep`, which spares the chunks stored or used since then.
         """
-        return [*CollectionMark(*self._cls.view.version, self._incarnation, self._holder.mark(), self._holder.moved)]
+        epoch, digest = self._cls.view.version
+        return list(CollectionMark(epoch, digest, self._incarnation, self._holder.mark(), self._holder.moved))
 
     @remote
     async def sweep(self, call: Call, epoch: int, digest: int, incarnation: int, mark: int, keys: list[str]) -> Any:
@@ -422,8 +450,9 @@ class ChunkService:
                 f"the mark is of incarnation {incarnation} and epoch {epoch}; "
                 f"this node has incarnation {self._incarnation} and epoch {self._cls.view.epoch}"
             )
-        removed = size_bytes = 0
-        for key in _bounded(keys):
+        removed = 0
+        size_bytes = 0
+        for key in _checked_keys(keys):
             size = self._holder.size(key) if self._holder.has(key) else 0
             if await self._holder.remove(key, mark):
                 removed += 1
@@ -442,7 +471,7 @@ class ChunkService:
     @remote
     async def spread(self, call: Call, keys: list[str]) -> None:
         """Schedule re-replication of these chunks, which this node holds but some of their owners lack."""
-        for key in _bounded(keys):
+        for key in _checked_keys(keys):
             self._consider(key)
 
     @remote
@@ -459,7 +488,8 @@ class ChunkService:
         self._holder.is_intact(checked_key(key))
 
 
-def _bounded(keys: Sequence[Any]) -> list[str]:
+def _checked_keys(keys: Sequence[Any]) -> list[str]:
+    """Return the chunk keys of a request. Raises ``BadRequest`` if there are too many, or if one is malformed."""
     if len(keys) > KEYS_MAX:
         raise BadRequest(f"{len(keys)} chunks in one message; the limit is {KEYS_MAX}")
     return [checked_key(key) for key in keys]

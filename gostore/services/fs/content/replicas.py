@@ -1,4 +1,14 @@
-"""Chunk replication: quorum writes to a chunk's owners, and verified reads from any node that holds it."""
+"""Chunk replication: quorum writes to a chunk's owners, and verified reads from any node that holds it.
+
+The *owners* of a chunk are the nodes to which the ring assigns it. Its *holders* are the nodes that have a copy. The
+two differ after a failure or a change of membership, until repair has made new copies.
+
+A write sends each chunk to all its owners, and succeeds when a majority has stored it. If an owner is missing, a holder
+is asked to *spread* the chunk, that is, to copy it there later.
+
+A read needs no quorum. A chunk is immutable and named by its SHA-256, so any copy that matches its name is correct. A
+read tries the local copy, then the owners, and then asks the other online nodes.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +96,8 @@ class Replicas:
             pieces = await self._store_round(pieces, refusals)
             if not pieces:
                 return
-            if refusals and all(error.details.get("full") for error in refusals.values()):
+            only_full_disks = all(error.details.get("full") for error in refusals.values())
+            if refusals and only_full_disks:
                 break  # fail fast: the client retries the write, and must get the reason before its deadline
         reasons = "".join(f"; {node}: {error.message}" for node, error in sorted(refusals.items()))
         raise Unavailable(
@@ -95,101 +106,123 @@ class Replicas:
         )
 
     async def hold(self, chunks: Iterable[Chunk]) -> None:
-        """Protect existing chunks from concurrent removal on a majority of their owners, storing them again where
-        necessary.
+        """Protect existing chunks from concurrent removal on a majority of their owners.
 
-        This gives reused chunks the guarantee that :meth:`store` gives new ones. An intent (the db record of an
-        unfinished write) must reference them. Raises ``Unavailable``.
+        This gives reused chunks the guarantee that :meth:`store` gives new ones. A chunk that no majority holds is
+        stored again. An intent (the db record of an unfinished write) must reference the chunks. Raises
+        ``Unavailable``.
         """
-        wanted = list({chunk.key: chunk for chunk in chunks}.values())
-        for first in range(0, len(wanted), KEYS_MAX):
+        distinct = list({chunk.key: chunk for chunk in chunks}.values())
+        for first in range(0, len(distinct), KEYS_MAX):
             view = self._cls.view
-            batch = wanted[first : first + KEYS_MAX]
+            batch = distinct[first : first + KEYS_MAX]
             owners = {chunk.key: owners_of(view, chunk.key) for chunk in batch}
-            keys_by_owner: dict[str, list[str]] = {}
-            for key, names in owners.items():
-                for name in names:
-                    keys_by_owner.setdefault(name, []).append(key)
-            jobs = [functools.partial(self._pin_on, name, keys) for name, keys in keys_by_owner.items()]
-            held: dict[str, list[str]] = {chunk.key: [] for chunk in batch}
-            for name, keys in zip(keys_by_owner, await gather_bounded(jobs), strict=True):
-                for key in keys:
-                    held[key].append(name)
-            moved = self._cls.view.version != view.version
-            lacking: dict[str, list[str]] = {}
+            holders_by_key = await self._pin_on_owners(owners)
+            view_changed = self._cls.view.version != view.version
+            under_replicated: dict[str, list[str]] = {}
             for chunk in batch:
-                holders = held[chunk.key]
-                if len(holders) <= len(owners[chunk.key]) // 2:
+                holders = holders_by_key[chunk.key]
+                owner_count = len(owners[chunk.key])
+                if len(holders) <= owner_count // 2:
                     await self.store([(chunk, await self.fetch(chunk))])
-                elif moved or len(holders) < len(owners[chunk.key]):
-                    lacking[chunk.key] = holders
-            self._spread_later(lacking)
+                elif view_changed or len(holders) < owner_count:
+                    under_replicated[chunk.key] = holders
+            self._spread_later(under_replicated)
+
+    async def _pin_on_owners(self, owners: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
+        """Pin each chunk on its ``owners``, with one request per node. Return the owners that hold it, by key."""
+        keys_by_owner: dict[str, list[str]] = {}
+        for key, names in owners.items():
+            for name in names:
+                keys_by_owner.setdefault(name, []).append(key)
+        jobs = [functools.partial(self._pin_on, name, keys) for name, keys in keys_by_owner.items()]
+        answers = await gather_bounded(jobs)
+        holders: dict[str, list[str]] = {key: [] for key in owners}
+        for name, held_keys in zip(keys_by_owner, answers, strict=True):
+            for key in held_keys:
+                holders[key].append(name)
+        return holders
 
     async def _pin_on(self, node: str, keys: Sequence[str]) -> list[str]:
-        """Protect chunks on ``node`` from concurrent removal, and return the keys of those that it holds (none if it
-        does not reply).
+        """Protect chunks on ``node`` from concurrent removal, and return the keys of those that it holds.
+
+        A node that does not reply counts as holding none.
         """
         if node == self._peers.name:
             return [key for key in keys if self._holder.pin(key)]
         try:
-            held = (await self._peers.call(node, "chunks", "pin", list(keys), timeout_s=PUT_TIMEOUT_S)).value[2]
+            held = await self._request_pins(node, list(keys))
         except GoStoreError as error:
             self._env.log.info("chunks on %s: %s", node, error)
             return []
-        return [key for key, there in zip(keys, held, strict=True) if there]
+        return [key for key, is_held in zip(keys, held, strict=True) if is_held]
+
+    async def _request_pins(self, node: str, keys: list[str]) -> list[bool]:
+        """Ask another node to pin these chunks, and return for each whether the node holds it."""
+        reply = await self._peers.call(node, "chunks", "pin", keys, timeout_s=PUT_TIMEOUT_S)
+        held: list[bool] = reply.value[2]  # the version of the node's view comes first
+        return held
 
     async def _store_round(
         self, pieces: Sequence[tuple[Chunk, bytes]], refusals: dict[str, GoStoreError]
     ) -> list[tuple[Chunk, bytes]]:
-        """Send the chunks to their owners in the current membership view, and return those that did not reach a
-        majority.
+        """Send the chunks to their owners in the current membership view, and return those that reached no majority.
 
         ``refusals`` is updated with the latest error from each node.
         """
         view = self._cls.view
         owners = {chunk.key: owners_of(view, chunk.key) for chunk, _ in pieces}
-        plan: dict[str, dict[str, bytes]] = {}
+        chunks_by_owner: dict[str, dict[str, bytes]] = {}
         for chunk, data in pieces:
             for owner in owners[chunk.key]:
-                plan.setdefault(owner, {})[chunk.key] = data
-        acks: dict[str, list[str]] = {key: [] for key in owners}
+                chunks_by_owner.setdefault(owner, {})[chunk.key] = data
+        acks: dict[str, list[str]] = {key: [] for key in owners}  # the nodes that have stored each chunk
 
-        def lacking() -> list[str]:
+        def keys_without_majority() -> list[str]:
             return [key for key, names in owners.items() if not names or len(acks[key]) <= len(names) // 2]
 
-        loop = asyncio.get_running_loop()
-        started_s = loop.time()
+        started_s = asyncio.get_running_loop().time()
         tasks: dict[asyncio.Task[None], str] = {}
         events = self._env.events
         if events.writes:
             events.publish("chunks_sent", owners=owners, bytes=sum(len(data) for _, data in pieces))
         try:
-            for node, wanted in plan.items():
+            for node, wanted in chunks_by_owner.items():
                 store = self._store_on(node, wanted, acks, refusals)
-                tasks[self._env.tasks.start(store, name=f"store chunks on {node}")] = node
+                task = self._env.tasks.start(store, name=f"store chunks on {node}")
+                tasks[task] = node
             waiting: Iterable[asyncio.Task[None]] = tasks
-            while waiting and lacking():
+            while waiting and keys_without_majority():
                 _, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
-            suspected = self._cls.suspected()
-            if late := [task for task, node in tasks.items() if not task.done() and node not in suspected]:
-                least_s, most_s = STRAGGLER_S
-                await asyncio.wait(late, timeout=min(max(least_s, 4 * (loop.time() - started_s)), most_s))
+            await self._wait_for_stragglers(tasks, started_s)
         finally:
             for task in tasks:
                 task.cancel()
         if events.writes:
             stored = {key: list(names) for key, names in acks.items()}
             events.publish("chunks_acknowledged", owners=owners, stored=stored)
-        missing = lacking()
-        moved = self._cls.view.version != view.version  # the owners may have changed
-        self._spread_later(
-            {
-                key: names
-                for key, names in acks.items()
-                if key not in missing and (moved or len(names) < len(owners[key]))
-            }
-        )
-        return [(chunk, data) for chunk, data in pieces if chunk.key in missing]
+
+        failed = keys_without_majority()
+        view_changed = self._cls.view.version != view.version  # the owners may have changed
+        under_replicated: dict[str, list[str]] = {}
+        for key, holders in acks.items():
+            may_lack_copies = view_changed or len(holders) < len(owners[key])
+            if may_lack_copies and key not in failed:
+                under_replicated[key] = holders
+        self._spread_later(under_replicated)
+        return [(chunk, data) for chunk, data in pieces if chunk.key in failed]
+
+    async def _wait_for_stragglers(self, tasks: Mapping[asyncio.Task[None], str], started_s: float) -> None:
+        """Give the slower owners a short time to finish storing, unless they are suspected to have failed.
+
+        ``tasks`` maps each task of the round that began at ``started_s`` to its owner. See :data:`STRAGGLER_S`.
+        """
+        suspected = self._cls.suspected()
+        stragglers = [task for task, node in tasks.items() if not task.done() and node not in suspected]
+        if stragglers:
+            least_s, most_s = STRAGGLER_S
+            majority_took_s = asyncio.get_running_loop().time() - started_s
+            await asyncio.wait(stragglers, timeout=min(max(least_s, 4 * majority_took_s), most_s))
 
     def _spread_later(self, holders: Mapping[str, Sequence[str]]) -> None:
         """Request, in the background, that holders copy these chunks to the owners that lack them.
@@ -202,10 +235,10 @@ class Replicas:
     async def _spread(self, keys: Sequence[str], names: Sequence[str]) -> None:
         """Ask a holder to re-replicate these chunks, with backoff until one replies or the membership view changes."""
         version = self._cls.view.version
-        pause_s = SPREAD_PAUSE_S[0]
+        pause_s, pause_max_s = SPREAD_PAUSE_S
         while not await self.spread_now(keys, names) and self._cls.view.version == version:
             await asyncio.sleep(pause_s)
-            pause_s = min(2 * pause_s, SPREAD_PAUSE_S[1])
+            pause_s = min(2 * pause_s, pause_max_s)
 
     async def spread_now(self, keys: Sequence[str], names: Sequence[str]) -> bool:
         """Request one of the holders ``names`` to repair these under-replicated chunks (at most ``KEYS_MAX``).
@@ -224,35 +257,46 @@ class Replicas:
     async def _store_on(
         self, node: str, wanted: Mapping[str, bytes], acks: dict[str, list[str]], refusals: dict[str, GoStoreError]
     ) -> None:
-        """Store chunks on one node and record each success in ``acks``. Stop at the first failure."""
+        """Store the chunks ``wanted`` (their bytes by key) on one node, and add the node to ``acks`` for each success.
+
+        An error is not raised, but recorded as the node's entry in ``refusals``.
+        """
         try:
             if node == self._peers.name:
-
-                async def keep(key: str) -> None:
-                    await self._holder.put(key, wanted[key])
-                    acks[key].append(node)
-
-                await gather_bounded([functools.partial(keep, key) for key in wanted])
-                refusals.pop(node, None)
-                return
-            held: list[bool] = [False] * len(wanted)
-            if sum(map(len, wanted.values())) > PIN_FIRST_BYTES:
-                reply = await self._peers.call(node, "chunks", "pin", list(wanted), timeout_s=PUT_TIMEOUT_S)
-                held = reply.value[2]
-            lacking: dict[str, bytes] = {}
-            for (key, data), there in zip(wanted.items(), held, strict=True):
-                if there and await self._intact_on(node, key):
-                    acks[key].append(node)
-                else:
-                    lacking[key] = data
-            for batch in _in_messages(lacking):
-                await self._put_some_on(node, batch)
-                for key in batch:
-                    acks[key].append(node)
+                await self._store_locally(wanted, acks)
+            else:
+                await self._store_remotely(node, wanted, acks)
             refusals.pop(node, None)
         except GoStoreError as error:
             refusals[node] = error
             self._env.log.info("chunks for %s: %s", node, error)
+
+    async def _store_locally(self, wanted: Mapping[str, bytes], acks: dict[str, list[str]]) -> None:
+        """Store chunks on this node's disk concurrently, and add this node to ``acks`` for each success."""
+
+        async def keep(key: str) -> None:
+            await self._holder.put(key, wanted[key])
+            acks[key].append(self._peers.name)
+
+        await gather_bounded([functools.partial(keep, key) for key in wanted])
+
+    async def _store_remotely(self, node: str, wanted: Mapping[str, bytes], acks: dict[str, list[str]]) -> None:
+        """Store chunks on another node, and add that node to ``acks`` for each success. Raises the first error."""
+        held: list[bool] = [False] * len(wanted)
+        size_bytes = sum(map(len, wanted.values()))
+        if size_bytes > PIN_FIRST_BYTES:
+            held = await self._request_pins(node, list(wanted))
+        to_send: dict[str, bytes] = {}
+        for (key, data), is_held in zip(wanted.items(), held, strict=True):
+            # A pin protects a copy from removal as a put does. It does not read the copy, so that is checked too.
+            if is_held and await self._intact_on(node, key):
+                acks[key].append(node)
+            else:
+                to_send[key] = data
+        for batch in _in_messages(to_send):
+            await self._put_some_on(node, batch)
+            for key in batch:
+                acks[key].append(node)
 
     async def intact_on(self, node: str, keys: Sequence[str]) -> list[str]:
         """Have ``node`` read and verify these chunks, and return the intact ones (none if it does not reply)."""
@@ -260,15 +304,14 @@ class Replicas:
             return list(filter(self._holder.is_intact, keys))
         try:
             try:
-                intact = (
-                    await self._peers.call(node, "chunks", "verify", list(keys), timeout_s=VERIFY_TIMEOUT_S)
-                ).value
+                reply = await self._peers.call(node, "chunks", "verify", list(keys), timeout_s=VERIFY_TIMEOUT_S)
+                intact = reply.value
             except UnknownFunction:  # the node runs an earlier release
                 intact = [await self._intact_on(node, key) for key in keys]
         except GoStoreError as error:
             self._env.log.info("chunks on %s: %s", node, error)
             return []
-        return [key for key, there in zip(keys, intact, strict=True) if there]
+        return [key for key, is_intact in zip(keys, intact, strict=True) if is_intact]
 
     async def _intact_on(self, node: str, key: str) -> bool:
         """Return whether a node's copy of a chunk is intact. Even an empty read makes it verify the whole chunk."""
@@ -304,7 +347,8 @@ class Replicas:
         try:
             yield
         except BaseException as error:  # including cancellation
-            if not (isinstance(error, GoStoreError) and error.definite):
+            certainly_failed = isinstance(error, GoStoreError) and error.definite
+            if not certainly_failed:
                 self.on_abandoned()
             raise
 
@@ -344,20 +388,35 @@ class Replicas:
     async def _fetch_missing(
         self, keys: Sequence[str], tried: tuple[str, ...], fetched: dict[str, bytes]
     ) -> dict[str, bytes] | None:
-        """Add these chunks to ``fetched`` from owners that were not ``tried``. Return it, unless one is missing."""
-        view = self._cls.view
-        plan: dict[str, list[str]] = {}
-        for key in [key for key in keys if key not in fetched]:
-            owners = self._reads.fastest_first(name for name in owners_of(view, key) if name not in tried)
-            if owners:
-                plan.setdefault(next((name for name in owners if name in plan), owners[0]), []).append(key)
+        """Add the chunks ``keys`` to ``fetched``, from owners that were not ``tried`` yet.
+
+        Returns ``fetched`` if it now has all these chunks, and otherwise None, which a hedged read takes as a failure.
+        """
+        missing = [key for key in keys if key not in fetched]
         jobs = []
-        for name, batch in plan.items():
-            first = ReadRequest(name, functools.partial(self._fetch_all_from, name, batch, fetched))
-            others = ReadRequest("", functools.partial(self._fetch_missing, batch, (*tried, name), fetched))
-            jobs.append(functools.partial(self._reads.first_result, [first, others]))
+        for name, batch in self._plan_fetches(missing, tried).items():
+            # If this owner fails or is slow, the same procedure is repeated for its batch, without it.
+            from_owner = ReadRequest(name, functools.partial(self._fetch_all_from, name, batch, fetched))
+            from_others = ReadRequest("", functools.partial(self._fetch_missing, batch, (*tried, name), fetched))
+            jobs.append(functools.partial(self._reads.first_result, [from_owner, from_others]))
         await gather_bounded(jobs)
         return _if_complete(fetched, keys)
+
+    def _plan_fetches(self, keys: Sequence[str], tried: tuple[str, ...]) -> dict[str, list[str]]:
+        """Choose for each chunk one owner that was not ``tried``, and return the keys to fetch from each owner.
+
+        An owner that is asked anyway is preferred, to save a request. Otherwise the fastest one is chosen.
+        """
+        view = self._cls.view
+        keys_by_owner: dict[str, list[str]] = {}
+        for key in keys:
+            owners = self._reads.fastest_first(name for name in owners_of(view, key) if name not in tried)
+            if not owners:
+                continue
+            asked_anyway = [name for name in owners if name in keys_by_owner]
+            chosen = asked_anyway[0] if asked_anyway else owners[0]
+            keys_by_owner.setdefault(chosen, []).append(key)
+        return keys_by_owner
 
     async def _fetch_all_from(
         self, name: str, keys: Sequence[str], fetched: dict[str, bytes]
@@ -367,9 +426,10 @@ class Replicas:
             reply = await self._peers.call(name, "chunks", "get_all", list(keys), timeout_s=FETCH_TIMEOUT_S)
         except GoStoreError:
             return None
+        # The reply's value lists the sizes of the chunks, and its data is their concatenation.
         offset = 0
         for key, size in zip(keys, reply.value, strict=True):
-            if size < 0:
+            if size < 0:  # the node did not send this chunk
                 continue
             data = bytes(reply.data[offset : offset + size])
             offset += size
@@ -392,9 +452,15 @@ class Replicas:
             return await self._search(key, offset, size, chunk_size)
 
     async def _search(self, key: str, offset: int, size: int, chunk_size: int | None) -> bytes:
+        """Fetch ``size`` bytes at ``offset`` of a chunk from its owners, or else from any other online node.
+
+        ``chunk_size`` is the size of the whole chunk, if it is known. Raises ``Unavailable`` if a silent or offline
+        node may have the chunk, and ``Corrupt`` if no member has an intact copy.
+        """
         view = self._cls.view
         owners = [name for name in owners_of(view, key) if name != self._peers.name]
         silent: list[str] = []
+        # A search begins only if the local copy is missing or unusable.
         damaged = [self._peers.name] if self._holder.has(key) else []
 
         async def fetch_from_any(names: Sequence[str]) -> bytes | None:
@@ -408,19 +474,23 @@ class Replicas:
                 damaged=damaged,
             )
             fastest_first = self._reads.fastest_first(names)
-            return await self._reads.first_result(
-                [ReadRequest(name, functools.partial(fetch, name)) for name in fastest_first]
-            )
+            requests = [ReadRequest(name, functools.partial(fetch, name)) for name in fastest_first]
+            return await self._reads.first_result(requests)
 
-        if (data := await fetch_from_any(owners)) is not None:
+        data = await fetch_from_any(owners)
+        if data is not None:
             return data
+        # After a change of membership, the chunk may still be on its former owners only.
         others = [name for name in view.online if name not in owners and name != self._peers.name]
-        if (data := await fetch_from_any(await self._who_has(key, others, silent))) is not None:
+        other_holders = await self._who_has(key, others, silent)
+        data = await fetch_from_any(other_holders)
+        if data is not None:
             return data
         offline = [
             name for name, member in view.members.items() if not member.online and member.state is not NodeState.LEFT
         ]
-        if silent := sorted({*silent, *offline}):
+        silent = sorted({*silent, *offline})
+        if silent:
             raise Unavailable(
                 f"no online node returned the chunk {key}; no answer from {', '.join(silent)}: "
                 "start the nodes that are down, or try again"
@@ -457,9 +527,9 @@ class Replicas:
             silent.append(name)
             return None
         data = bytes(reply.data)
-        whole = chunk_size is None or size == chunk_size
-        right = hashlib.sha256(data).hexdigest() == key if whole else len(data) == size
-        if not right:
+        is_whole_chunk = chunk_size is None or size == chunk_size
+        is_valid = (hashlib.sha256(data).hexdigest() == key) if is_whole_chunk else (len(data) == size)
+        if not is_valid:
             damaged.append(name)
             self._peers.cast(name, "chunks", "suspect", key)
             return None
@@ -475,22 +545,23 @@ class Replicas:
             for first in range(0, len(keys), KEYS_MAX):
                 batch = list(keys[first : first + KEYS_MAX])
                 try:
-                    held += (await self._peers.call(name, "chunks", "has", batch, timeout_s=ASK_TIMEOUT_S)).value
+                    reply = await self._peers.call(name, "chunks", "has", batch, timeout_s=ASK_TIMEOUT_S)
                 except GoStoreError:
                     break
+                held += reply.value
             return held
 
-        for name, held in zip(
-            names,
-            await gather_bounded([functools.partial(ask, name) for name in names]),
-            strict=True,
-        ):
+        answers = await gather_bounded([functools.partial(ask, name) for name in names])
+        for name, held in zip(names, answers, strict=True):
+            # The answer of a node that stopped replying is shorter than ``keys``.
             for key, has in zip(keys, held, strict=False):
                 if has:
                     holders[key].append(name)
         return holders
 
     async def _who_has(self, key: str, names: Sequence[str], silent: list[str]) -> list[str]:
+        """Return those of the nodes ``names`` that hold the chunk. Nodes that do not reply are added to ``silent``."""
+
         async def ask(name: str) -> bool:
             try:
                 reply = await self._peers.call(name, "chunks", "has", [key], timeout_s=FETCH_TIMEOUT_S)
@@ -517,6 +588,7 @@ def group_by_holders(holders: Mapping[str, Sequence[str]]) -> Iterator[tuple[tup
 
 
 def _if_complete(fetched: dict[str, bytes], keys: Sequence[str]) -> dict[str, bytes] | None:
+    """Return ``fetched`` if it contains all ``keys``, and otherwise None."""
     return fetched if all(key in fetched for key in keys) else None
 
 

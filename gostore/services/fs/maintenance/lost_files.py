@@ -42,8 +42,12 @@ def describe_loss(nodes: Sequence[str]) -> str:
 
     ``nodes`` lists the nodes with a corrupt copy. If it is empty, no node has a copy at all.
     """
-    *first, last = nodes or ("",)
-    return f"is damaged on {', '.join(first)}{' and ' if first else ''}{last}" if nodes else "is missing on all nodes"
+    if not nodes:
+        return "is missing on all nodes"
+    *others, last = nodes
+    if not others:
+        return f"is damaged on {last}"
+    return f"is damaged on {', '.join(others)} and {last}"
 
 
 def damaged_file_error(path: str, error: Corrupt) -> Corrupt:

@@ -331,8 +331,12 @@ class Repair:
         for key, copies in by_key.items():
             for owner in copies.owners:
                 held = by_owner[owner]
-                group = copies.silent if held is None else copies.holding if held[key] else copies.lacking
-                group.append(owner)
+                if held is None:
+                    copies.silent.append(owner)
+                elif held[key]:
+                    copies.holding.append(owner)
+                else:
+                    copies.lacking.append(owner)
                 copies.agreed = copies.agreed and agreed[owner]
         return by_key
 

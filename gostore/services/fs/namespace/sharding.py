@@ -39,6 +39,7 @@ _NAMED: Final = re.compile(r".*@([0-9]{1,4})", re.DOTALL)
 
 
 def entry_key(directory_id: str, name: str) -> str:
+    """Return the db key of the entry ``name`` in a directory."""
     return f"{directory_id}{SEPARATOR}{name}"
 
 
@@ -55,17 +56,18 @@ class NamespaceShards:
 
     def __init__(self, shards: int) -> None:
         self._shards = shards
-        self._names: dict[int, str] = {}
-        self._tried = 0
-        self._spare: dict[int, list[str]] = {}
+        self._prefixes: dict[int, str] = {}  # for each shard, a key prefix that hashes to it
+        self._prefixes_tried = 0
+        self._spare: dict[int, list[str]] = {}  # unused random directory IDs, by shard
 
     def of(self, key: str) -> int:
         """Return the number of the shard that stores the db object ``key``."""
         return shard_of(key, SEPARATOR, self._shards)
 
     def home(self, names: tuple[str, ...]) -> int:
-        """Return a path's *home* shard: the db shard, chosen by the path's hash, in which a directory created at that
-        path is placed.
+        """Return the *home* shard of the path with the components ``names``.
+
+        It is chosen by the path's hash. A directory that is created at that path is placed in it.
         """
         return shard_of(SEPARATOR.join(names) or ROOT_ID, None, self._shards)
 
@@ -75,22 +77,27 @@ class NamespaceShards:
         This is the shard to which the folder's path hashes, unless the client ID names another in the form
         ``NAME@LOG``.
         """
-        named = _NAMED.fullmatch(client)
-        return int(named[1]) if named is not None and int(named[1]) < self._shards else self.home(folder)
+        match = _NAMED.fullmatch(client)
+        if match is not None:
+            named_log = int(match[1])
+            if named_log < self._shards:
+                return named_log
+        return self.home(folder)
 
     def key_in(self, log: int, name: str) -> str:
         """Return a db key that ends in ``name`` and belongs to the shard numbered ``log``."""
-        while log not in self._names:
-            candidate = f"log-{self._tried}"
-            self._names.setdefault(self.of(own_key(candidate)), candidate)
-            self._tried += 1
-        return entry_key(self._names[log], name)
+        # A hash cannot be inverted, so prefixes are tried in turn. Every node finds the same first one for a shard.
+        while log not in self._prefixes:
+            candidate = f"log-{self._prefixes_tried}"
+            shard = self.of(own_key(candidate))
+            self._prefixes.setdefault(shard, candidate)
+            self._prefixes_tried += 1
+        return entry_key(self._prefixes[log], name)
 
     def directory_id(self, names: tuple[str, ...], new_id: Callable[[], str]) -> str:
-        """Return a random ID for a new directory at ``names``, such that its entries fall in the db shard to which the
-        path hashes.
+        """Return a random ID for a new directory at the path ``names``, such that its entries are in its home shard.
 
-        Generated IDs that fall in other shards are cached for later directories.
+        IDs are drawn from ``new_id`` until one fits. Those that fall in other shards are kept for later directories.
         """
         home = self.home(names)
         if spare := self._spare.get(home):

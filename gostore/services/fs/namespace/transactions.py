@@ -1,4 +1,14 @@
-"""The file system's db commits: at-most-once request IDs, retries after conflicts, and in-doubt resolution."""
+"""The file system's db commits: at-most-once request IDs, retries after conflicts, and in-doubt resolution.
+
+db remembers the outcome of each request ID, and answers a second commit under that ID with the first one's outcome.
+Three mechanisms rest on this:
+
+- A commit without a reply is *in doubt*. It can safely be sent again under the same ID.
+- If it stays in doubt, it is *sealed*: a transaction that must conflict is committed under its ID, so that the original
+  cannot take effect later.
+- A client may repeat a write at another node. All nodes derive the same IDs from the :class:`ClientRequest`, so the
+  write takes effect once.
+"""
 
 from __future__ import annotations
 
@@ -82,16 +92,16 @@ class ClientRequest:
 
     def next_id(self) -> RequestId:
         """Allocate and return the db request ID for this write's next commit attempt."""
+        # Each write of the client owns a block of ATTEMPTS_MAX consecutive IDs.
         sequence = self.number * ATTEMPTS_MAX + self.attempts
         self.attempts += 1
         return RequestId(self.client, sequence, self.settled_below * ATTEMPTS_MAX)
 
     @property
     def better(self) -> int | None:
-        """The database shard that the client should name in its next write to this directory, to avoid a cross-shard
-        commit.
+        """The shard that the client should name in its next write to this directory, to avoid a cross-shard commit.
 
-        None if the current choice is right, or if the client does not name shards.
+        None if the current choice is right, or if the client does not name shards (as in ``NAME@LOG``).
         """
         return self.nearer if "@" in self.client else None
 
@@ -132,33 +142,40 @@ class Transactions:
         transaction and remembers its result. Raises db's errors. If db never gives an outcome, this raises the first
         indefinite error, because a definite failure of a retry says nothing about the earlier attempt.
         """
-        own = self._requests.new()
-        request_id = own if request is None else request.next_id()
-        if request is not None and writes:
-            writes = self._begin_in(request, writes)
-        in_doubt = True
+        own_id = self._requests.new()
+        request_id = own_id
+        repeated = False
+        if request is not None:
+            request_id = request.next_id()
+            repeated = request.repeated
+            if writes:
+                writes = self._begin_in(request, writes)
+        in_doubt = True  # it stays so if this call is cancelled
         try:
-            committed = await self._attempts(request_id, reads, writes, request is not None and request.repeated)
+            committed = await self._attempts(request_id, reads, writes, repeated)
             in_doubt = False
             if request is not None:
                 request.committed = committed.versions.get(request.log, committed.version)
             return committed
         except GoStoreError as error:
             in_doubt = not error.definite
+            # A conflict on this key is the fence that :meth:`end` has left under the request's ID.
             if request is not None and error.details.get("key") == self._given_up(request):
                 raise Conflict(
                     "another node has refused this write, and ended its attempts: write it again", ended=True
                 ) from None
             raise
         finally:
-            if not (in_doubt and self._seal_later(request_id, own, writes)):
-                self._requests.settle(own)
+            # Sealing settles the ID itself, once the outcome is decided.
+            is_being_sealed = in_doubt and self._seal_later(request_id, own_id, writes)
+            if not is_being_sealed:
+                self._requests.settle(own_id)
 
     def _begin_in(self, request: ClientRequest, writes: Sequence[Write]) -> list[Write]:
-        """Reorder ``writes`` so that the first is in the shard that deduplicates the client's request, which then
-        coordinates the transaction.
+        """Reorder ``writes`` so that the first one is in the shard that deduplicates the client's request.
 
-        If no write is in that shard, a no-op write is prepended.
+        The shard of the first write coordinates a transaction. If no write is in that shard, a write without effect is
+        prepended: the deletion of a key that does not exist.
         """
         for index, write in enumerate(writes):
             if self.logs.of(write.key) == request.log:
@@ -166,6 +183,7 @@ class Transactions:
         return [Write("delete", INTENTS, self.logs.key_in(request.log, request.write_id)), *writes]
 
     def _given_up(self, request: ClientRequest) -> str:
+        """Return the key of the object :data:`GIVEN_UP` in the shard that decides ``request``."""
         return self.logs.key_in(request.log, GIVEN_UP)
 
     async def end(self, request: ClientRequest, attempts: int = 0) -> bool:
@@ -182,44 +200,50 @@ class Transactions:
                 await self.commit([impossible], [], request)
                 return True
             except Conflict as error:
-                if "ended" in error.details and request.attempts >= attempts:
+                # Any other conflict is the recorded outcome of an earlier attempt, so the next ID must be tried.
+                is_fenced = "ended" in error.details
+                if is_fenced and request.attempts >= attempts:
                     break
         return False
 
     async def _attempts(
         self, request_id: RequestId, reads: Sequence[Read], writes: Sequence[Write], repeated: bool
     ) -> CommitResult:
-        doubt: GoStoreError | None = None
+        """Send a commit, and repeat it under the same ID while its outcome is unknown, a bounded number of times.
+
+        ``repeated`` says that a commit with this ID may have been sent before.
+        """
+        first_indefinite: GoStoreError | None = None
         for _ in range(COMMIT_REPEATS_MAX + 1):
+            is_repeat = repeated or first_indefinite is not None
             try:
-                return await self._kv.commit(
-                    reads, writes, request_id=request_id, repeated=repeated or doubt is not None
-                )
+                return await self._kv.commit(reads, writes, request_id=request_id, repeated=is_repeat)
             except Conflict:
-                raise
+                raise  # a conflict is the outcome of this ID, and so of every attempt
             except GoStoreError as error:
-                if doubt is None:
+                # After an indefinite error, even a definite one says nothing about the earlier attempt.
+                if first_indefinite is None:
                     if error.definite:
                         raise
-                    doubt = error
-        assert doubt is not None, "only a commit with an unknown outcome is retried"
-        raise doubt
+                    first_indefinite = error
+        assert first_indefinite is not None, "only a commit with an unknown outcome is retried"
+        raise first_indefinite
 
-    def _seal_later(self, request_id: RequestId, own: RequestId, writes: Sequence[Write]) -> bool:
+    def _seal_later(self, request_id: RequestId, own_id: RequestId, writes: Sequence[Write]) -> bool:
         """Start resolving an in-doubt commit in the background, and return whether that was started.
 
-        ``own`` is this node's request ID, which stays pending until the commit is resolved.
+        ``own_id`` is this node's request ID, which stays pending until the commit is resolved.
         """
         if not writes or self._sealing >= SEALS_MAX:
             return False
         try:
-            self._env.tasks.start(self._seal(request_id, own, writes[0]), name="seal a commit in doubt")
+            self._env.tasks.start(self._seal(request_id, own_id, writes[0]), name="seal a commit in doubt")
         except RuntimeError:  # the node is stopping
             return False
         self._sealing += 1
         return True
 
-    async def _seal(self, request_id: RequestId, own: RequestId, write: Write) -> None:
+    async def _seal(self, request_id: RequestId, own_id: RequestId, write: Write) -> None:
         """Resolve an in-doubt commit by submitting an always-conflicting transaction under the same request ID.
 
         Whichever of the two arrives first decides the outcome. Otherwise the commit could take effect after a garbage
@@ -241,7 +265,7 @@ class Transactions:
                 pause_s = min(2 * pause_s, pause_max_s)
         finally:
             self._sealing -= 1
-            self._requests.settle(own)
+            self._requests.settle(own_id)
             self.on_sealed()
 
     async def retry(self, attempt: Callable[[], Awaitable[T]], what: str, conflicted: Callable[[], None]) -> T:
@@ -253,7 +277,7 @@ class Transactions:
             try:
                 return await attempt()
             except Conflict as error:
-                if "ended" in error.details:
+                if "ended" in error.details:  # the write was fenced off, so no further attempt can succeed
                     raise
                 self.conflicts += 1
                 conflicted()
@@ -266,13 +290,14 @@ class Transactions:
         raise AssertionError("unreachable")
 
     async def back_off(self, number: int) -> None:
-        await asyncio.sleep(self._env.rng.uniform(0, min(BACK_OFF_S * 2**number, BACK_OFF_S_MAX)))
+        """Sleep for a random time after the ``number``-th conflict: exponential backoff with full jitter."""
+        pause_max_s = min(BACK_OFF_S * 2**number, BACK_OFF_S_MAX)
+        await asyncio.sleep(self._env.rng.uniform(0, pause_max_s))
 
     def new_id(self) -> str:
-        """Return a random 96-bit ID as hex digits, unique among the cluster's directories, writes and records of
-        unfinished writes (intents).
-        """
+        """Return a random 96-bit ID in hexadecimal, for a directory, a write, an upload or an intent."""
         return f"{self._env.rng.getrandbits(96):024x}"
 
     def stamp(self) -> int:
+        """Return a new timestamp of this node's hybrid logical clock."""
         return self._env.hlc.tick(self._env.wall_ms())

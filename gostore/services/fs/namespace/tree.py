@@ -395,8 +395,9 @@ class Tree:
         """
         names = {self.parts(path): attributes for path, attributes in wanted.items()}
         await self.ready()
-        making = lambda: self.retry(lambda: self.lookup.make_all(names, request), *names)  # noqa: E731
-        headers = await self._once(making, request, next(iter(names), ()))
+        headers = await self._once(
+            lambda: self.retry(lambda: self.lookup.make_all(names, request), *names), request, next(iter(names), ())
+        )
         by_path = {path: headers.get(self.parts(path)) for path in wanted}
         return {path: header for path, header in by_path.items() if header is not None and header.is_directory}
 
@@ -526,11 +527,13 @@ class Tree:
         keep = self._keep if header.attributes.keep is None else header.attributes.keep
         past: list[Header] = []
         budget = PAST_SIZE_BYTES_MAX - header.size_in_db()
-        for former in (before.alone(), *before.past)[:keep] if before is not None else ():
-            budget -= former.size_in_db()
-            if budget < 0:
-                break
-            past.append(former)
+        if before is not None:
+            newest_first = (before.alone(), *before.past)
+            for former in newest_first[:keep]:
+                budget -= former.size_in_db()
+                if budget < 0:
+                    break
+                past.append(former)
         return replace(header, past=tuple(past))
 
     async def change(

@@ -63,7 +63,12 @@ def entry_of(name: str, value: Any) -> list[Any]:
     are as in :mod:`gostore.services.fs.attributes`, or null if unset. Raises ``KeyError`` or ``TypeError`` if ``value``
     is not a header.
     """
-    kind = "dir" if value["kind"] == "dir" else "link" if value["type"] == LINK_TYPE else "file"
+    if value["kind"] == "dir":
+        kind = "dir"
+    elif value["type"] == LINK_TYPE:
+        kind = "link"
+    else:
+        kind = "file"
     about = [kind, name, value.get("mode"), value.get("modified_ns", value.get("modified_far"))]
     if kind == "dir":
         return about

@@ -120,7 +120,8 @@ async def _rest(store: ChunkStore, old: Content, start: int, end: int) -> _Retai
     """
     rest = _RetainedContent()
     if old.inline is not None:
-        rest.left, rest.right = old.inline[:start], old.inline[end:]
+        rest.left = old.inline[:start]
+        rest.right = old.inline[end:]
         return rest
     low = 0
     for chunk in old.chunks:

@@ -95,7 +95,7 @@ class Writer:
 
     def __init__(
         self,
-        shop: WriterContext,
+        context: WriterContext,
         path: str,
         type_: str,
         attributes: Mapping[str, Any] | None = None,
@@ -103,32 +103,39 @@ class Writer:
         place: WritePosition | None = None,
         request: ClientRequest | None = None,
     ) -> None:
-        self._shop = shop
+        self._context = context
         self._request = request
-        self.names = shop.tree.parts(path)
+        self.names = context.tree.parts(path)
         if not self.names:
             raise BadRequest("/ is a directory; name a file in it")
         self.path = path
-        self._guessed = guess_type(join(self.names))
-        self._type = check_type(type_ or self._guessed) if place is None or type_ else ""
+        self._guessed_type = guess_type(join(self.names))
+        if type_:
+            self._type = check_type(type_)
+        elif place is None:
+            self._type = check_type(self._guessed_type)
+        else:
+            self._type = ""  # a partial write keeps the type of an existing file
         self._attributes = attributes or {}
-        Attributes.from_wire(self._attributes)
+        Attributes.from_wire(self._attributes)  # reject invalid attributes before any data is stored
         self._condition = condition
         self._place = place
         if place is not None and place.offset is not None:
             check_size(place.offset, self.chunk_size_bytes)
         self._begun_s = asyncio.get_running_loop().time()
         self._hash = hashlib.sha256()
-        self._text = CharsetDetector() if place is not None or is_text(self._type) else None
-        self._whole: CharsetDetector | None = None
+        self._detector = CharsetDetector() if place is not None or is_text(self._type) else None
+        """The charset detector for the written bytes, unless the file is known not to be a text."""
+        self._whole_detector: CharsetDetector | None = None
         """For a partial write, the charset detector for the file's entire new content, if that was available."""
         self._buffer = bytearray()
         self._chunks: list[Chunk] = []
         self._intent: Intent | None = None
         self._storing: asyncio.Task[list[Chunk] | GoStoreError] | None = None
         # Slots of the node's transfer budget: those held for the buffer, and those for the batch being stored.
-        self._held = self._held_storing = 0
-        self._splices = 0
+        self._buffer_slots = 0
+        self._storing_slots = 0
+        self._splices = 0  # how often a partial write was merged with the old content: once per commit attempt
         self._content: Content | None = None
         self.size = 0
         self.wanted = True
@@ -137,8 +144,8 @@ class Writer:
     def take(self, data: bytes | memoryview) -> None:
         """Buffer more content without storing any of it. The caller must limit the amount."""
         self._hash.update(data)
-        if self._text is not None:
-            self._text.feed(bytes(data))
+        if self._detector is not None:
+            self._detector.feed(bytes(data))
         self._buffer += data
         self.size += len(data)
 
@@ -151,7 +158,7 @@ class Writer:
             await self._make_room(len(data))
             self.take(data)
             if len(self._buffer) >= BATCH_CHUNKS * self.chunk_size_bytes:
-                await self._stored()
+                await self._wait_until_stored()
                 self._store_full_chunks()
         except BaseException:  # including cancellation: discard the partial write
             self.abort()
@@ -167,23 +174,24 @@ class Writer:
     async def _make_room(self, size: int) -> None:
         """Reserve enough of the node's transfer memory budget for the buffer plus ``size`` bytes.
 
-        If the budget is exhausted, the buffer's full chunks are stored first.
+        The budget consists of slots of one chunk each. If none is free, this writer first frees its own, by storing its
+        full chunks. It waits for other writers only while it holds no slot, so writers cannot deadlock.
         """
-        room = self._shop.room
-        if not self._held and len(self._buffer) + size <= UNCOUNTED_BYTES:
+        room = self._context.room
+        if not self._buffer_slots and len(self._buffer) + size <= UNCOUNTED_BYTES:
             return
-        while self._held * self.chunk_size_bytes < len(self._buffer) + size:
+        while self._buffer_slots * self.chunk_size_bytes < len(self._buffer) + size:
             if room.try_take():
-                self._held += 1
+                self._buffer_slots += 1
             elif self._storing is not None:
-                await self._stored()
+                await self._wait_until_stored()
             elif len(self._buffer) >= self.chunk_size_bytes:
                 self._store_full_chunks()
-            elif self._held:
+            elif self._buffer_slots:
                 return  # the data that completes a chunk may spill over into the next
             else:
                 await room.take()
-                self._held += 1
+                self._buffer_slots += 1
 
     async def commit(self) -> Header:
         """Store the remaining content, commit the file, and return its metadata (:class:`Header`).
@@ -191,26 +199,21 @@ class Writer:
         Raises the errors of db and of the nodes that store the chunks.
         """
         try:
-            await self._stored()
-            if self._place is not None:
-                header, before = await self._put(self._splice)
-            elif self._intent is None and (not self.size or self.size <= self._shop.config.inline_size_bytes_max):
-                header, before = await self._put(Content(self.size, self._hash.hexdigest(), bytes(self._buffer)))
-            else:
-                self._chunks += await self.keep(self._cut(len(self._buffer)))
-                header, before = await self._put(Content(self.size, self._hash.hexdigest(), None, tuple(self._chunks)))
+            await self._wait_until_stored()
+            header, before = await self._put(await self._final_content())
         except BaseException:
             self.abort()
             raise
-        self._leave()
+        self._release_slots()
         repeated = self._request is not None and self._request.repeated
         done_before = self._request is not None and self._request.done_before
         # A first attempt that the client's retry has overtaken leaves its intent behind.
         has_other_attempts = repeated or (done_before and bool(self._chunks or self._splices))
-        # Chunks of the replaced version, of a retried splice or of another attempt may now be unreferenced.
-        if has_other_attempts or self._splices > 1 or (before is not None and any(True for _ in before.referenced())):
-            self._shop.collector.want()
-        self._shop.env.events.publish(
+        replaced_chunks = before is not None and any(True for _ in before.referenced())
+        # Chunks of another attempt, of a retried splice or of the replaced version may now be unreferenced.
+        if has_other_attempts or self._splices > 1 or replaced_chunks:
+            self._context.collector.want()
+        self._context.env.events.publish(
             "fs_write",
             path=header.path,
             size=header.size,
@@ -224,28 +227,51 @@ class Writer:
         )
         return header
 
+    async def _final_content(self) -> Content | MakeContent:
+        """Return the content for the new header: inline bytes if it is small, or else chunks, which are stored first.
+
+        The result of a partial write depends on the old content, so it is a function that each commit attempt calls.
+        """
+        if self._place is not None:
+            return self._splice
+        is_small = not self.size or self.size <= self._context.config.inline_size_bytes_max
+        if self._intent is None and is_small:
+            return Content(self.size, self._hash.hexdigest(), bytes(self._buffer))
+        self._chunks += await self.keep(self._cut(len(self._buffer)))
+        return Content(self.size, self._hash.hexdigest(), None, tuple(self._chunks))
+
     async def _put(self, content: Content | MakeContent) -> tuple[Header, Header | None]:
-        headers = await self._shop.tree.put(
+        """Commit the file's header, and return it with the header that it replaces (None for a new file).
+
+        The same transaction deletes the intent, because the header protects the chunks from then on.
+        """
+        headers = await self._context.tree.put(
             self.path, self._type, content, self._consume, self._attributes_after, self._condition,
-            check_type(self._guessed), self._request,
+            check_type(self._guessed_type), self._request,
         )  # fmt: skip
         if self._intent is not None:
-            self._shop.intents.consumed(self._intent)
+            self._context.intents.consumed(self._intent)
             self._intent = None
         return headers
 
     async def _consume(self) -> tuple[list[Read], list[Write]]:
-        return await self._shop.intents.consume(self._intent) if self._intent is not None else ([], [])
+        """Return the reads and writes with which the header's transaction deletes this write's intent, if any."""
+        if self._intent is None:
+            return [], []
+        return await self._context.intents.consume(self._intent)
 
     def _attributes_after(self, before: Header | None) -> Attributes:
-        """Return the new file version's attributes: those kept from the previous version ``before``, the detected
-        charset, and those given.
+        """Return the attributes of the new file version.
+
+        They are those kept from the previous version ``before``, the detected charset, and those that the caller gave.
         """
-        attributes = before.attributes if before is not None and before.type != LINK_TYPE else Attributes()
+        attributes = Attributes()
+        if before is not None and before.type != LINK_TYPE:
+            attributes = before.attributes
         if self._place is None:
             attributes = attributes.lasting()
-            if self._text is not None and not names_charset(self._type):
-                attributes = replace(attributes, charset=self._text.charset())
+            if self._detector is not None and not names_charset(self._type):
+                attributes = replace(attributes, charset=self._detector.charset())
         else:
             attributes = replace(attributes, modified_ns=None, charset=self._charset_after(before))
         return attributes.changed(self._attributes)
@@ -253,47 +279,62 @@ class Writer:
     def _charset_after(self, before: Header | None) -> str:
         """Return the file's charset after a partial write, or "" if that would require reading the rest of it."""
         assert self._place is not None
-        assert self._text is not None
-        type_ = self._type or (before.type if before is not None else self._guessed)
+        assert self._detector is not None
+        old_type = before.type if before is not None else self._guessed_type
+        type_ = self._type or old_type
         if not is_text(type_) or names_charset(type_):
             return ""
-        if self._whole is not None:
-            return self._whole.charset()
+        if self._whole_detector is not None:
+            return self._whole_detector.charset()
         old_charset = before.attributes.charset if before is not None else ASCII
         if old_charset == ASCII:
-            return self._text.charset()  # the rest is ASCII, so the position of the new bytes does not matter
+            return self._detector.charset()  # the rest is ASCII, so the position of the new bytes does not matter
+        # Appending UTF-8 to UTF-8 gives UTF-8. A write elsewhere could cut a character in two.
         at_end = before is not None and self._place.offset in {None, before.size}
-        return old_charset if old_charset == "utf-8" and at_end and self._text.is_utf8() else ""
+        if old_charset == "utf-8" and at_end and self._detector.is_utf8():
+            return old_charset
+        return ""
 
     async def _splice(self, before: Header | None) -> Content:
+        """Merge the written bytes into the content of the file version ``before``, and return the new content.
+
+        Raises ``Conflict``, so that the commit is tried again, if that version was replaced and its chunks are gone.
+        """
         assert self._place is not None, "commit() checks this"
         old = before.content if before is not None else None
-        self._whole = None
+        self._whole_detector = None
         self._splices += 1
         try:
             return await splice(self, old, self._place.offset, self._place.cut)
         except (Unavailable, Corrupt) as error:
             # The old chunks may have been collected because the file was overwritten or deleted concurrently.
-            if before is not None:
-                try:
-                    same = (await self._shop.tree.find(self.path)).etag == before.etag
-                except (NotFound, NotADirectory):
-                    same = False
-                if not same:
-                    raise Conflict(f"{self.path} was changed meanwhile") from None
+            if before is not None and not await self._is_current(before):
+                raise Conflict(f"{self.path} was changed meanwhile") from None
             if isinstance(error, Corrupt):
                 raise damaged_file_error(self.path, error) from None
             raise
 
+    async def _is_current(self, header: Header) -> bool:
+        """Return whether ``header`` is still the newest version of the file."""
+        try:
+            current = await self._context.tree.find(self.path)
+        except (NotFound, NotADirectory):
+            return False
+        return current.etag == header.etag
+
     # --- for batched writes: take(), prepare(), then header_after() in each commit attempt
 
     def prepare(self, *, inline: bool) -> list[tuple[Chunk, bytes]]:
-        """Finalize the buffered content for a batched write, and return the chunks to store (none if the content is
-        stored ``inline`` in the file's metadata).
+        """Finalize the buffered content for a batched write, and return the chunks to store, each with its bytes.
+
+        With ``inline``, the content goes into the file's header, and there are no chunks.
         """
-        pieces = [] if inline else self._pieces(self._cut(len(self._buffer)))
-        data = bytes(self._buffer) if inline else None
-        self._content = Content(self.size, self._hash.hexdigest(), data, tuple(chunk for chunk, _ in pieces))
+        if inline:
+            self._content = Content(self.size, self._hash.hexdigest(), bytes(self._buffer), ())
+            return []
+        pieces = self._pieces(self._cut(len(self._buffer)))
+        chunks = tuple(chunk for chunk, _ in pieces)
+        self._content = Content(self.size, self._hash.hexdigest(), None, chunks)
         return pieces
 
     def header_after(self, before: Header | None, write_id: str) -> Header:
@@ -302,7 +343,7 @@ class Writer:
         Call :meth:`prepare` first.
         """
         assert self._content is not None, "prepare() comes first"
-        return self._shop.tree.next_header(
+        return self._context.tree.next_header(
             self.names, self._type, before, write_id, self._content, self._attributes_after(before)
         )
 
@@ -310,11 +351,11 @@ class Writer:
 
     @property
     def chunk_size_bytes(self) -> int:
-        return self._shop.config.chunk_size_bytes
+        return self._context.config.chunk_size_bytes
 
     @property
     def inline_size_bytes_max(self) -> int:
-        return self._shop.config.inline_size_bytes_max
+        return self._context.config.inline_size_bytes_max
 
     def written(self) -> tuple[list[Chunk], bytes]:
         """Return the data written so far: the chunks already stored, and the buffered bytes that follow them."""
@@ -322,18 +363,15 @@ class Writer:
 
     def see_whole(self, data: bytes) -> None:
         """Detect the charset from ``data``, the file's entire content after a partial write."""
-        self._whole = CharsetDetector()
-        self._whole.feed(data)
+        self._whole_detector = CharsetDetector()
+        self._whole_detector.feed(data)
 
     async def fetch(self, chunk: Chunk, low: int = 0, high: int | None = None) -> bytes:
-        return await self._shop.replicas.fetch(chunk, low, high)
+        """Return the bytes from ``low`` up to ``high`` of a stored chunk."""
+        return await self._context.replicas.fetch(chunk, low, high)
 
     async def keep(self, blocks: Sequence[bytes]) -> list[Chunk]:
-        """Split each block into chunks, protect them from garbage collection, store them on their owners, and return
-        them.
-
-        An empty block produces no chunks.
-        """
+        """Split each block into chunks, store these on their owners, and return them. An empty block has no chunks."""
         size = self.chunk_size_bytes
         pieces = self._pieces(blocks)
         if not pieces:
@@ -341,30 +379,36 @@ class Writer:
         chunks = [chunk for chunk, _ in pieces]
         if len(self._chunks) + len(chunks) > CHUNKS_MAX:
             raise TooLarge(f"{self.path}: a file has at most {CHUNKS_MAX} chunks of {size} bytes; write several files")
+        # The intent is committed before the chunks are stored, so a garbage collection never sees them unreferenced.
         if self._intent is None:
             repeated = self._request is not None and self._request.repeated
-            directory_id = await self._shop.tree.directory_for(self.names, self._condition, repeated=repeated)
-            self._intent = await self._shop.intents.open(directory_id, chunks)
+            directory_id = await self._context.tree.directory_for(self.names, self._condition, repeated=repeated)
+            self._intent = await self._context.intents.open(directory_id, chunks)
         else:
-            await self._shop.intents.extend(self._intent, chunks)
-        await self._shop.replicas.store(pieces, wanted=lambda: self.wanted)
+            await self._context.intents.extend(self._intent, chunks)
+        await self._context.replicas.store(pieces, wanted=lambda: self.wanted)
         return chunks
 
     def _pieces(self, blocks: Sequence[bytes]) -> list[tuple[Chunk, bytes]]:
+        """Split each block into parts of at most the chunk size, and return each part's chunk with its bytes."""
         size = self.chunk_size_bytes
         pieces = []
         for block in blocks:
             for offset in range(0, len(block), size):
                 data = block[offset : offset + size]
-                pieces.append((Chunk(hashlib.sha256(data).hexdigest(), len(data)), data))
+                key = hashlib.sha256(data).hexdigest()
+                pieces.append((Chunk(key, len(data)), data))
         return pieces
 
     def _store_full_chunks(self) -> None:
-        blocks = self._cut(len(self._buffer) // self.chunk_size_bytes * self.chunk_size_bytes)
-        self._held_storing = min(self._held, len(blocks))
-        self._held -= self._held_storing
-        self._shop.room.storing += self._held_storing
-        self._storing = self._shop.env.tasks.start(self._keep_blocks(blocks), name="store a part of an upload")
+        """Take the full chunks out of the buffer, and start to store them in the background."""
+        full_chunks = len(self._buffer) // self.chunk_size_bytes
+        blocks = self._cut(full_chunks * self.chunk_size_bytes)
+        # The blocks stay in memory until they are stored, so their slots of the budget go with them.
+        self._storing_slots = min(self._buffer_slots, len(blocks))
+        self._buffer_slots -= self._storing_slots
+        self._context.room.storing += self._storing_slots
+        self._storing = self._context.env.tasks.start(self._keep_blocks(blocks), name="store a part of an upload")
 
     def _cut(self, end: int) -> list[bytes]:
         """Remove the first ``end`` bytes from the buffer and return them as chunk-sized blocks."""
@@ -386,22 +430,23 @@ class Writer:
             return error
         finally:
             blocks.clear()
-            self._leave(storing=True)
+            self._release_slots(storing=True)
 
-    def _leave(self, *, storing: bool = False) -> None:
-        """Release this writer's share of the node's transfer memory budget: with ``storing`` only that of the stored
-        batch, otherwise all.
+    def _release_slots(self, *, storing: bool = False) -> None:
+        """Return this writer's slots to the node's transfer memory budget.
+
+        With ``storing``, only the slots of the batch that was being stored are returned, and the buffer keeps its own.
         """
-        slots = self._held_storing
-        self._held_storing = 0
-        self._shop.room.storing -= slots
+        slots = self._storing_slots
+        self._storing_slots = 0
+        self._context.room.storing -= slots
         if not storing:
-            slots = slots + self._held
-            self._held = 0
+            slots = slots + self._buffer_slots
+            self._buffer_slots = 0
         if slots:
-            self._shop.room.give(slots)
+            self._context.room.give(slots)
 
-    async def _stored(self) -> None:
+    async def _wait_until_stored(self) -> None:
         """Wait for the batch of chunks that is being stored in the background, and raise its error if it failed."""
         if self._storing is not None:
             chunks = await self._storing
@@ -415,25 +460,29 @@ class Writer:
         storing = self._storing
         self._storing = None
         self._buffer.clear()
-        self._leave()
+        self._release_slots()
         if storing is None and self._intent is None:
             return
         with contextlib.suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
-            self._shop.env.tasks.start(self._give_up(storing), name="give up an intent")
+            self._context.env.tasks.start(self._give_up(storing), name="give up an intent")
 
     async def _give_up(self, storing: asyncio.Task[list[Chunk] | GoStoreError] | None) -> None:
+        """Clean up after an aborted write: cancel the task ``storing``, delete the intent, and ask for a collection."""
         if storing is not None:
+            # That task may be opening the intent, so it must end first.
             storing.cancel()
             await asyncio.wait([storing])
         intent = self._intent
         self._intent = None
         if intent is not None:
-            await self._shop.intents.give_up(intent)
-        self._shop.collector.want()
+            await self._context.intents.give_up(intent)
+        self._context.collector.want()
 
 
 @dataclass(slots=True, eq=False)
 class _Session:
+    """An open upload: its writer, the time of its last use, and a lock that serializes its calls."""
+
     writer: Writer
     used_s: float
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -446,8 +495,8 @@ class UploadSessions:
     aborted if it stays idle for longer than the lease (``fs.intent_lease_s``).
     """
 
-    def __init__(self, shop: WriterContext) -> None:
-        self._shop = shop
+    def __init__(self, context: WriterContext) -> None:
+        self._context = context
         self._sessions: dict[str, _Session] = {}
 
     def __len__(self) -> int:
@@ -460,9 +509,9 @@ class UploadSessions:
         """
         if len(self._sessions) >= SESSIONS_MAX:
             raise Unavailable(
-                f"{self._shop.env.name} has {SESSIONS_MAX} uploads in progress; try again later or on another node"
+                f"{self._context.env.name} has {SESSIONS_MAX} uploads in progress; try again later or on another node"
             )
-        session = self._shop.transactions.new_id()
+        session = self._context.transactions.new_id()
         self._sessions[session] = _Session(writer, asyncio.get_running_loop().time())
         return session
 
@@ -484,25 +533,29 @@ class UploadSessions:
             return upload.writer.size
 
     async def commit(self, session: str) -> Header:
+        """End an upload session, commit its file, and return the file's header."""
         upload = self._get(session)
         async with upload.lock:
-            self._get(session)
+            self._get(session)  # it may have ended while this call waited
             del self._sessions[session]
             return await upload.writer.commit()
 
     async def abort(self, session: str) -> None:
+        """End an upload session, and discard its data."""
         upload = self._get(session)
+        # Set this before taking the lock: an append that holds it then stops retrying.
         upload.writer.wanted = False
         async with upload.lock:
             if self._sessions.pop(session, None) is not None:
                 upload.writer.abort()
 
     def _get(self, session: str) -> _Session:
+        """Return the open upload with this ID, and renew its lease. Raises ``NotFound`` if there is none."""
         upload = self._sessions.get(session)
         if upload is None:
             raise NotFound(
-                f"there is no upload {session!r:.50} on {self._shop.env.name}: it has ended, or was idle for longer "
-                f"than {self._shop.config.intent_lease_s:g} s; start again"
+                f"there is no upload {session!r:.50} on {self._context.env.name}: it has ended, or was idle for longer "
+                f"than {self._context.config.intent_lease_s:g} s; start again"
             )
         upload.used_s = asyncio.get_running_loop().time()
         return upload
@@ -510,10 +563,11 @@ class UploadSessions:
     async def run(self) -> None:
         """Periodically abort the upload sessions that have been idle for longer than their lease, until cancelled."""
         loop = asyncio.get_running_loop()
-        lease_s = self._shop.config.intent_lease_s
+        lease_s = self._context.config.intent_lease_s
         while True:
             await asyncio.sleep(lease_s / 4)
             for session, upload in list(self._sessions.items()):
-                if loop.time() - upload.used_s > lease_s and not upload.lock.locked():
+                has_expired = loop.time() - upload.used_s > lease_s
+                if has_expired and not upload.lock.locked():
                     del self._sessions[session]
                     upload.writer.abort()
