@@ -129,10 +129,16 @@ class Node(StoppableNode):
         incarnation = await next_incarnation(env, above)
         members = _LateBoundResolver()
         self.endpoint = Endpoint(
-            env, cluster=config.cluster, secret=config.secret, host=config.host, advertise=config.advertise,
-            tcp_port=config.tcp_port, udp_port=config.udp_port, incarnation=incarnation, resolver=members,
+            env,
+            cluster=config.cluster,
+            secret=config.secret,
+            host=config.host,
+            advertise=config.advertise,
+            ports=(config.tcp_port, config.udp_port),
+            incarnation=incarnation,
+            resolver=members,
             config=config.comm,
-        )  # fmt: skip
+        )
         tunables = _raft_tunables(config).within(
             config.comm.message_size_bytes_max, config.storage.record_size_bytes_max
         )

@@ -284,9 +284,15 @@ class _Membership:
         )  # fmt: skip
         wal = await Wal.open(node.env, config.storage)
         endpoint = Endpoint(
-            node.env, cluster=config.cluster, secret=config.secret, host=node.address, tcp_port=PORT, udp_port=PORT,
-            incarnation=await next_incarnation(node.env), resolver=self, config=config.comm,
-        )  # fmt: skip
+            node.env,
+            cluster=config.cluster,
+            secret=config.secret,
+            host=node.address,
+            ports=(PORT, PORT),
+            incarnation=await next_incarnation(node.env),
+            resolver=self,
+            config=config.comm,
+        )
         groups = Groups(node.env, endpoint, wal, PROFILES[self._profile])
         self.cls = MembershipService(node.env, endpoint, wal, groups, config, None, cache=self._cache)
         endpoint.register(groups)

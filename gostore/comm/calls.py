@@ -123,11 +123,13 @@ class CalleeState:
         self.hello_id = 0
         self.hello_s = float("-inf")
         self.calls: dict[int, OutCall] = {}
-        self.usual_s = self.deviation_s = 0.0  # smoothed mean and deviation of the reply time
+        self.usual_s = 0.0  # smoothed mean of the reply time
+        self.deviation_s = 0.0  # smoothed deviation of the reply time
 
     def took(self, seconds: float) -> None:
         """Update the smoothed mean and deviation of a callee's reply time with one measurement."""
         error_s = seconds - self.usual_s
+        # The gains of 1/8 and 1/4 are those of TCP's estimator (RFC 6298).
         self.usual_s += error_s / 8
         self.deviation_s += (abs(error_s) - self.deviation_s) / 4
 
@@ -172,16 +174,20 @@ class OutCall:
         self.repeatable = False
         self.size_bytes = 0
         self.start_s = 0.0
-        self.wait_s = 0.0
-        self.due_s = 0.0
+        self.wait_s = 0.0  # the current retry interval, without jitter
+        self.due_s = 0.0  # when the call's timer expires next
         self.payload: Any = None
         """Opaque data of the driver: the frame to send, and where to report the reply."""
 
     def ends_s(self) -> float:
         """Return when this call times out: at its deadline, or earlier if the callee is silent for ``patience_s``."""
-        if self.patience_s is None or (self.bound and not self.repeatable):
+        if self.patience_s is None:
             return self.deadline_s
-        return min(self.deadline_s, max(self.start_s, self.conversation.arriving_s) + self.patience_s)
+        if self.bound and not self.repeatable:
+            # The request may have run, so the caller cannot try another callee, and giving up early gains nothing.
+            return self.deadline_s
+        silent_since_s = max(self.start_s, self.conversation.arriving_s)
+        return min(self.deadline_s, silent_since_s + self.patience_s)
 
 
 class Caller:
@@ -195,6 +201,7 @@ class Caller:
         self._calls: dict[int, OutCall] = {}
         self._passive = 0
         self._passive_bytes = 0
+        # A heap of (time, request id). An entry is stale if its call has ended or has another ``due_s`` by now.
         self._due: list[tuple[float, int]] = []
 
     def __len__(self) -> int:
@@ -205,6 +212,7 @@ class Caller:
         return list(self._calls.values())
 
     def get(self, request_id: int) -> OutCall | None:
+        """Return the pending call with this id, or None if it has ended."""
         return self._calls.get(request_id)
 
     def new_id(self) -> int:
@@ -215,8 +223,9 @@ class Caller:
 
     def acknowledged_below(self, conversation: CalleeState) -> int:
         """Return the cumulative acknowledgement for a callee: no reply to a request below this id is awaited."""
-        for first in conversation.calls:
-            return first
+        # Ids increase and the dictionary keeps the order of insertion, so its first key is the smallest.
+        for oldest_id in conversation.calls:
+            return oldest_id
         return self._next_id
 
     def start(
@@ -250,7 +259,8 @@ class Caller:
             call.size_bytes = size_bytes
             self._passive += 1
             self._passive_bytes += size_bytes
-        self._calls[call.id] = conversation.calls[call.id] = call
+        self._calls[call.id] = call
+        conversation.calls[call.id] = call
         call.start_s = now_s
         if patience_s is not None:
             call.patience_s = patience_s
@@ -312,11 +322,10 @@ class Caller:
     def greeted(
         self, conversation: CalleeState, hello_id: int, incarnation: int, session: int, now_s: float
     ) -> tuple[list[OutCall], list[OutCall]]:
-        """Handle the reply to a session handshake (hello).
+        """Handle the reply to a session handshake (hello), which names the callee's incarnation and the session.
 
-        Return the calls lost with the old session, and those to send.
-
-        Replies to earlier hellos are ignored.
+        Return two lists: the calls that were lost with the old session, and the calls that can now be sent. Replies to
+        earlier hellos are ignored.
         """
         if hello_id != conversation.hello_id or incarnation != conversation.incarnation:
             return [], []
@@ -325,7 +334,8 @@ class Caller:
         conversation.hello_s = float("-inf")
         conversation.heard_s = now_s
         conversation.session = session
-        return lost, [call for call in conversation.calls.values() if not call.bound]
+        unsent = [call for call in conversation.calls.values() if not call.bound]
+        return lost, unsent
 
     def met(self, conversation: CalleeState, incarnation: int) -> list[OutCall]:
         """Record the callee's incarnation, which grows on restart. If it changed, end and return the calls sent.
@@ -360,7 +370,7 @@ class Caller:
             call = self._calls.get(request_id)
             if call is not None and call.due_s == when:
                 return when
-            heapq.heappop(heap)
+            heapq.heappop(heap)  # a stale entry: the call has ended, or its timer was set again
         return None
 
     def due(self, now_s: float) -> list[tuple[int, OutCall]]:
@@ -370,29 +380,42 @@ class Caller:
         """
         effects = []
         while (when := self.next_due_s()) is not None and when <= now_s:
-            call = self._calls[heapq.heappop(self._due)[1]]
+            _, request_id = heapq.heappop(self._due)
+            call = self._calls[request_id]
             ends_s = call.ends_s()
             if now_s >= ends_s:
                 self.end(call)
                 effects.append((TIMEOUT, call))
                 continue
-            if call.passive or (call.attempts_left <= 0 and not call.at_work):
-                self._push(call, ends_s)
+            is_out_of_attempts = call.attempts_left <= 0 and not call.at_work
+            if call.passive or is_out_of_attempts:
+                self._push(call, ends_s)  # no retransmission: only wait for the reply
                 continue
-            self._arm(call, now_s, min(call.wait_s * 2, self._limits.attempt_timeout_s * BACKOFF_MAX))
+            wait_max_s = self._limits.attempt_timeout_s * BACKOFF_MAX
+            self._arm(call, now_s, min(call.wait_s * 2, wait_max_s))
             effects.append((self._action(call, now_s), call))
         return effects
 
     def _action(self, call: OutCall, now_s: float) -> int:
+        """Return SEND if the request can be transmitted now, or HELLO if a session handshake must come first."""
         # A request stays bound to its session. If the session had been lost, the call would have ended.
         return SEND if call.bound or call.conversation.fresh(now_s) else HELLO
 
     def _first_wait_s(self, conversation: CalleeState) -> float:
+        """Return how long to wait for a reply from this callee before the first retransmission.
+
+        This is ``attempt_timeout_s``, or more if the machine is busy or the callee is usually slower.
+        """
         base_s = self._limits.attempt_timeout_s
-        usual_s = conversation.usual_s + DEVIATIONS * conversation.deviation_s
-        return min(max(self._pace.at_least(base_s, DELAYS), usual_s), base_s * BACKOFF_MAX)
+        slow_reply_s = conversation.usual_s + DEVIATIONS * conversation.deviation_s
+        busy_machine_s = self._pace.at_least(base_s, DELAYS)
+        return min(max(busy_machine_s, slow_reply_s), base_s * BACKOFF_MAX)
 
     def _arm(self, call: OutCall, now_s: float, wait_s: float) -> None:
+        """Set a call's timer to about ``wait_s`` from now, but no later than the time at which the call times out.
+
+        A passive call is never retransmitted by a timer, so its timer is set to its deadline.
+        """
         call.wait_s = wait_s
         if call.passive:
             self._push(call, call.deadline_s)
@@ -402,6 +425,7 @@ class Caller:
         self._push(call, min(now_s + wait_s * jitter, ends_s))
 
     def _push(self, call: OutCall, when: float) -> None:
+        """Set a call's timer to ``when``. Its earlier heap entry becomes stale, and :meth:`next_due_s` skips it."""
         call.due_s = when
         heapq.heappush(self._due, (when, call.id))
 
@@ -412,14 +436,16 @@ class ReplyCache:
     __slots__ = ("_order", "size_bytes")
 
     def __init__(self) -> None:
-        self._order: dict[tuple[int, int], Session] = {}
+        self._order: dict[tuple[int, int], Session] = {}  # by (session number, request id), oldest first
         self.size_bytes = 0
 
     def put(self, session: Session, request_id: int, size_bytes: int) -> None:
+        """Account for a reply that ``session`` has cached."""
         self._order[session.number, request_id] = session
         self.size_bytes += size_bytes
 
     def take(self, session: Session, request_id: int, size_bytes: int) -> None:
+        """Stop accounting for a reply that ``session`` has removed."""
         del self._order[session.number, request_id]
         self.size_bytes -= size_bytes
 
@@ -431,18 +457,19 @@ class ReplyCache:
         """
         while self.size_bytes > ANSWERS_SIZE_BYTES_MAX and len(self._order) > 1:
             if len(latest.done) > 1 and latest.size_bytes > ANSWERS_SHARE_MAX * ANSWERS_SIZE_BYTES_MAX:
-                latest.evict(next(iter(latest.done)))
-                continue
-            (_, request_id), session = next(iter(self._order.items()))
-            session.evict(request_id)
+                session = latest
+                oldest_id = next(iter(latest.done))
+            else:
+                (_, oldest_id), session = next(iter(self._order.items()))
+            session.evict(oldest_id)
 
 
 class Session:
     """A callee's duplicate-detection state for one incarnation of a caller: running requests and cached replies."""
 
     __slots__ = (
+        "_cache",
         "_ids",
-        "_shelf",
         "acknowledged",
         "closed",
         "done",
@@ -452,16 +479,16 @@ class Session:
         "running",
     )
 
-    def __init__(self, incarnation: int, number: int, shelf: ReplyCache) -> None:
+    def __init__(self, incarnation: int, number: int, cache: ReplyCache) -> None:
         self.incarnation = incarnation
         self.number = number
-        self.acknowledged = 0
-        self.evicted_below = 0
+        self.acknowledged = 0  # the caller awaits no reply to a request below this id
+        self.evicted_below = 0  # an unknown request below this id may have run already
         self.closed = False
         self.running: dict[int, None] = {}
         self.done: dict[int, tuple[Any, int]] = {}  # request id -> (reply, size), in order of completion
         self._ids: list[int] = []  # a heap of the ids in ``done``, for acknowledgements
-        self._shelf = shelf
+        self._cache = cache
 
     def acknowledge(self, below: int) -> Iterator[Any]:
         """Remove and yield the cached replies to requests with ids below ``below``, which the caller acknowledged."""
@@ -476,12 +503,15 @@ class Session:
         if request_id < self.acknowledged or self.closed:
             return
         self.done[request_id] = (answer, size_bytes)
-        self._shelf.put(self, request_id, size_bytes)
+        self._cache.put(self, request_id, size_bytes)
         heapq.heappush(self._ids, request_id)
         if len(self.done) > kept_max:
-            self.evict(next(iter(self.done)))
-        self._shelf.shrink(self)
-        if len(self._ids) > 2 * kept_max:  # evicted ids are removed when they reach the top, or here
+            oldest_id = next(iter(self.done))
+            self.evict(oldest_id)
+        self._cache.shrink(self)
+        # Evicted ids stay in the heap until they are acknowledged. Rebuilding it bounds its size; a sorted list is a
+        # valid heap.
+        if len(self._ids) > 2 * kept_max:
             self._ids = sorted(self.done)
 
     @property
@@ -501,8 +531,9 @@ class Session:
             self._remove(request_id)
 
     def _remove(self, request_id: int) -> Any:
+        """Remove a reply from this session and from the common accounting, and return it."""
         answer, size_bytes = self.done.pop(request_id)
-        self._shelf.take(self, request_id, size_bytes)
+        self._cache.take(self, request_id, size_bytes)
         return answer
 
 
@@ -513,16 +544,17 @@ class Callee:
         self._kept_max = limits.answers_kept_max
         self._sessions: dict[str, Session] = {}
         self._last_session = 0
-        self._shelf = ReplyCache()
+        self._cache = ReplyCache()
         self.released: list[Any] = []
         """Cached replies that callers have acknowledged since the driver last emptied this list."""
 
     @property
     def kept_bytes(self) -> int:
         """Total size of all cached replies, in bytes."""
-        return self._shelf.size_bytes
+        return self._cache.size_bytes
 
     def session(self, name: str) -> Session | None:
+        """Return the session of the caller ``name``, or None if it has none."""
         return self._sessions.get(name)
 
     def hello(self, name: str, incarnation: int) -> int:
@@ -534,7 +566,8 @@ class Callee:
         if session is None or session.incarnation != incarnation:
             self.forget(name)
             self._last_session += 1
-            session = self._sessions[name] = Session(incarnation, self._last_session, self._shelf)
+            session = Session(incarnation, self._last_session, self._cache)
+            self._sessions[name] = session
         return session.number
 
     def forget(self, name: str) -> None:
@@ -566,6 +599,7 @@ class Callee:
             return DROP
         if request_id < session.evicted_below:
             return FORGOTTEN
+        # Every request that has run in this session is running, cached, acknowledged or evicted. This one is new.
         if poke:
             return UNSEEN
         if len(session.running) >= self._kept_max:

@@ -26,8 +26,10 @@ class Counts:
     __slots__ = ("others", "received_tcp", "received_udp", "sent_tcp", "sent_udp")
 
     def __init__(self) -> None:
-        self.sent_udp, self.sent_tcp = Traffic(), Traffic()
-        self.received_udp, self.received_tcp = Traffic(), Traffic()
+        self.sent_udp = Traffic()
+        self.sent_tcp = Traffic()
+        self.received_udp = Traffic()
+        self.received_tcp = Traffic()
         self.others: defaultdict[str, int] = defaultdict(int)
 
     def by_name(self) -> dict[str, int]:

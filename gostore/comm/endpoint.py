@@ -79,10 +79,13 @@ CONTACTS_CACHED_MAX: Final = 4096
 class Endpoint:
     """The RPC endpoint of a node or client: makes calls and serves them, over UDP and TCP.
 
-    ``incarnation`` is at least 1 and must increase with every start under the same name. ``advertise`` is the host at
-    which others reach this endpoint; it defaults to the listening host. A ``client`` endpoint receives replies on the
-    connections that it opens, because a firewall may block connections to it. ``epoch`` is the version number of this
-    node's view of the membership. It is sent with every request, and the cluster service keeps it up to date.
+    The endpoint listens at ``host`` on ``ports``: a TCP port and a UDP port, where 0 means any free one. ``advertise``
+    is the host at which others reach it, by default the listening host. A ``client`` endpoint receives replies on the
+    connections that it opens, because a firewall may block connections to it.
+
+    ``incarnation`` is at least 1 and must increase with every start under the same name. ``epoch`` is the version
+    number of this node's view of the membership. It is sent with every request, and the cluster service keeps it up to
+    date.
     """
 
     def __init__(
@@ -92,8 +95,7 @@ class Endpoint:
         cluster: str,
         secret: str,
         host: str,
-        tcp_port: int = 0,
-        udp_port: int = 0,
+        ports: tuple[int, int] = (0, 0),
         advertise: str = "",
         client: bool = False,
         incarnation: int,
@@ -109,6 +111,7 @@ class Endpoint:
         self.incarnation = incarnation
         self.epoch = 0
         self.config = config
+        tcp_port, udp_port = ports
         self.address = Address(host, tcp_port, udp_port)
         self._advertise = advertise
         self._client = client
@@ -127,8 +130,8 @@ class Endpoint:
         )
         self._directory = Directory(self.name, resolver, config.peers_max, self._on_reborn, self._on_dismissed)
         self._dispatcher = Dispatcher(env, config.message_size_bytes_max, config.udp_size_bytes_max, self.pace)
-        self._contacts: dict[Address, str] = {}
-        self._routes: dict[tuple[str, str], bytes] = {}
+        self._contacts: dict[Address, str] = {}  # the name that a handshake found at each address
+        self._routes: dict[tuple[str, str], bytes] = {}  # (service, function) -> its name on the wire
         self._closed = False
         self._server: asyncio.Server | None = None
         self._datagrams: Datagrams | None = None
@@ -150,7 +153,9 @@ class Endpoint:
         self._datagrams = datagrams
         host = self.address.host
         # A node that listens on all interfaces is answered at the source address of its packets.
-        advertised = self._advertise or ("" if host in ALL else host)
+        advertised = self._advertise
+        if not advertised and host not in ALL:
+            advertised = host
         identity = Identity(
             self.name, self.incarnation, Address(advertised, self.address.tcp_port, self.address.udp_port)
         )
@@ -165,6 +170,7 @@ class Endpoint:
         await self._server.start_serving()
 
     def _assemble(self) -> None:
+        """Create the parts of the endpoint that need a running event loop, and connect them to each other."""
         config = self.config
         env = self.env
         self._outbox = Outbox(
@@ -202,10 +208,13 @@ class Endpoint:
         )
 
     async def _listen(self) -> tuple[asyncio.DatagramTransport, Datagrams]:
-        loop = self._loop
+        """Bind the TCP and UDP sockets, and record their ports in ``address``. Return the UDP transport and protocol.
+
+        Sockets that the environment provides are used instead of new ones.
+        """
         host = self.address.host
         sockets = self.env.sockets
-        receiver = self._receiver
+        # The setting that an error message blames.
         setting = "tcp_port"
         port = self.address.tcp_port
         try:
@@ -214,17 +223,11 @@ class Endpoint:
                 where: dict[str, Any] = {"sock": sockets["tcp"]}
             else:
                 where = {"host": ip, "port": port}
-            server = await loop.create_server(receiver.make_inbound, start_serving=False, **where)
+            server = await self._loop.create_server(self._receiver.make_inbound, start_serving=False, **where)
             self._server = server
-            setting, port = "udp_port", self.address.udp_port
-            candidates: list[dict[str, Any]] = [{"local_addr": (ip, port)}]
-            if "udp" in sockets:
-                candidates = [{"sock": sockets["udp"]}]
-            elif not port and self.address.tcp_port:
-                candidates.insert(
-                    0, {"local_addr": (ip, self.address.tcp_port)}
-                )  # same number as TCP: one firewall rule
-            transport, datagrams = await self._listen_udp(candidates)
+            setting = "udp_port"
+            port = self.address.udp_port
+            transport, datagrams = await self._listen_udp(self._udp_candidates(ip))
         except OSError as error:
             if self._server is not None:
                 self._server.close()
@@ -232,16 +235,27 @@ class Endpoint:
             why = error.strerror or str(error)
             raise ConfigError(f"host = {host!r}, {setting} = {port}: cannot listen there: {why}") from None
         tcp_port = server.sockets[0].getsockname()[1]
-        self.address = Address(host, tcp_port, transport.get_extra_info("sockname")[1])
+        udp_port = transport.get_extra_info("sockname")[1]
+        self.address = Address(host, tcp_port, udp_port)
         return transport, datagrams
+
+    def _udp_candidates(self, ip: str) -> list[dict[str, Any]]:
+        """Return the places to try for the UDP socket, in order, as arguments of ``create_datagram_endpoint``."""
+        if "udp" in self.env.sockets:
+            return [{"sock": self.env.sockets["udp"]}]
+        configured = {"local_addr": (ip, self.address.udp_port)}
+        if self.address.tcp_port and not self.address.udp_port:
+            # Prefer the number of the TCP port, so that one firewall rule covers both.
+            return [{"local_addr": (ip, self.address.tcp_port)}, configured]
+        return [configured]
 
     async def _listen_udp(self, wanted: list[dict[str, Any]]) -> tuple[asyncio.DatagramTransport, Datagrams]:
         """Bind a UDP socket to the first free address in ``wanted``. Raises ``OSError`` if none is free."""
-        for at in wanted:
+        for place in wanted:
             try:
-                return await self._loop.create_datagram_endpoint(lambda: Datagrams(self._receiver.on_packet), **at)
+                return await self._loop.create_datagram_endpoint(lambda: Datagrams(self._receiver.on_packet), **place)
             except OSError:
-                if at is wanted[-1]:
+                if place is wanted[-1]:
                     raise
         raise AssertionError("the list of addresses is never empty")
 
@@ -249,13 +263,17 @@ class Endpoint:
         """Set up calls from this RPC endpoint to itself, with a session that never needs a handshake."""
         me = self._directory.me
         callee = self._answers.callee
-        number = callee.hello(self.name, self.incarnation)
+        session_number = callee.hello(self.name, self.incarnation)
+        # This endpoint as a caller, seen by its callee side.
         me.address = self.address
-        me.incarnation = me.conversation.incarnation = self.incarnation
+        me.incarnation = self.incarnation
         me.session = callee.session(self.name)
-        me.conversation.session = number
+        # This endpoint as a callee, seen by its caller side. It is never idle, so no further hello is sent.
+        me.conversation.incarnation = self.incarnation
+        me.conversation.session = session_number
         me.conversation.heard_s = float("inf")
-        self._my_packet = Packet(me.encoded, self.incarnation, number, 0, identity, [])
+        # Local frames travel in no packet, so this one stands in for it.
+        self._my_packet = Packet(me.encoded, self.incarnation, session_number, 0, identity, [])
 
     @property
     def founding(self) -> int:
@@ -283,6 +301,7 @@ class Endpoint:
         if self._closed or self._datagrams is None:
             return
         self._closed = True
+        # A call that was never sent (is not bound) certainly had no effect.
         self._requests.close(lambda call: Unavailable(f"{self.name} has stopped", definite=not call.bound))
         self._outbox.close()
         self._receiver.close()
@@ -297,6 +316,7 @@ class Endpoint:
         self._receiver.pause()
 
     def resume(self) -> None:
+        """Continue to read, answer and send after :meth:`pause`."""
         self._outbox.paused = False
         self._receiver.resume()
 
@@ -319,7 +339,8 @@ class Endpoint:
         """Tell the callers whose requests a user's service has redirected to ``name`` that this node has failed."""
         for call in self._requests.caller.outstanding():
             pending = call.payload
-            if pending.origin and pending.peer.name == name and pending.frame.route in self._dispatcher.acting_routes:
+            is_redirected_there = pending.origin and pending.peer.name == name
+            if is_redirected_there and pending.frame.route in self._dispatcher.acting_routes:
                 self._requests.fail(call, Unavailable(f"{name} went offline before it answered", definite=False))
 
     def heard(self) -> dict[str, Address]:
@@ -364,6 +385,7 @@ class Endpoint:
         deadline_s = self._deadline(timeout_s)
         address: Address | None = None
         if isinstance(to, Address):
+            # Peers are known by name. A handshake finds the name at an address, unless it is cached.
             address = to
             name = self._contacts.get(to)
             to = name if name and self._directory.get(name) else await self._contact(address, deadline_s)
@@ -379,7 +401,9 @@ class Endpoint:
         if self._client and peer.stream is None and peer is not self._directory.me:
             self._outbox.connect(peer)
         if size > self.config.udp_remote_size_bytes_max:
-            await self._writable(peer, min(deadline_s, self._loop.time() + (patience_s or math.inf)))
+            # A large request may travel by TCP, so wait until the connection can take it.
+            patience_ends_s = self._loop.time() + (patience_s or math.inf)
+            await self._writable(peer, min(deadline_s, patience_ends_s))
             if self._closed:
                 raise Unavailable(f"{self.name} has stopped")
         call = self._requests.start(peer, frame, deadline_s, attempts, None, patience_s, repeatable)
@@ -440,16 +464,18 @@ class Endpoint:
         frame = Frame(CAST, 0, route, self._pack(service, function, args), data)
         if frame.size_bytes > self.config.message_size_bytes_max:
             raise TooLarge(f"{service}.{function}: {frame.size_bytes} bytes are too many for one message")
-        peer = (self._directory.others.get(to) if type(to) is str else None) or self._peer_of(to)
+        peer = self._directory.others.get(to) if type(to) is str else None  # fast path: the name of a known peer
+        peer = peer or self._peer_of(to)
         if peer is None or self._closed:
             self._outbox.drop(str(to), "unreachable", frame.size_bytes)
         elif peer.conversation.session:
             frame.epoch = self.epoch
             self._outbox.send(peer, frame, now=now)
-        else:
+        else:  # a handshake must come first
             self._requests.cast_later(peer, frame)
 
     def _peer_of(self, to: str | Address) -> Peer | None:
+        """Return the peer with this name or at this address, or None if it is unknown or unavailable."""
         name = self._contacts.get(to) if isinstance(to, Address) else to
         try:
             return self._directory.find(name) if name is not None else None
@@ -461,6 +487,11 @@ class Endpoint:
         self._outbox.flush()
 
     def _deadline(self, timeout_s: float | None) -> float:
+        """Return the deadline of a new call, on the event loop's clock.
+
+        Without ``timeout_s``, a call that a handler makes inherits the deadline of the request being handled. Raises
+        ``Unavailable`` if the endpoint has stopped, and ``Timeout`` if no time is left.
+        """
         now_s = self._loop.time()
         if self._closed:
             raise Unavailable(f"{self.name} has stopped")
@@ -476,6 +507,7 @@ class Endpoint:
         return deadline_s
 
     def _route(self, service: str, function: str) -> bytes:
+        """Return a remote function's name on the wire, ``b"service.function"``, and cache it."""
         route = f"{service}.{function}".encode()
         if len(route) > 255:
             raise BadRequest(f"{service}.{function}: this name must not be longer than 255 bytes")
@@ -484,6 +516,7 @@ class Endpoint:
         return route
 
     def _pack(self, service: str, function: str, args: tuple[Any, ...]) -> bytes:
+        """Serialize the arguments of a call. ``service`` and ``function`` serve only the error message."""
         try:
             return wire.pack(args)
         except (TypeError, ValueError, OverflowError) as error:
@@ -507,6 +540,7 @@ class Endpoint:
         """Handshake with ``address`` and return the name of the RPC endpoint there. Uses TCP if the UDP port is 0."""
         if address == self.address:
             return self.name
+        # The peer has no name yet. It and its connection serve only this handshake.
         call = self._requests.start(Peer("", address), Frame(HELLO), deadline_s, None)
         try:
             name = cast(str, await call.payload.future)
@@ -527,7 +561,9 @@ class Endpoint:
             return
         stream.reader = self._receiver.make_reader(peer, lambda: self._on_lost(peer))
         stream.only = self._outbox.is_remote(peer)
-        flags = BACK | (ONLY if stream.only else 0)
+        flags = BACK
+        if stream.only:
+            flags |= ONLY
         self._outbox.send(peer, Frame(HELLO, BACK_ID, flags=flags), stream=True)
 
     def _on_lost(self, peer: Peer) -> None:
@@ -550,6 +586,7 @@ class Endpoint:
                 self._requests.fail(call, kind(f"{peer.name or peer.address}: {explanation}"))
 
     def _refer(self, origin: Origin, error: GoStoreError) -> None:
+        """Report to the original caller of a redirected request that the request has failed with ``error``."""
         self._answers.refer(origin, error)
 
     # Receiving
@@ -558,17 +595,25 @@ class Endpoint:
         """Handle a peer's restart: fail the calls that were sent to its previous process."""
         if peer.conversation.incarnation:  # otherwise this is the first contact
             self._outbox.discard(peer)
-        self._requests.lose(self._requests.caller.met(peer.conversation, peer.incarnation), peer)
+        lost_calls = self._requests.caller.met(peer.conversation, peer.incarnation)
+        self._requests.lose(lost_calls, peer)
 
     def _on_dismissed(self, peer: Peer) -> None:
+        """Drop the session and the unsent messages of a peer that was removed from the directory."""
         self._answers.callee.forget(peer.name)
         self._outbox.discard(peer)
 
     def _on_local(self, frame: Frame) -> None:
+        """Receive a frame that this endpoint has sent to itself."""
         if not self._closed:
             self._on_frame(self._directory.me, self._my_packet, frame, False)
 
     def _on_frame(self, peer: Peer, packet: Packet, frame: Frame, stream: bool) -> None:
+        """Receive one frame: advance the hybrid logical clock, publish a ``recv`` event if needed, and handle it.
+
+        ``stream`` is true if the frame came by TCP. The event is published only if somebody subscribes to messages,
+        and never for a frame from this endpoint itself.
+        """
         env = self.env
         stamp = env.hlc.received(frame.stamp)
         if not env.events.messages or packet is self._my_packet:
@@ -585,6 +630,7 @@ class Endpoint:
             current_cause.reset(token)
 
     def _handle(self, peer: Peer, packet: Packet, frame: Frame, cause: EventId | None) -> None:
+        """Pass a frame, by its kind, to the server side or the client side. ``cause`` is its ``recv`` event, if any."""
         kind = frame.kind
         if kind == REQUEST:
             try:
@@ -610,6 +656,7 @@ class Endpoint:
             self._requests.on_refused(peer, frame)
 
     def _publish(self, peer: Peer, frame: Frame, stamp: int, transport: str) -> EventId:
+        """Publish the ``recv`` event for a frame, linked to the sender's ``send`` event, and return its id."""
         service, _, function = frame.route.decode(errors="replace").partition(".")
         count_entries = self.entry_counters.get(frame.route)
         entries = {} if count_entries is None else {"entries": count_entries(frame.body)}

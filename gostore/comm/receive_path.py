@@ -49,7 +49,8 @@ class Receiver:
         self._links = links
         self._directory = directory
         self._outbox = outbox
-        self._by_udp, self._by_tcp = outbox.counts.received_udp, outbox.counts.received_tcp
+        self._by_udp = outbox.counts.received_udp
+        self._by_tcp = outbox.counts.received_tcp
         self._deliver = deliver
         self._size_max = message_size_bytes_max + PACKET_OVERHEAD_BYTES_MAX
         self._connections_max = connections_max

@@ -88,7 +88,8 @@ class RpcClient:
             peer.conversation, now_s, deadline_s, attempts, passive=origin is not None, size_bytes=size,
             patience_s=patience_s, repeatable=repeatable,
         )  # fmt: skip
-        frame.id, frame.parent = call.id, current_cause.get()
+        frame.id = call.id
+        frame.parent = current_cause.get()
         future: asyncio.Future[Any] | None = self._loop.create_future() if origin is None else None
         call.payload = PendingCall(peer, frame, future, origin)
         if self._timer is None or call.due_s < self._timer_due_s:

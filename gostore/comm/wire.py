@@ -174,6 +174,7 @@ class Frame:
         "stamp",
     )
 
+    # A frame is a flat record that is built for every message. Grouping its fields would cost a second object each.
     def __init__(
         self,
         kind: int,
@@ -213,10 +214,21 @@ class Frame:
     def copy(self) -> Frame:
         """Return a shallow copy of this RPC message."""
         new = Frame.__new__(Frame)
-        new.kind, new.id, new.flags, new.hops = self.kind, self.id, self.flags, self.hops
-        new.route, new.origin, new.body, new.data = self.route, self.origin, self.body, self.data
-        new.acknowledged, new.epoch, new.remaining_ms = self.acknowledged, self.epoch, self.remaining_ms
-        new.stamp, new.cause, new.parent, new.size_bytes = self.stamp, self.cause, self.parent, self.size_bytes
+        new.kind = self.kind
+        new.id = self.id
+        new.route = self.route
+        new.body = self.body
+        new.data = self.data
+        new.flags = self.flags
+        new.hops = self.hops
+        new.acknowledged = self.acknowledged
+        new.epoch = self.epoch
+        new.stamp = self.stamp
+        new.cause = self.cause
+        new.remaining_ms = self.remaining_ms
+        new.origin = self.origin
+        new.parent = self.parent
+        new.size_bytes = self.size_bytes
         return new
 
     def encode(self) -> bytes:

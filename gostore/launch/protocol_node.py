@@ -274,9 +274,15 @@ class ProtocolNode(StoppableNode):
         quiet.events = Events(env.name, stamp=lambda: 0, time_s=asyncio.get_running_loop().time)
         quiet.events.subscribe(self._on_comm, ["message"])
         self.endpoint = Endpoint(
-            quiet, cluster=config.cluster, secret=config.secret, host=config.host, tcp_port=config.tcp_port,
-            udp_port=config.udp_port, incarnation=self.life, resolver=self._peers, config=config.comm,
-        )  # fmt: skip
+            quiet,
+            cluster=config.cluster,
+            secret=config.secret,
+            host=config.host,
+            ports=(config.tcp_port, config.udp_port),
+            incarnation=self.life,
+            resolver=self._peers,
+            config=config.comm,
+        )
         self.ordered = FifoChannelEndpoint(env, self.endpoint, self.life)
         self._admin = ProtocolAdmin(env, self.endpoint, self)
         self.endpoint.register(self._admin)

@@ -82,9 +82,15 @@ class Cluster:
         env.events.subscribe(self.events.append, ("cls", "fault"))
         wal = await Wal.open(env, STORAGE)
         endpoint = Endpoint(
-            env, cluster="test", secret=SECRET, host=node.address, tcp_port=7000, udp_port=7000,
-            incarnation=node.incarnation, resolver=InWorld(self.world), config=CommConfig(),
-        )  # fmt: skip
+            env,
+            cluster="test",
+            secret=SECRET,
+            host=node.address,
+            ports=(7000, 7000),
+            incarnation=node.incarnation,
+            resolver=InWorld(self.world),
+            config=CommConfig(),
+        )
         groups = Groups(env, endpoint, wal, TUNABLES)
         endpoint.register(groups)
         await endpoint.start()

@@ -122,9 +122,15 @@ async def serve(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd:
     env = Env(config.name, RealClock(), real_rng(), None, logging.getLogger("little"), sockets=sockets)  # type: ignore[arg-type]
     incarnation = int(RealClock().wall_s() * 1000)
     endpoint = Endpoint(
-        env, cluster=config.cluster, secret=config.secret, host=config.host, tcp_port=config.tcp_port,
-        udp_port=config.udp_port, incarnation=incarnation, resolver=Everybody(), config=config.comm,
-    )  # fmt: skip
+        env,
+        cluster=config.cluster,
+        secret=config.secret,
+        host=config.host,
+        ports=(config.tcp_port, config.udp_port),
+        incarnation=incarnation,
+        resolver=Everybody(),
+        config=config.comm,
+    )
     admin = LittleAdmin(env, endpoint, config)
     endpoint.register(admin)
     stop = asyncio.Event()

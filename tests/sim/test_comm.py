@@ -37,9 +37,15 @@ def cluster(world, names):
     async def main(node):
         node.counter = Counter()
         node.endpoint = Endpoint(
-            node.env, cluster="test", secret=SECRET, host=node.address, tcp_port=7000, udp_port=7000,
-            incarnation=node.incarnation, resolver=InWorld(world), config=CommConfig(),
-        )  # fmt: skip
+            node.env,
+            cluster="test",
+            secret=SECRET,
+            host=node.address,
+            ports=(7000, 7000),
+            incarnation=node.incarnation,
+            resolver=InWorld(world),
+            config=CommConfig(),
+        )
         node.endpoint.register(node.counter)
         await node.endpoint.start()
 

@@ -194,9 +194,15 @@ async def _open(env: Env, config: NodeConfig, name: str) -> AsyncIterator[Endpoi
         # Duplicate the sockets, because this endpoint closes them and the node needs the originals afterwards.
         own.sockets = {kind: env.sockets[kind].dup() for kind in ("tcp", "udp") if kind in env.sockets}
     endpoint = Endpoint(
-        own, cluster=config.cluster, secret=config.secret, host=config.host, tcp_port=ports[0], udp_port=ports[1],
-        incarnation=1, resolver=_EmptyResolver(), config=config.comm,
-    )  # fmt: skip
+        own,
+        cluster=config.cluster,
+        secret=config.secret,
+        host=config.host,
+        ports=ports,
+        incarnation=1,
+        resolver=_EmptyResolver(),
+        config=config.comm,
+    )
     await endpoint.start()
     try:
         yield endpoint
