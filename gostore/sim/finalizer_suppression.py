@@ -12,8 +12,8 @@ simulation. Freeing one then releases its frame and everything in it, and runs n
 The coroutines are found by walking the object graph from the simulation's tasks, through coroutines, the values in
 their frames and everything those refer to. The walk does not enter modules, classes or the globals of functions, which
 lead out of the simulation. The walk is bounded, so it may miss a coroutine, and the bit may not be where it is expected
-(:func:`silencing_works` tests that). There is a fallback for both cases: a closed simulation ignores every call to its
-event loops, and its network and disks are reachable only through those loops.
+(:func:`silencing_works` tests that before it writes anything). There is a fallback for both cases: a closed simulation
+ignores every call to its event loops, and its network and disks are reachable only through those loops.
 
 The walk may also reach a generator that belongs to other code, such as a fixture that a test's closure refers to.
 Setting the bit has no effect on that generator unless it, too, is dropped before it finishes.
@@ -147,10 +147,36 @@ def _leads_out(thing: Any) -> bool:
     return issubclass(type(thing), (asyncio.AbstractEventLoop, type)) and not hasattr(thing, "scheduler")
 
 
+class _Resurrected:
+    """An object that survives its finalization, so that its header can be read before and after."""
+
+    def __init__(self, survivors: list[object]) -> None:
+        self._survivors = survivors
+
+    def __del__(self) -> None:
+        self._survivors.append(self)
+
+
+def _has_expected_header() -> bool:
+    """Return whether CPython itself sets the expected bit when it finalizes an object. This only reads memory."""
+    survivors: list[object] = []
+    probe = _Resurrected(survivors)
+    header_bytes = sys.getsizeof(probe) - probe.__sizeof__()
+    if header_bytes < _FLAGS_BEFORE_OBJECT_BYTES or _flags(probe).value & _FINALIZED:
+        return False
+    del probe
+    if not survivors:
+        return False
+    finalized = survivors.pop()
+    return gc.is_finalized(finalized) and bool(_flags(finalized).value & _FINALIZED)
+
+
 @cache
 def silencing_works() -> bool:
     """Return whether setting the "finalized" bit suppresses ``finally`` blocks in this interpreter. Tested once."""
     if sys.implementation.name != "cpython" or "free-threading" in sys.version:
+        return False
+    if not _has_expected_header():
         return False
     ran: list[bool] = []
 

@@ -19,6 +19,15 @@ def test_silencing_works_here():
     assert finalizer_suppression.silencing_works()
 
 
+def test_nothing_is_written_if_the_finalized_bit_is_elsewhere(monkeypatch):
+    written = []
+    with monkeypatch.context() as patch:
+        patch.setattr(finalizer_suppression, "_FINALIZED", 2)  # the bit of an object that is being collected
+        patch.setattr(finalizer_suppression, "_silence", written.append)
+        assert not finalizer_suppression.silencing_works.__wrapped__()
+    assert written == []
+
+
 def test_silenced_generators_do_not_run_when_they_are_freed():
     ran = []
 

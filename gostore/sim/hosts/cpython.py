@@ -23,6 +23,9 @@ Function = Callable[..., Any]
 
 _WORD: Final = ctypes.c_size_t
 _METH_VARARGS_KEYWORDS: Final = 0x3
+_METH_KEYWORDS: Final = 0x2
+_METH_NOARGS: Final = 0x4
+_METH_CLASS: Final = 0x10
 _METH_FASTCALL: Final = 0x80
 _IMMUTABLE_TYPE: Final = 1 << 8
 _TP_FLAGS_WORD: Final = 19
@@ -82,6 +85,13 @@ def _builtin_fields(function: Any) -> Any:
     fields = _object_words(function, 5)
     has_size = BuiltinFunctionType.__basicsize__ == object.__basicsize__ + ctypes.sizeof(fields)
     _require(has_size and fields[1] == id(function.__self__), "built-in functions")
+    _require(fields[2] in (0, id(function.__module__)), "built-in functions")
+    weak_references_offset = object.__basicsize__ + 3 * ctypes.sizeof(_WORD)
+    _require(BuiltinFunctionType.__weakrefoffset__ == weak_references_offset, "built-in functions")
+    # PyMethodDef is part of the stable ABI, so the name at its start identifies the first word. That leaves only the
+    # last word for vectorcall.
+    name = ctypes.c_char_p.from_address(fields[0]).value
+    _require(name == function.__name__.encode(), "built-in functions")
     return fields
 
 
@@ -138,7 +148,9 @@ def _builtin_redirection(function: Function, target: Function) -> Patch:
     words = _fast_view(fields)
 
     def write(definition: int, owner: int, vectorcall: int) -> None:
-        words[0], words[1], words[4] = definition, owner, vectorcall  # CPython switches threads only at calls and jumps
+        # No other thread can see a mixture of old and new words: CPython switches threads only at calls and jumps.
+        # The three stores stay in one statement, so that a line tracer cannot run between them either.
+        words[0], words[1], words[4] = definition, owner, vectorcall
 
     apply = functools.partial(write, ctypes.addressof(new), id(callee), 0)
     return Patch(apply, functools.partial(write, fields[0], fields[1], fields[4]), (function, new, callee))
@@ -161,6 +173,9 @@ def class_method_redirection(method: Any, target: Function, on_error: Callable[[
     No exception can leave a ctypes callback, so ``on_error`` gets it, and the caller a ``SystemError``.
     """
     definition = _MethodDef.from_address(_builtin_fields(method)[0])
+    # With any other calling convention, the callback would misread its arguments.
+    convention = definition.flags & ~_METH_CLASS
+    _require(convention in (_METH_NOARGS, _METH_FASTCALL | _METH_KEYWORDS), f"the arguments of {method.__name__}")
 
     def call(cls: type, values: Any, count: int = 0, keywords: int = 0) -> int:
         try:
@@ -291,7 +306,18 @@ def _thread_local_words() -> tuple[int, int]:
     words = (_WORD * _THREAD_STATE_WORDS_MAX).from_address(_thread_state())
     index = next((index for index in range(len(words)) if words[index] == wanted), -1)
     _require(index >= 0, "threads")
+    if key_addresses:
+        _require(index + 1 < len(words) and words[index + 1] in _sentinel_addresses(probe), "threads")
     return index * ctypes.sizeof(_WORD), count
+
+
+def _sentinel_addresses(local: threading.local) -> list[int]:
+    """Return the addresses of the sentinels of the threads that use ``local``, which has a set of weak references."""
+    addresses: list[int] = []
+    for table in gc.get_referents(local):
+        if isinstance(table, set):
+            addresses += [id(member()) for member in table if isinstance(member, weakref.ref)]
+    return addresses
 
 
 class ThreadLocalStorage:
