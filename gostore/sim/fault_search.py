@@ -19,13 +19,12 @@ import math
 import warnings
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from itertools import islice
 from numbers import Real
 from random import Random
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.check.predicates import Invariant, subject_of
 from gostore.check.shrinking import minimal_subset
@@ -33,9 +32,7 @@ from gostore.check.specification import Specification
 from gostore.cluster_arguments import cluster_arguments
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest
-from gostore.core.verdict import (
-    CheckCoverage,
-)
+from gostore.core.verdict import CheckCoverage
 from gostore.faults.assumed_faults import DEFAULT_PROFILE, FaultPlan, plan_faults, punctual_kinds
 from gostore.faults.generators import KINDS, LASTING_S, NETWORK, FaultKinds, kinds_of
 from gostore.faults.nemesis import CRASH_STOP, Step
@@ -71,106 +68,174 @@ _BRIEF_SHARE: Final = 0.02
 _USUAL_DELAY_S_MAX: Final = 0.01
 """A bound on the delay of a message in the default network."""
 
+_NETWORK_SPEED_OPTIONS: Final = ("latency", "bandwidth", "service_time", "net")
+"""The arguments of a simulation with which a message may take longer than in the default network."""
+
+_KINDS_WITHOUT_RESTART: Final = frozenset({CRASH_STOP, *NETWORK, "pause", "slow_disk", "skew"})
+"""The kinds of fault that never start a node again."""
+
+
+class _CrashChoice(NamedTuple):
+    """One way to crash a node: the place in its code, and the kind of crash."""
+
+    node: str
+    site: Hashable
+    kind: str
+
 
 class _Search:
     """Chooses the schedules that ``trials`` runs, and shrinks the first one that fails."""
 
     def __init__(self, trials: TrialRunner) -> None:
         self._trials = trials
-        self._crashes: Counter[Hashable] = Counter()
-
-    def runs_of(self, seed: int | str, faults: FaultKinds, max_down: int | None) -> Iterator[Trial]:
-        calm = self._trials.run(seed, [])
-        if calm.error is not None and not calm.violation:
-            raise calm.error
-        yield calm
-        cluster = calm.cluster
-        clients = calm.cluster._client_machines
-        rng = Random(f"fault search {seed}")
-        messages = calm.moments("send", "saved", "reply")
-        draw = partial(cluster._draw_faults, rng, max(calm.duration_s, SCHEDULE_S_MIN), faults, max_down, clients)
-        steps = draw()
-        kinds = [kind for kind in _CRASH_WEIGHTS if kind in kinds_of(faults)]
-        targets = calm.during_workload(calm.file_changes)
-        if messages and (not targets or rng.random() < _MESSAGE_SHARE):
-            targets = messages
-        if kinds and targets and max_down != 0:
-            crash = self._aim(rng, targets, kinds)
-            later = draw(crashed=[crash.arguments["node"]]) if crash.word == CRASH_STOP else steps
-            aimed = self._trials.run(seed, [crash, *_moved(later, crash.until_s)])
-            yield aimed
-            if recovery := aimed.changes_in_recovery(crash):
-                yield self._trials.run(seed, [crash, self._aim(rng, recovery, kinds)])
-        if cluster._has_effect(steps, clients):
-            start_s = rng.choice(messages).at_s if messages else rng.uniform(0, calm.duration_s)
-            first_s = min(step.at_s for step in steps)
-            yield self._trials.run(seed, _moved(steps, min(0.0, start_s - first_s)))
-            if isinstance(cluster, SimProtocolCluster) and rng.random() < 0.5:
-                yield self._trials.run(seed, _moved(steps, -first_s))
+        self._crashes: Counter[_CrashChoice] = Counter()
+        """How often each choice has been tried, over all seeds and weighted by ``_CRASH_WEIGHTS``."""
 
     def over_seeds(
         self, seeds: Sequence[int | str], faults: FaultKinds, max_down: int | None, schedule: Schedule | None
     ) -> FaultSearchResult:
-        """Try the seeds until a run fails."""
+        """Try the seeds until a run fails. Each seed runs the given ``schedule``, or else random ``faults``."""
         needs_faults = bool(kinds_of(faults)) and schedule is None
         bounds = {"seeds": len(seeds), "faults": faults if schedule is None else "the given schedule"}
-        judged: Trial | None = None
+        last_passed: Trial | None = None
         for seed in seeds:
             self._trials.seen["seeds"] += 1
-            for run in self.runs_of(seed, faults, max_down) if schedule is None else [self._trials.run(seed, schedule)]:
+            for run in self._runs_of(seed, faults, max_down, schedule):
                 if run.ends_search:
-                    return self.result(self.shrink(run) if schedule is None else run, bounds)
-                if not run.reason and (run.schedule or not needs_faults):
-                    judged = run
-        if judged is None:
-            return self.result(run, bounds, f"the profile {faults!r} has no fault for this cluster; choose another")
+                    failure = self._shrink(run) if schedule is None else run
+                    return self._result(failure, bounds)
+                # A run without faults is no evidence that the system tolerates them.
+                is_evidence = bool(run.schedule) or not needs_faults
+                if is_evidence and not run.reason:
+                    last_passed = run
+
+        if last_passed is None:
+            return self._result(run, bounds, f"the profile {faults!r} has no fault for this cluster; choose another")
         if self._trials.unreached:
-            return self.result(
-                judged, bounds, f"{subject_of('sometimes', self._trials.unreached[0])} was true in no run"
-            )
-        return self.result(judged, bounds)
+            subject = subject_of("sometimes", self._trials.unreached[0])
+            return self._result(last_passed, bounds, f"{subject} was true in no run")
+        return self._result(last_passed, bounds)
+
+    def _runs_of(
+        self, seed: int | str, faults: FaultKinds, max_down: int | None, schedule: Schedule | None
+    ) -> Iterable[Trial]:
+        """Return the runs of one seed. A random run is performed only when the iteration reaches it."""
+        if schedule is not None:
+            return [self._trials.run(seed, schedule)]
+        return self._random_runs(seed, faults, max_down)
+
+    def _random_runs(self, seed: int | str, faults: FaultKinds, max_down: int | None) -> Iterator[Trial]:
+        """Perform and yield the runs of one seed, which the module's docstring numbers from 1 to 5."""
+        calm = self._trials.run(seed, [])
+        if calm.error is not None and not calm.violation:
+            raise calm.error  # no fault explains it, so the test itself is broken
+        yield calm
+
+        cluster = calm.cluster
+        clients = cluster._client_machines
+        rng = Random(f"fault search {seed}")
+        messages = calm.moments("send", "saved", "reply")
+        schedule_s = max(calm.duration_s, SCHEDULE_S_MIN)
+        draw_faults = partial(cluster._draw_faults, rng, schedule_s, faults, max_down, clients)
+        random_faults = draw_faults()
+
+        # Runs 2 and 3: crashes at the moments that the calm run has revealed.
+        crash_kinds = [kind for kind in _CRASH_WEIGHTS if kind in kinds_of(faults)]
+        targets = _crash_targets(rng, calm.during_workload(calm.file_changes), messages)
+        if crash_kinds and targets and max_down != 0:
+            crash = self._aim(rng, targets, crash_kinds)
+            later_faults = random_faults
+            if crash.word == CRASH_STOP:  # the node stays down, which the later faults must take into account
+                later_faults = draw_faults(crashed=[crash.arguments["node"]])
+            aimed = self._trials.run(seed, [crash, *_moved(later_faults, crash.until_s)])
+            yield aimed
+            recovery_changes = aimed.changes_in_recovery(crash)
+            if recovery_changes:
+                second_crash = self._aim(rng, recovery_changes, crash_kinds)
+                yield self._trials.run(seed, [crash, second_crash])
+
+        # Runs 4 and 5: only the random faults, moved to an earlier time.
+        if cluster._has_effect(random_faults, clients):
+            start_s = rng.choice(messages).at_s if messages else rng.uniform(0, calm.duration_s)
+            first_fault_s = min(step.at_s for step in random_faults)
+            shift_s = min(0.0, start_s - first_fault_s)
+            yield self._trials.run(seed, _moved(random_faults, shift_s))
+            if isinstance(cluster, SimProtocolCluster) and rng.random() < 0.5:
+                yield self._trials.run(seed, _moved(random_faults, -first_fault_s))
 
     def _aim(self, rng: Random, moments: Sequence[Moment], kinds: Sequence[str]) -> Step:
         """Return a crash at one of the sites that have had the fewest, so that a rare site is not missed."""
-        choices = list(dict.fromkeys((moment.node, moment.site, kind) for moment in moments for kind in kinds))
-        rng.shuffle(choices)
-        node, site, kind = choice = min(choices, key=self._crashes.__getitem__)
-        self._crashes[choice] += _CRASH_WEIGHTS[kind]
-        at_s = rng.choice([moment.at_s for moment in moments if (moment.node, moment.site) == (node, site)])
-        down_s = rng.uniform(*LASTING_S) * rng.choice((_BRIEF_SHARE, 1))
-        return Step(at_s, round(at_s + down_s, 3), kind, {"node": node})
+        with_repeats = [_CrashChoice(moment.node, moment.site, kind) for moment in moments for kind in kinds]
+        choices = list(dict.fromkeys(with_repeats))
+        rng.shuffle(choices)  # `min` takes the first of equals, so this breaks ties at random
+        choice = min(choices, key=self._crashes.__getitem__)
+        self._crashes[choice] += _CRASH_WEIGHTS[choice.kind]
 
-    def shrink(self, failed: Trial) -> Trial:
+        times_s = [moment.at_s for moment in moments if moment.node == choice.node and moment.site == choice.site]
+        at_s = rng.choice(times_s)
+        usual_down_s = rng.uniform(*LASTING_S)
+        down_s = usual_down_s * rng.choice((_BRIEF_SHARE, 1))
+        return Step(at_s, round(at_s + down_s, 3), choice.kind, {"node": choice.node})
+
+    def _shrink(self, failed: Trial) -> Trial:
         """Return a run with fewer faults that has the same symptom. It is inconclusive if it does not repeat."""
 
         def fails(steps: list[Any]) -> bool:
             return self._trials.run(failed.seed, steps).symptom == failed.symptom
 
-        run = self._trials.run(failed.seed, minimal_subset(failed.schedule, fails)[0])
-        if run.symptom == failed.symptom:
-            return replace(run, shrunk_from=failed.schedule)
-        problem = (failed.violation or failed.reason).partition("\n")[0]
-        reason = f"a failure did not repeat; find the cause with gs.check_determinism. It was: {problem}"
+        fewest_faults, _ = minimal_subset(failed.schedule, fails)
+        shrunk = self._trials.run(failed.seed, fewest_faults)
+        if shrunk.symptom == failed.symptom:
+            return replace(shrunk, shrunk_from=failed.schedule)
+        # This seed and schedule have failed before, so the program is not deterministic.
+        problem = failed.violation or failed.reason
+        first_line = problem.partition("\n")[0]
+        reason = f"a failure did not repeat; find the cause with gs.check_determinism. It was: {first_line}"
         return replace(failed, violation="", reason=reason)
 
-    def result(self, run: Trial, bounds: Mapping[str, Any], reason: str = "") -> FaultSearchResult:
+    def _result(self, run: Trial, bounds: Mapping[str, Any], reason: str = "") -> FaultSearchResult:
+        """Return the result that shows ``run``. A ``reason`` says why the search as a whole is inconclusive."""
         if self._trials.skipped:
             bounds = {**bounds, NOT_EVALUATED: self._trials.skipped}
-        checked = CheckCoverage(tuple(self._trials.properties), bounds, self._trials.seen)
-        schedules = run.schedule, run.shrunk_from or run.schedule
-        return FaultSearchResult(run.violation, run.reason or reason, checked, run.seed, *schedules, run.cluster, run)
+        return FaultSearchResult(
+            violation=run.violation,
+            reason=run.reason or reason,
+            checked=CheckCoverage(tuple(self._trials.properties), bounds, self._trials.seen),
+            seed=run.seed,
+            schedule=run.schedule,
+            original_schedule=run.shrunk_from or run.schedule,
+            cluster=run.cluster,
+            _run=run,
+        )
+
+
+def _crash_targets(rng: Random, file_changes: list[Moment], messages: list[Moment]) -> list[Moment]:
+    """Return the moments at which to aim a crash: mostly the changes to files, and sometimes the messages."""
+    if not messages:
+        return file_changes
+    if not file_changes:
+        return messages
+    return messages if rng.random() < _MESSAGE_SHARE else file_changes
 
 
 def _moved(steps: Iterable[Step], shift_s: float) -> list[Step]:
-    return [replace(s, at_s=abs(round(s.at_s + shift_s, 7)), until_s=abs(round(s.until_s + shift_s, 7))) for s in steps]
+    """Return the steps of a schedule, ``shift_s`` seconds later."""
+
+    def shifted(time_s: float) -> float:
+        return abs(round(time_s + shift_s, 7))  # rounding may give -0.0
+
+    return [replace(step, at_s=shifted(step.at_s), until_s=shifted(step.until_s)) for step in steps]
 
 
 def _has_hosts(system: Any) -> bool:
-    programs = system.values() if isinstance(system, Mapping) else ()
-    return any(isinstance(program, Host | partial | str) or inspect.isroutine(program) for program in programs)
+    """Return whether ``system`` maps names to the programs of hosts, instead of describing a protocol."""
+    if not isinstance(system, Mapping):
+        return False
+    return any(isinstance(program, Host | partial | str) or inspect.isroutine(program) for program in system.values())
 
 
 def _cluster_factory(system: Any, options: Mapping[str, Any]) -> Callable[..., Any]:
+    """Return the function that creates a simulated cluster of ``system``, given the keyword ``seed``."""
     if "seed" in options:
         raise BadRequest("search_faults takes a list of seeds: seeds=[7]")
     if _has_hosts(system):
@@ -181,10 +246,13 @@ def _cluster_factory(system: Any, options: Mapping[str, Any]) -> Callable[..., A
 
 def _specifications(system: Any, check: Any, always: Any, options: Mapping[str, Any]) -> list[Specification]:
     """Return the specifications among the arguments of :func:`search_faults`. None of them replaces another."""
-    given = [system, options.get("protocol"), None if check is system or _has_hosts(system) else check]
-    specs = [one for one in given if isinstance(one, Specification)]
-    if options.get("nodes") is not None and not isinstance(options["nodes"], Mapping):
-        specs = [spec.replace(nodes=options["nodes"]) for spec in specs]
+    arguments = [system, options.get("protocol")]
+    if check is not system and not _has_hosts(system):
+        arguments.append(check)
+    specs = [argument for argument in arguments if isinstance(argument, Specification)]
+    nodes = options.get("nodes")
+    if nodes is not None and not isinstance(nodes, Mapping):
+        specs = [spec.replace(nodes=nodes) for spec in specs]
     if always is not None:
         specs.append(Specification(always=always))
     return specs
@@ -192,14 +260,23 @@ def _specifications(system: Any, check: Any, always: Any, options: Mapping[str, 
 
 def _respected_fields(spec: Specification, kinds: Collection[str], options: Mapping[str, Any]) -> list[str]:
     """Return the assumptions of ``spec`` that a simulation with these ``kinds`` of fault and ``options`` keeps."""
-    punctual = {*_CRASH_WEIGHTS, "lose_disk", *punctual_kinds(spec.channels)}
-    is_network_slow = any(options.get(name) is not None for name in ("latency", "bandwidth", "service_time", "net"))
-    is_bound_kept = (spec.max_delay_s or math.inf) >= _USUAL_DELAY_S_MAX and not is_network_slow
-    respected = ["max_delay_s"] if is_bound_kept and punctual.issuperset(kinds) else []
+    respected: list[str] = []
+    if _keeps_delay_bound(spec, kinds, options):
+        respected.append("max_delay_s")
     # If the class itself assumes final crashes, other kinds override that assumption, and the verdict says so.
-    if not assumptions_of(spec.protocol).restarts or set(kinds) <= {CRASH_STOP, *NETWORK, "pause", "slow_disk", "skew"}:
+    class_assumes_final_crashes = not assumptions_of(spec.protocol).restarts
+    if class_assumes_final_crashes or _KINDS_WITHOUT_RESTART.issuperset(kinds):
         respected.append("restarts")
     return respected
+
+
+def _keeps_delay_bound(spec: Specification, kinds: Collection[str], options: Mapping[str, Any]) -> bool:
+    """Return whether no message takes longer than ``spec.max_delay_s`` with these faults and ``options``."""
+    kinds_without_delay = {*_CRASH_WEIGHTS, "lose_disk", *punctual_kinds(spec.channels)}
+    if any(options.get(name) is not None for name in _NETWORK_SPEED_OPTIONS):
+        return False
+    bound_s = spec.max_delay_s or math.inf
+    return bound_s >= _USUAL_DELAY_S_MAX and kinds_without_delay.issuperset(kinds)
 
 
 def _refuse_broken_fields(
@@ -218,19 +295,21 @@ def _refuse_broken_fields(
 def _kinds_in(schedule: Schedule, max_delay_s: float | None) -> list[str]:
     """Return the kinds of fault in a schedule. Delays count only if together they may exceed ``max_delay_s``."""
     steps = read_schedule(schedule, math.inf, math.inf)
-    words = dict.fromkeys("kill" if step.word == "restart" else step.word for step in steps)
-    longest_s = _USUAL_DELAY_S_MAX + sum(_longest_delay_s(step) for step in steps if step.word == "delay")
-    if max_delay_s is not None and longest_s <= max_delay_s:
+    words = dict.fromkeys("kill" if step.word == "restart" else step.word for step in steps)  # an ordered set
+    added_delay_s = sum(_longest_delay_s(step) for step in steps if step.word == "delay")
+    if max_delay_s is not None and _USUAL_DELAY_S_MAX + added_delay_s <= max_delay_s:
         words.pop("delay", None)
     return [word for word in words if word in KINDS]
 
 
 def _longest_delay_s(step: PlannedStep | Step) -> float:
     """Return the sum of the delay and the jitter of a fault ``delay``, whose other arguments name nodes."""
-    keywords = step.arguments if isinstance(step, Step) else step.options
-    positional = () if isinstance(step, Step) else step.arguments
-    seconds = [*positional, keywords.get("delay_s"), keywords.get("jitter_s")]
-    return sum(float(one) for one in seconds if isinstance(one, Real))
+    arguments: list[Any]
+    if isinstance(step, Step):
+        arguments = [step.arguments.get("delay_s"), step.arguments.get("jitter_s")]
+    else:
+        arguments = [*step.arguments, step.options.get("delay_s"), step.options.get("jitter_s")]
+    return sum(float(argument) for argument in arguments if isinstance(argument, Real))
 
 
 def _fault_plan(
@@ -240,29 +319,43 @@ def _fault_plan(
     protocol = options.get("protocol") or system
     spec = protocol if isinstance(protocol, Specification) else None
     assumed = assumptions_of(spec.protocol if spec else protocol)
-    if assumed == Assumptions():
+    if assumed == Assumptions():  # the class declares no fault model
         return FaultPlan(DEFAULT_PROFILE if faults is None else faults, max_down)
-    given = {name: options.get(name) for name in ("nodes", "protocol", "others", "channels", "byzantine")}
+
+    cluster_options = {name: options.get(name) for name in ("nodes", "protocol", "others", "channels", "byzantine")}
+    # The result lists the overridden assumptions, so a warning would only repeat them.
     with warnings.catch_warnings(action="ignore", category=AssumptionWarning):
-        cluster = cluster_arguments(system, **given)
+        cluster = cluster_arguments(system, **cluster_options)
     plan_for = partial(plan_faults, assumed, max_down=max_down, nodes=cluster.size, deviant=len(cluster.others or ()))
     plan = plan_for(faults)
-    by_faults = plan.broken_assumptions
-    if schedule is not None:
-        by_faults = plan_for(_kinds_in(schedule, assumed.max_delay_s)).broken_assumptions
-    byzantine = given["byzantine"] or (spec and spec.byzantine) or ()
-    return plan._replace(broken_assumptions=[*cluster.broken_assumptions(len(byzantine)), *by_faults])
+
+    if schedule is None:
+        broken_by_faults = plan.broken_assumptions
+    else:
+        broken_by_faults = plan_for(_kinds_in(schedule, assumed.max_delay_s)).broken_assumptions
+    byzantine_nodes = cluster_options["byzantine"] or (spec and spec.byzantine) or ()
+    broken_by_cluster = cluster.broken_assumptions(len(byzantine_nodes))
+    return plan._replace(broken_assumptions=[*broken_by_cluster, *broken_by_faults])
 
 
 def _seed_list(seeds: Any) -> list[int | str]:
-    given = seeds
+    """Return the seeds that the argument ``seeds`` stands for: it is either their number, or an iterable of them."""
+    candidates: Iterable[int | str] = ()
     if type(seeds) is int:
         first = seeds * int(choose_seed(None))  # the rows of a sweep share no seed
-        given = range(first, first + seeds)
-    listed = list(islice(given, SEEDS_MAX + 1)) if isinstance(given, Iterable) and not isinstance(given, str) else []
+        candidates = range(first, first + seeds)
+    elif isinstance(seeds, Iterable) and not isinstance(seeds, str):
+        candidates = seeds
+    listed = list(islice(candidates, SEEDS_MAX + 1))  # the iterable may be endless
     if not 1 <= len(listed) <= SEEDS_MAX:
         raise BadRequest(f"seeds must be a number from 1 to {SEEDS_MAX:,}, or a list of seeds, got {seeds!r:.60}")
     return listed
+
+
+def _with_overridden(result: FaultSearchResult, assumptions: Iterable[str]) -> FaultSearchResult:
+    """Return ``result`` with a note in its bounds that the search has overridden these assumptions of the class."""
+    bounds = {**result.checked.bounds, OVERRIDDEN: list(assumptions)}
+    return replace(result, checked=replace(result.checked, bounds=bounds))
 
 
 def search_faults(
@@ -308,19 +401,26 @@ def search_faults(
         ConfigError: The specification has a field that the faults do not respect, such as ``max_delay_s``.
     """
     specs = _specifications(system, check, always, options)
-    faults, max_down, broken = _fault_plan(system, options, faults, max_down, schedule)
+    faults, max_down, broken_assumptions = _fault_plan(system, options, faults, max_down, schedule)
     for spec in specs:
         _refuse_broken_fields(spec, faults, schedule, options)
-    if not callable(workload) and (workload is not None or not specs):
+    may_omit_workload = bool(specs)
+    if not (callable(workload) or (workload is None and may_omit_workload)):
         raise BadRequest(f"workload must be an async function of the cluster, got {workload!r:.60}")
     if isinstance(check, Specification) and not _has_hosts(system):
-        check = None
+        check = None  # it is among `specs`
+
     trials = TrialRunner(_cluster_factory(system, options), workload, check, specs)
-    with warnings.catch_warnings(action="ignore", category=AssumptionWarning) if broken else nullcontext():
-        result = _Search(trials).over_seeds(_seed_list(seeds), faults, max_down, schedule)
-    if broken:
-        bounds = {**result.checked.bounds, OVERRIDDEN: list(broken)}
-        result = replace(result, checked=replace(result.checked, bounds=bounds))
+    search = _Search(trials)
+    seed_list = _seed_list(seeds)
+    if broken_assumptions:
+        # The result names them once, instead of a warning for each run.
+        with warnings.catch_warnings(action="ignore", category=AssumptionWarning):
+            result = search.over_seeds(seed_list, faults, max_down, schedule)
+        result = _with_overridden(result, broken_assumptions)
+    else:
+        result = search.over_seeds(seed_list, faults, max_down, schedule)
+
     warning = trials.false_earlier or trials.raised_earlier
     if warning and not result.violation:
         warnings.warn(warning, RuntimeWarning, stacklevel=2)
