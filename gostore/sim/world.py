@@ -128,7 +128,9 @@ class SimNode:
     @property
     def state(self) -> str:
         """The state of the machine's process: ``running``, ``paused`` or ``down``."""
-        return "down" if self.loop.dead else "paused" if self.loop.paused else "running"
+        if self.loop.dead:
+            return "down"
+        return "paused" if self.loop.paused else "running"
 
     def start(self) -> None:
         """Start a new process on this machine, with a new event loop and environment, and run ``main`` in it."""
@@ -380,7 +382,7 @@ class World:
         task = node.spawn(coroutine, name="run")
         task.add_done_callback(lambda _: self.scheduler.halt())
         try:
-            self._drive("the coroutine to end", timeout_s, callbacks_max, None, task.done)
+            self._drive("the coroutine to end", timeout_s, callbacks_max, task.done)
         except BaseException:
             # Cancel the task, or it would continue during the next run, which does not wait for it.
             task.cancel()
@@ -388,30 +390,11 @@ class World:
         result: T = task.result()
         return result
 
-    def run_until(
-        self,
-        condition: Callable[[], bool],
-        *,
-        timeout_s: float = VIRTUAL_S_MAX,
-        callbacks_max: int = CALLBACKS_MAX,
-        what: str = "the condition",
-    ) -> None:
-        """Run until ``condition()``, which is evaluated after every callback, is true. Raises like :meth:`run`."""
-        self._check_idle()
-        held = False
-
-        def check() -> bool:
-            nonlocal held
-            held = condition()
-            return held
-
-        self._drive(what, timeout_s, callbacks_max, check, lambda: held)
-
     def run_for(self, seconds: float, *, callbacks_max: int = CALLBACKS_MAX) -> None:
         """Run for ``seconds`` of virtual time. Raises :class:`LimitError` after ``callbacks_max`` callbacks."""
         end = self.now + seconds
         self._check_idle()
-        self._drive(f"virtual time {end:g} s", seconds, callbacks_max, None, lambda: self.now >= end)
+        self._drive(f"virtual time {end:g} s", seconds, callbacks_max, lambda: self.now >= end)
 
     def step(self, callbacks: int = 1) -> int:
         """Run up to ``callbacks`` callbacks, stopping early if no events are left. Return the number that ran."""
@@ -424,18 +407,12 @@ class World:
         if self.scheduler.running:
             raise SimulationError("the simulation is already running; await instead", seed=self.seed, time_s=self.now)
 
-    def _drive(
-        self,
-        what: str,
-        timeout_s: float,
-        callbacks_max: int,
-        predicate: Callable[[], bool] | None,
-        done: Callable[[], bool],
-    ) -> None:
+    def _drive(self, what: str, timeout_s: float, callbacks_max: int, done: Callable[[], bool]) -> None:
+        """Run the scheduler within the limits. Unless ``done()`` is true afterwards, raise :class:`LimitError`."""
         scheduler = self.scheduler
         until = scheduler.now + timeout_s
         before = scheduler.count
-        scheduler.drive(until=until, count_max=callbacks_max, predicate=predicate)
+        scheduler.drive(until=until, count_max=callbacks_max)
         if done():
             return
         if scheduler.count - before >= callbacks_max:

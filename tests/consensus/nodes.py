@@ -16,6 +16,7 @@ from gostore.core.events import Event
 from gostore.sim.world import SimNode, World
 from gostore.storage import Wal
 from tests.support.addresses import InWorld
+from tests.support.worlds import run_until
 
 SECRET = "0123456789abcdef"
 NAMES = ("n1", "n2", "n3")
@@ -130,7 +131,7 @@ class Cluster:
             found = self.leader(number)
             return found is not None and (among is None or found in among)
 
-        self.world.run_until(there, timeout_s=20.0, what="a leader")
+        run_until(self.world, there, timeout_s=20.0, what="a leader")
         found = self.leader(number)
         assert found is not None
         return found
@@ -162,4 +163,4 @@ class Cluster:
             states = [(self.machines[name][number].applied, self.machines[name][number].values) for name in names]
             return all(state == states[0] for state in states)
 
-        self.world.run_until(equal, timeout_s=20.0, what="equal machines")
+        run_until(self.world, equal, timeout_s=20.0, what="equal machines")

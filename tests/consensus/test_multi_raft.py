@@ -15,6 +15,7 @@ from gostore.consensus.multi_raft import TURN_ENTRIES_MAX, Compaction
 from gostore.consensus.raft import Raft
 from gostore.core.errors import GoStoreError, NotOwner, Timeout, Unavailable
 from gostore.sim.world import World
+from tests.support.worlds import run_until
 
 from . import nodes
 from .nodes import NAMES, TUNABLES, Cluster, Register
@@ -42,7 +43,7 @@ def test_the_first_founder_leads_without_a_time_out(world: World) -> None:
 
 def test_who_begins_late_has_not_missed_the_question_of_the_first_founder(world: World) -> None:
     cluster = Cluster(world, late=("n2", "n3"))
-    world.run_until(lambda: len(cluster.running()) == 3, timeout_s=5.0)
+    run_until(world, lambda: len(cluster.running()) == 3, timeout_s=5.0)
     world.run_for(0.05)
     assert cluster.leader() is None
 
@@ -146,7 +147,7 @@ def test_an_error_within_a_core_stops_the_node_and_not_the_group(
         return function(self, *arguments)
 
     monkeypatch.setattr(Raft, step, fail)
-    world.run_until(lambda: world.node(leader).state == "down", timeout_s=10.0, what=f"the end of {leader}")
+    run_until(world, lambda: world.node(leader).state == "down", timeout_s=10.0, what=f"the end of {leader}")
     others = tuple(name for name in NAMES if name != leader)
     assert cluster.propose(cluster.wait_leader(among=others), 2)[0] == 2
 
@@ -240,13 +241,13 @@ def test_an_idle_cluster_goes_quiet_and_wakes(world: World) -> None:
     def quiet() -> bool:
         return all(cluster.groups[name].statistics()["quiet"] == 4 for name in NAMES)
 
-    world.run_until(quiet, timeout_s=10.0)
+    run_until(world, quiet, timeout_s=10.0)
     casts = [cluster.groups[name].statistics()["casts"] for name in NAMES]
     world.run_for(60.0)
     assert [cluster.groups[name].statistics()["casts"] for name in NAMES] == casts
     assert cluster.propose("n1", 1)[0] == 1
     # Nobody notices the death of a quiet leader here; whoever watches the nodes says so.
-    world.run_until(quiet, timeout_s=10.0)
+    run_until(world, quiet, timeout_s=10.0)
     world.crash("n1")
     world.run_for(5.0)
     assert cluster.leader() is None
@@ -262,7 +263,7 @@ async def wake(cluster: Cluster, name: str, suspected: str) -> None:
 def test_a_quiet_replica_that_is_asked_in_vain_finds_out_that_its_leader_is_dead(world: World) -> None:
     cluster = Cluster(world)
     cluster.wait_leader()
-    world.run_until(lambda: cluster.groups["n2"].statistics()["quiet"] == 1, timeout_s=10.0)
+    run_until(world, lambda: cluster.groups["n2"].statistics()["quiet"] == 1, timeout_s=10.0)
     world.crash("n1")
 
     async def look() -> None:
@@ -307,7 +308,7 @@ def test_what_a_deposed_leader_had_taken_is_surely_lost_or_may_have_happened(wor
     new = cluster.wait_leader(among=("n2", "n3"))
     cluster.propose(new, 9)
     world.net.heal()
-    world.run_until(lambda: len(outcomes) == 2, timeout_s=10.0)
+    run_until(world, lambda: len(outcomes) == 2, timeout_s=10.0)
     assert [(type(error), error.definite) for error in outcomes] == [(Timeout, False), (NotOwner, True)]
     cluster.wait_equal()
     assert cluster.machines["n1"][0].values == [9]
@@ -333,9 +334,9 @@ def test_who_waits_for_a_deposed_leader_is_told_before_the_deadline(world: World
     world.net.partition(["n1"], ["n2"], ["n3"])
     world.node("n1").spawn(late((7,)), name="late")
     world.node("n1").spawn(late((8, 9)), name="late")
-    world.run_until(lambda: cluster.group("n1").role != "leader", timeout_s=5.0)
+    run_until(world, lambda: cluster.group("n1").role != "leader", timeout_s=5.0)
     assert not told
-    world.run_until(lambda: len(told) == 3, timeout_s=(SUCCESSOR_TIMEOUTS + 0.5) * TUNABLES.election_timeout_s)
+    run_until(world, lambda: len(told) == 3, timeout_s=(SUCCESSOR_TIMEOUTS + 0.5) * TUNABLES.election_timeout_s)
     assert [(type(error), error.definite) for error in told] == [(Timeout, False)] * 3
     world.net.heal()
     cluster.propose(cluster.wait_leader(), 10)
@@ -371,7 +372,7 @@ def test_several_commands_share_a_wait_and_not_their_fate(world: World) -> None:
     for value in (9, 10, 11, 12):  # other entries stand where theirs were
         cluster.propose(new, value)
     world.net.heal()
-    world.run_until(lambda: bool(told), timeout_s=10.0)
+    run_until(world, lambda: bool(told), timeout_s=10.0)
     assert [(type(error), error.definite) for error in told[0]] == [(NotOwner, True)] * 2
     cluster.wait_equal()
     assert cluster.machines["n1"][0].values == [1, 2, 3, 9, 10, 11, 12]
@@ -437,15 +438,15 @@ def test_a_replica_that_lags_behind_the_log_gets_a_snapshot(world: World) -> Non
         if fault is not None:
             world.run_for(0.03)
             (world.power_cut if fault == "power" else world.crash)("n3")
-    world.run_until(lambda: "n3" in cluster.running(), timeout_s=10.0)
+    run_until(world, lambda: "n3" in cluster.running(), timeout_s=10.0)
     cluster.wait_equal()
     assert cluster.group("n3").snapshots_installed >= 1
     assert {event.node for event in cluster.events if event.kind == "raft_snapshot"} == {"n3"}
     # What was installed and acknowledged is what a restart finds.
     leader = cluster.group("n1")
-    world.run_until(lambda: leader.statistics()["followers"]["n3"]["match"] == leader.last.index, timeout_s=10.0)
+    run_until(world, lambda: leader.statistics()["followers"]["n3"]["match"] == leader.last.index, timeout_s=10.0)
     cluster.restart("n3")
-    world.run_until(lambda: "n3" in cluster.running(), timeout_s=10.0)
+    run_until(world, lambda: "n3" in cluster.running(), timeout_s=10.0)
     cluster.wait_equal()
     assert cluster.group("n3").snapshots_installed == 0
 
@@ -469,7 +470,7 @@ def test_a_slow_replica_catches_up_while_others_write(world: World, monkeypatch:
     cluster.restart("n3")
     writing = world.node("n1").spawn(write(), name="write")
     leader = cluster.group("n1")
-    world.run_until(lambda: leader.raft is not None and leader.caught_up("n3"), timeout_s=60.0, what="n3 to follow")
+    run_until(world, lambda: leader.raft is not None and leader.caught_up("n3"), timeout_s=60.0, what="n3 to follow")
     world.run_for(5.0)
     assert cluster.group("n3").snapshots_installed <= 2
     writing.cancel()
@@ -501,7 +502,7 @@ def test_a_long_log_is_applied_in_many_turns(world: World) -> None:
             most, applied[name] = max(most, now - applied[name]), now
         return all(count == 4_000 for count in applied.values())
 
-    world.run_until(done, timeout_s=20.0, what="all that was written")
+    run_until(world, done, timeout_s=20.0, what="all that was written")
     assert most <= TURN_ENTRIES_MAX + TUNABLES.committed_entries_max
 
 
@@ -521,7 +522,7 @@ def test_a_replay_is_not_interrupted_by_snapshots(world: World) -> None:
     cluster.compaction = Compaction(size_bytes=1_000)
     for name in NAMES:
         cluster.restart(name)
-    world.run_until(lambda: len(cluster.running()) == 3, timeout_s=5.0)
+    run_until(world, lambda: len(cluster.running()) == 3, timeout_s=5.0)
     cluster.wait_equal()
     assert [cluster.group(name).journal.start.index for name in NAMES] == [0, 0, 0], "the state is as large as the log"
 
@@ -534,11 +535,11 @@ def test_replicas_move_and_forget(world: World) -> None:
     with pytest.raises(Unavailable, match="caught up"):
         cluster.change("n1", ("n1", "n2", "n4"))
     cluster.change("n1", NAMES, ("n4",))
-    world.run_until(lambda: cluster.group("n1").caught_up("n4"), timeout_s=10.0)
+    run_until(world, lambda: cluster.group("n1").caught_up("n4"), timeout_s=10.0)
     cluster.change("n1", ("n1", "n2", "n4"))
     assert cluster.group("n1").configuration.members == ("n1", "n2", "n4")
     removed = cluster.group("n3")
-    world.run_until(lambda: removed.settled and "n3" not in removed.configuration.members, timeout_s=10.0)
+    run_until(world, lambda: removed.settled and "n3" not in removed.configuration.members, timeout_s=10.0)
     term, last = removed.status.term, removed.last
     world.run(removed.clear(), on="n3")
     assert (removed.last.index, removed.applied, removed.status.term) == (0, 0, term + 1)
@@ -553,7 +554,7 @@ def test_replicas_move_and_forget(world: World) -> None:
     # election, for which nobody waits.
     begun_s = world.now
     cluster.change(cluster.wait_leader(), ("n1", "n2", "n4"), ("n3",))
-    world.run_until(lambda: cluster.group("n1").caught_up("n3"), timeout_s=10.0)
+    run_until(world, lambda: cluster.group("n1").caught_up("n3"), timeout_s=10.0)
     assert world.now - begun_s < TUNABLES.election_timeout_s
     name = cluster.wait_leader()
     assert name == "n1"
@@ -569,13 +570,13 @@ def test_a_replica_that_forgot_its_log_grants_no_votes_until_it_has_it_again(wor
     cluster.wait_leader()
     cluster.propose("n1", 1)
     cluster.change("n1", NAMES, ("n4",))
-    world.run_until(lambda: cluster.group("n1").caught_up("n4"), timeout_s=10.0)
+    run_until(world, lambda: cluster.group("n1").caught_up("n4"), timeout_s=10.0)
     cluster.wait_equal()
     world.net.partition(["n2"], ["n1", "n3", "n4"])  # it does not learn what the others decide now
     cluster.change("n1", ("n1", "n2", "n4"))
     cluster.propose("n1", 2)
     removed = cluster.group("n3")
-    world.run_until(lambda: removed.settled and "n3" not in removed.configuration.members, timeout_s=10.0)
+    run_until(world, lambda: removed.settled and "n3" not in removed.configuration.members, timeout_s=10.0)
     world.run(removed.clear(), on="n3")
     for name in ("n1", "n4"):
         world.crash(name)
@@ -605,7 +606,7 @@ def test_whoever_holds_something_for_the_first_time_is_told_of_it(world: World) 
     # So that the configuration that admits it is not committed, and not applied there.
     world.net.partition([leader, "n4"], [name for name in NAMES if name != leader])
     admission = world.node(leader).spawn(admit(), name="admit")
-    world.run_until(lambda: late.last.index > 0, timeout_s=10.0, what="something at n4")
+    run_until(world, lambda: late.last.index > 0, timeout_s=10.0, what="something at n4")
     assert told
     assert told[-1] == (late.last.index, late.applied)
     assert late.applied < late.last.index
@@ -632,7 +633,7 @@ def test_a_failing_disk_stops_the_node_and_not_the_group(world: World) -> None:
     cluster.wait_leader()
     world.node("n1").disk.failing = True
     task = world.node("n1").spawn(cluster.group("n1").propose(struct.pack("<q", 1), 5.0), name="propose")
-    world.run_until(lambda: world.node("n1").state == "down", timeout_s=10.0, what="the end of n1")
+    run_until(world, lambda: world.node("n1").state == "down", timeout_s=10.0, what="the end of n1")
     assert not (task.done() and task.exception() is None), "acknowledged without a sync"
     assert cluster.propose(cluster.wait_leader(among=("n2", "n3")), 2)[0] >= 1
 

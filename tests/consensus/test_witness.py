@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from gostore.sim.world import World
+from tests.support.worlds import run_until
 
 from .nodes import Cluster
 
@@ -67,7 +68,7 @@ def test_a_learner_confirms_nothing(world):
 
 def test_a_new_leader_is_not_confirmed_before_it_has_committed_an_entry(world):
     cluster = Cluster(world)
-    world.run_until(lambda: len(cluster.running()) == 3 and cluster.group("n1").role == "leader", timeout_s=5.0)
+    run_until(world, lambda: len(cluster.running()) == 3 and cluster.group("n1").role == "leader", timeout_s=5.0)
     voter = next(name for name in ("n2", "n3") if cluster.group(name).term == cluster.group("n1").term)
     assert not confirms(cluster, voter, "n1")
     cluster.wait_leader()

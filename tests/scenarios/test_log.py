@@ -25,6 +25,7 @@ from gostore.config import StorageConfig
 from gostore.core.errors import GoStoreError
 from gostore.sim import World
 from gostore.storage import Wal
+from tests.support.worlds import run_until
 
 SEGMENT_SIZE_BYTES = 4096
 ENTRIES_SHOWN_MAX = 6
@@ -75,7 +76,7 @@ class Machine:
     def write(self) -> str:
         self.node.spawn(self.wal.sync(), name="sync")
         before = self.unsynced()  # the note that all is synced waits for nobody's sync
-        self.world.run_until(lambda: self.unsynced() > before)
+        run_until(self.world, lambda: self.unsynced() > before)
         return self.files()
 
     def unsynced(self) -> int:

@@ -12,6 +12,7 @@ from gostore.core.adaptive_timeouts import Pace
 from gostore.core.errors import GoStoreError
 from gostore.sim import simulate
 from gostore.sim.world import World
+from tests.support.worlds import run_until
 
 from .worlds import Cluster
 
@@ -80,7 +81,8 @@ def test_all_masters_vote_after_a_start_on_a_busy_machine(seed: int) -> None:
         world.run_for(20.0)
         for name in cluster.names:
             world.node(name).be_busy(0.0)
-        world.run_until(
+        run_until(
+            world,
             lambda: cluster.settled() and any(cls.voting()["complete"] for cls in cluster.services.values()),
             timeout_s=100.0,
             what="the voters",

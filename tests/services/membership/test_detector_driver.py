@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 
 from gostore.sim.world import World
+from tests.support.worlds import run_until
 
 from .conftest import is_master
 from .worlds import Cluster
@@ -40,7 +41,7 @@ def test_all_survivors_agree_soon_that_one_is_gone(crashes: int) -> None:
         cluster = lossy_cluster(world, names(5), "fast")
         rng, masters, took_s = world.rng("victims"), 0, []
         for _ in range(crashes):
-            world.run_until(cluster.settled, timeout_s=60.0, what="all to be online")
+            run_until(world, cluster.settled, timeout_s=60.0, what="all to be online")
             world.run_for(rng.uniform(0.0, 1.0))
             victim = rng.choice(cluster.names)
             survivors = tuple(name for name in cluster.names if name != victim)
@@ -51,7 +52,7 @@ def test_all_survivors_agree_soon_that_one_is_gone(crashes: int) -> None:
             def agreed(survivors: tuple[str, ...] = survivors) -> bool:
                 return all(cluster.services[name].view.online == survivors for name in survivors)
 
-            world.run_until(agreed, timeout_s=60.0, what=f"all to see that {victim} is gone")
+            run_until(world, agreed, timeout_s=60.0, what=f"all to see that {victim} is gone")
             took_s.append(world.now - crashed_s)
             world.restart(victim)
         assert masters > crashes // 20
@@ -63,7 +64,7 @@ def test_all_survivors_agree_soon_that_one_is_gone(crashes: int) -> None:
 def test_nobody_is_expelled_wrongly() -> None:
     with World(1) as world:
         cluster = lossy_cluster(world, names(8), "lan")
-        world.run_until(cluster.settled, timeout_s=60.0, what="all to be online")
+        run_until(world, cluster.settled, timeout_s=60.0, what="all to be online")
         before = max(cluster.histories)
         world.run_for(60.0 * QUIET_MINUTES)
         assert cluster.settled()

@@ -12,6 +12,7 @@ from gostore.core.errors import Unavailable
 from gostore.services.membership import MembershipService
 from gostore.sim.world import World
 from tests.support import seeds
+from tests.support.worlds import run_until
 
 from .conftest import is_master
 from .worlds import NAMES, Cluster, settled_cluster
@@ -58,7 +59,7 @@ def storm(seed: int) -> Cluster:
     """Faults, and no judgement."""
     with World(seed) as world:
         cluster = Cluster(world)
-        world.run_until(cluster.settled, timeout_s=20.0, what="the first view")
+        run_until(world, cluster.settled, timeout_s=20.0, what="the first view")
         nemesis(world, NAMES)
         world.run_for(FAULTS_S + 1.0)
         return cluster
@@ -67,11 +68,11 @@ def storm(seed: int) -> Cluster:
 def run(seed: int) -> Cluster:
     with World(seed) as world:
         cluster = Cluster(world)
-        world.run_until(cluster.settled, timeout_s=20.0, what="the first view")
+        run_until(world, cluster.settled, timeout_s=20.0, what="the first view")
         nemesis(world, NAMES)
         world.run_for(FAULTS_S + 1.0)
         assert not cluster.problems, f"seed {seed}: {cluster.problems[:3]}"
-        world.run_until(cluster.settled, timeout_s=QUIET_S_MAX, what="all to meet again")
+        run_until(world, cluster.settled, timeout_s=QUIET_S_MAX, what="all to meet again")
         assert not cluster.problems, f"seed {seed}: {cluster.problems[:3]}"
         return cluster
 
@@ -93,13 +94,13 @@ def test_a_master_that_is_cut_off_is_replaced_and_expels_nobody(seed: int, way: 
             views = [cluster.services[name].view for name in others]
             return all(view.online == tuple(others) and view.master != "n1" for view in views)
 
-        world.run_until(replaced, timeout_s=10.0, what="another master")
-        world.run_until(lambda: not is_master(old), timeout_s=5.0, what="the old one to notice")
+        run_until(world, replaced, timeout_s=10.0, what="another master")
+        run_until(world, lambda: not is_master(old), timeout_s=5.0, what="the old one to notice")
         assert not any(view.epoch > before.epoch and view.master == "n1" for view in cluster.histories.values()), (
             "it decided something alone"
         )
         world.net.heal()
-        world.run_until(cluster.settled, timeout_s=10.0, what="all to meet again")
+        run_until(world, cluster.settled, timeout_s=10.0, what="all to meet again")
         assert cluster.forks == 0
         assert not cluster.problems
 
@@ -111,11 +112,11 @@ def test_a_master_that_sleeps_while_another_is_elected_wakes_as_none(seed: int) 
         old = cluster.services["n1"]
         world.pause("n1")
         others = [cluster.services[name] for name in NAMES if name != "n1"]
-        world.run_until(
-            lambda: all("n1" not in cls.view.online for cls in others), timeout_s=10.0, what="n1 to be expelled"
+        run_until(
+            world, lambda: all("n1" not in cls.view.online for cls in others), timeout_s=10.0, what="n1 to be expelled"
         )
         world.resume("n1")
-        world.run_until(cluster.settled, timeout_s=10.0, what="all to meet again")
+        run_until(world, cluster.settled, timeout_s=10.0, what="all to meet again")
         assert not is_master(old)
         assert cluster.forks == 0
 
@@ -130,7 +131,7 @@ def test_a_power_cut_of_all_and_the_group_comes_back_by_itself(seed: int) -> Non
         cluster.services.clear()
         for name in NAMES:
             world.restart(name)
-        world.run_until(cluster.settled, timeout_s=10.0, what="all to be back")
+        run_until(world, cluster.settled, timeout_s=10.0, what="all to be back")
         assert all(cls.view.epoch > before for cls in cluster.services.values())
         assert cluster.forks == 0
 
@@ -180,11 +181,11 @@ def test_a_last_call_that_failed_is_repeated_although_something_wakes_the_leader
         barriers = Barriers(world, master, failing=2)
         barriers.open()
         world.crash("n5")
-        world.run_until(lambda: barriers.failed == 1, timeout_s=20.0, what="a last call to fail")
+        run_until(world, lambda: barriers.failed == 1, timeout_s=20.0, what="a last call to fail")
         world.at(world.now, master._leader.wake)
-        world.run_until(lambda: barriers.failed == 2, timeout_s=20.0, what="the next one to fail")
+        run_until(world, lambda: barriers.failed == 2, timeout_s=20.0, what="the next one to fail")
         world.at(world.now, master._leader.wake)
-        world.run_until(lambda: "n5" not in master.view.online, timeout_s=20.0, what="n5 to be expelled")
+        run_until(world, lambda: "n5" not in master.view.online, timeout_s=20.0, what="n5 to be expelled")
 
 
 @pytest.mark.parametrize("seed", seeds.a_third_of(3))
@@ -203,12 +204,12 @@ def test_who_is_found_dead_during_a_last_call_gets_the_next_one(seed: int) -> No
 
         master.endpoint.call = slow_call  # type: ignore[method-assign]
         world.pause("n4")
-        world.run_until(lambda: "n4" in called, timeout_s=20.0, what="a last call")
+        run_until(world, lambda: "n4" in called, timeout_s=20.0, what="a last call")
         world.resume("n4")
         world.crash("n5")
-        world.run_until(lambda: "n5" in master._state.found_dead(), timeout_s=20.0, what="n5 to be found dead")
+        run_until(world, lambda: "n5" in master._state.found_dead(), timeout_s=20.0, what="n5 to be found dead")
         world.at(world.now, answer.set)
-        world.run_until(lambda: "n5" not in master.view.online, timeout_s=20.0, what="n5 to be expelled")
+        run_until(world, lambda: "n5" not in master.view.online, timeout_s=20.0, what="n5 to be expelled")
         assert called[:2] == ["n4", "n5"]
         assert "n4" in master.view.online
 
@@ -217,9 +218,9 @@ def hold_a_last_call(world: World, cluster: Cluster) -> Barriers:
     """n5 is silent until its last call is over, and answers before the master knows that it may declare it dead."""
     barriers = Barriers(world, cluster.services["n1"])
     world.pause("n5")
-    world.run_until(lambda: barriers.reached == 1, timeout_s=20.0, what="the last call to be over")
+    run_until(world, lambda: barriers.reached == 1, timeout_s=20.0, what="the last call to be over")
     world.resume("n5")
-    world.run_until(cluster.settled, timeout_s=20.0, what="n5 to answer")
+    run_until(world, cluster.settled, timeout_s=20.0, what="n5 to answer")
     return barriers
 
 
@@ -241,10 +242,10 @@ def test_a_last_call_counts_for_one_incarnation_only(seed: int) -> None:
         master, before = cluster.services["n1"], set(cluster.histories)
         barriers = hold_a_last_call(world, cluster)
         world.pause("n5")
-        world.run_until(lambda: "n5" in master._state.found_dead(), timeout_s=20.0, what="n5 to be found dead again")
+        run_until(world, lambda: "n5" in master._state.found_dead(), timeout_s=20.0, what="n5 to be found dead again")
         assert master._state.found_dead()["n5"] > master.view.members["n5"].incarnation
         barriers.open()
-        world.run_until(lambda: barriers.passed == 1, timeout_s=20.0, what="the first last call to end")
+        run_until(world, lambda: barriers.passed == 1, timeout_s=20.0, what="the first last call to end")
         world.resume("n5")
         world.run_for(5.0)
         assert set(cluster.histories) == before, "somebody was expelled"

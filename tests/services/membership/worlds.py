@@ -11,6 +11,7 @@ from gostore.services.membership import MembershipService, next_incarnation
 from gostore.sim.world import SimNode, World
 from gostore.storage import Wal
 from tests.support.addresses import OfService
+from tests.support.worlds import run_until
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 
@@ -87,6 +88,6 @@ class Cluster:
 
 def settled_cluster(world: World) -> Cluster:
     cluster = Cluster(world)
-    world.run_until(cluster.settled, timeout_s=20.0, what="the first view")
+    run_until(world, cluster.settled, timeout_s=20.0, what="the first view")
     world.run_for(5.0)  # the masters' group has gone quiet: nobody expects a word of the leader
     return cluster
