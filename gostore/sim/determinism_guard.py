@@ -40,6 +40,7 @@ from threading import get_ident
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from gostore.sim.errors import DeterminismError
+from gostore.usercode.runtime.nondeterministic_functions import RANDOM_FUNCTIONS, STEADY_CLOCKS, TIME_CONVERTERS
 
 if TYPE_CHECKING:
     from gostore.sim.scheduler import Scheduler
@@ -95,7 +96,8 @@ def installed(world: Scheduler) -> Iterator[None]:
         if not _users:
             _install()
         _users.append(world)
-        outer, _worlds[thread] = _worlds.get(thread), world
+        outer = _worlds.get(thread)
+        _worlds[thread] = world
     try:
         yield
     finally:
@@ -182,24 +184,25 @@ _real_seed = random.Random.seed
 _real_strftime = time.strftime
 _real_asctime = time.asctime
 
-_RANDOM_FUNCTIONS = [name for name in random.__all__ if callable(getattr(random, name)) and name[0].islower()]
-
-
 _ENTROPY = "simulated code cannot use the operating system's entropy (os.urandom, secrets, uuid); use env.rng"
 _THREADS = "simulated code cannot start a thread, because its timing cannot be replayed; use a task"
 _PROCESSES = "simulated code cannot start another process"
 
 
 def _patches() -> list[tuple[Any, str, Any]]:
-    seconds: Callable[[Scheduler], float] = lambda world: world.now  # noqa: E731
-    nanoseconds: Callable[[Scheduler], int] = lambda world: round(world.now * 1e9)  # noqa: E731
+    """Return all patches of the guard, each as (owner, name of the attribute, replacement)."""
+
+    def seconds(world: Scheduler) -> float:
+        return world.now
+
+    def nanoseconds(world: Scheduler) -> int:
+        return round(world.now * 1e9)
+
     patches: list[tuple[Any, str, Any]] = [
         (time, "time", _virtual_time(time.time, lambda world: world.wall_s())),
         (time, "time_ns", _virtual_time(time.time_ns, lambda world: round(world.wall_s() * 1e9))),
         (time, "sleep", _forbidden(time.sleep, "time.sleep blocks the whole simulation; use asyncio.sleep")),
-        (time, "gmtime", _defaults_to_now(time.gmtime, 0)),
-        (time, "localtime", _defaults_to_now(time.localtime, 0)),
-        (time, "ctime", _defaults_to_now(time.ctime, 0)),
+        *((time, name, _defaults_to_now(getattr(time, name), 0)) for name in TIME_CONVERTERS),
         (time, "asctime", _defaults_to_now(time.asctime, 0)),
         (time, "strftime", _defaults_to_now(time.strftime, 1)),
         (os, "urandom", _forbidden(os.urandom, _ENTROPY)),
@@ -211,7 +214,7 @@ def _patches() -> list[tuple[Any, str, Any]]:
         (random.Random, "seed", _seed),
         (socket.socket, "__new__", staticmethod(_new_socket)),
     ]
-    for clock in ("monotonic", "perf_counter", "process_time", "thread_time"):
+    for clock in STEADY_CLOCKS:
         if hasattr(time, clock):  # Python in the browser has no thread_time
             patches.append((time, clock, _virtual_time(getattr(time, clock), seconds)))
             patches.append((time, f"{clock}_ns", _virtual_time(getattr(time, f"{clock}_ns"), nanoseconds)))
@@ -221,7 +224,7 @@ def _patches() -> list[tuple[Any, str, Any]]:
     for name in ("socketpair", "fromfd", "getaddrinfo", "gethostbyname", "gethostbyaddr", "getnameinfo"):
         what = f"socket.{name} calls the operating system; use the event loop's methods"
         patches.append((socket, name, _forbidden(getattr(socket, name), what)))
-    for name in _RANDOM_FUNCTIONS:
+    for name in RANDOM_FUNCTIONS:
         what = f"random.{name} uses the generator that the whole process shares; use env.rng"
         patches.append((random, name, _forbidden(getattr(random, name), what)))
     return patches

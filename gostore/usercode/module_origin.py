@@ -1,4 +1,9 @@
-"""Classifies modules by origin: the user's own, installed ones, and those that a node replaces, such as ``time``."""
+"""Classifies modules by origin: the user's own, installed ones, and those that a node replaces, such as ``time``.
+
+This module answers the question "is this the user's code?" for an imported module (:func:`is_own`), for a module that
+is about to be imported (:func:`is_own_spec`), and for a function or class (:func:`is_user_code`). :func:`is_library` is
+not the negation of :func:`is_own`: ``__main__`` is neither, and nor is a module that the user has made without a file.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +16,7 @@ import sysconfig
 import types
 from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
+from importlib.machinery import ModuleSpec
 from pathlib import Path
 from typing import Final
 
@@ -58,19 +64,69 @@ def is_own(name: str) -> bool:
     return not is_library_file(file)
 
 
+def is_own_spec(spec: ModuleSpec | None) -> bool:
+    """Return whether the module that an import has found is the user's. None stands for a module that was not found."""
+    if spec is None:
+        return False
+    if spec.submodule_search_locations:
+        return not is_library_file(next(iter(spec.submodule_search_locations)))
+    return spec.origin is not None and spec.origin.endswith(".py") and not is_library_file(spec.origin)
+
+
+def is_user_code(thing: object) -> bool:
+    """Return whether a value is a function, class or module that is not from Python, GoStore or a package."""
+    if isinstance(thing, types.FunctionType):
+        return not is_library(thing.__globals__.get("__name__"))  # functools.wraps overwrites __module__
+    if isinstance(thing, types.ModuleType):
+        name = thing.__name__
+        if hasattr(thing, "__path__"):
+            return is_own(name)
+        return name != "__main__" and not is_library(name) and not is_library(name.partition(".")[0])
+    return isinstance(thing, type) and not is_library(thing.__module__) and not is_compiled(thing)
+
+
+def is_compiled(cls: type) -> bool:
+    """Return whether a class is written in C. Cython's own classes are in a module that has no file."""
+    heap_type = 1 << 9
+    immutable = 1 << 8
+    return (
+        cls.__flags__ & (heap_type | immutable) != heap_type
+        or not isinstance(cls.__module__, str)
+        or cls.__module__.startswith("_cython")
+    )
+
+
 def is_library(name: object) -> bool:
     """Return whether ``name`` is a module of Python, of an installed package or of GoStore."""
     if not isinstance(name, str) or name == "__main__":
         return False
     if isinstance(file := getattr(sys.modules.get(name), "__file__", None), str):
         return is_library_file(file)
+    return is_standard_library(name)
+
+
+def is_standard_library(name: str) -> bool:
+    """Return whether ``name`` is the name of a module of the standard library, which need not be imported."""
     return name.partition(".")[0] in sys.stdlib_module_names
+
+
+def is_installed_source(name: str) -> bool:
+    """Return whether ``name`` is an imported ``.py`` file of an installed package or of GoStore."""
+    if is_standard_library(name):
+        return False
+    return str(getattr(sys.modules.get(name), "__file__", "")).endswith(".py") and is_library(name)
 
 
 @functools.lru_cache(maxsize=10_000)
 def is_library_file(file: str) -> bool:
+    """Return whether a file or directory belongs to Python, to an installed package or to GoStore."""
     path = Path(file).resolve()
-    return bool({"site-packages", "dist-packages"} & set(path.parts)) or any(map(path.is_relative_to, _FOREIGN))
+    return is_in_site_packages(path) or any(map(path.is_relative_to, _FOREIGN))
+
+
+def is_in_site_packages(path: Path) -> bool:
+    """Return whether ``path`` lies among the installed packages of any environment, not only of the running one."""
+    return not {"site-packages", "dist-packages"}.isdisjoint(path.parts)
 
 
 def home_of(value: object) -> str:

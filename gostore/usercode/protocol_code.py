@@ -16,7 +16,7 @@ import sys
 import types
 from typing import Final
 
-from gostore.usercode.module_origin import is_library, is_own
+from gostore.usercode.module_origin import is_installed_source, is_library, is_own
 
 CALLBACKS: Final = {"on_start": 0, "on_message": 2, "on_timer": 1, "on_request": 1, "on_call": 2}
 """Maps the name of each callback to its number of arguments, not counting ``self``."""
@@ -42,20 +42,14 @@ def is_protocol_library(name: object) -> bool:
         return False
     if name.partition(".")[0] == "gostore":
         return name.startswith(f"{LIBRARY}.") and not hasattr(module, "__path__")
-    return _is_installed(name) and _defines_protocol_class(name, len(vars(module)))
+    return is_installed_source(name) and _defines_protocol_class(name, len(vars(module)))
 
 
 def leads_to_protocol_library(name: str) -> bool:
     """Return whether a foreign module offers protocol code as an attribute, as ``gostore.algorithms`` does."""
     if name.partition(".")[0] == "gostore":
         return name in ("gostore", LIBRARY)
-    return _is_installed(name) and _offers_protocol_library(name, len(vars(sys.modules[name])))
-
-
-def _is_installed(name: str) -> bool:
-    if name.partition(".")[0] in sys.stdlib_module_names:
-        return False
-    return str(getattr(sys.modules.get(name), "__file__", "")).endswith(".py") and is_library(name)
+    return is_installed_source(name) and _offers_protocol_library(name, len(vars(sys.modules[name])))
 
 
 @functools.lru_cache(maxsize=10_000)

@@ -23,10 +23,9 @@ from gostore.usercode.capture.value_identity import (
     ValueIdentity,
     globals_and_imports,
     is_importable,
-    is_user_code,
 )
 from gostore.usercode.free_names import names_in
-from gostore.usercode.module_origin import is_own
+from gostore.usercode.module_origin import is_own, is_user_code
 
 _PICKLED: Final = frozenset({"numpy", "pandas", "datetime", "decimal", "fractions", "pathlib"})
 """The packages whose objects were hashed with their content."""

@@ -17,7 +17,7 @@ from typing import Any, Final
 from gostore.sim import determinism_guard
 from gostore.sim.hosts.cpython import unpatched
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
-from gostore.usercode.module_origin import is_library_file, is_own
+from gostore.usercode.module_origin import is_own, is_own_spec
 
 BOOTSTRAP: Final[Any] = sys.modules["_frozen_importlib"]
 _find_and_load: Final = unpatched(BOOTSTRAP._find_and_load)
@@ -73,7 +73,7 @@ class ModuleTables:
         top = name.partition(".")[0]
         if process.is_isolated and top not in sys.modules and top not in self._users_packages:
             with determinism_guard.suspended():
-                if _is_users(_find_spec(top, None)):
+                if is_own_spec(_find_spec(top, None)):
                     self._users_packages.add(top)
         return self._is_known_private(process, name)
 
@@ -103,19 +103,12 @@ class ModuleTables:
                 self._outer_names[process.is_isolated] = len(sys.modules), names
             self._hidden = _take(names)
             sys.modules.update(process.part(OwnModules))
-            self._owner, self._size = process, len(sys.modules)
+            self._owner = process
+            self._size = len(sys.modules)
 
 
 def _take(names: Iterable[str]) -> dict[str, ModuleType]:
     return {name: sys.modules.pop(name) for name in names if name in sys.modules}
-
-
-def _is_users(spec: ModuleSpec | None) -> bool:
-    if spec is None:
-        return False
-    if spec.submodule_search_locations:
-        return not is_library_file(next(iter(spec.submodule_search_locations)))
-    return spec.origin is not None and spec.origin.endswith(".py") and not is_library_file(spec.origin)
 
 
 def _import(process: HostProcess, name: str, *args: Any) -> Any:

@@ -16,7 +16,8 @@ from typing import Any, Final
 from gostore.sim import determinism_guard
 from gostore.sim.hosts.cpython import Function, Patch, assignment, class_method_redirection
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, report_callback_error
-from gostore.usercode.module_origin import is_library
+from gostore.usercode.module_origin import is_library, is_standard_library
+from gostore.usercode.runtime.nondeterministic_functions import RANDOM_FUNCTIONS, STEADY_CLOCKS, TIME_CONVERTERS
 
 _UUID_EPOCH: Final = 0x01B21DD213814000
 """The Unix epoch in a time-based UUID (RFC 9562, section 5.1)."""
@@ -85,11 +86,11 @@ def _of_generator(name: str) -> Function:
 
 def replacements() -> Iterator[Replacement | Patch]:
     clocks: dict[str, Function] = {"time": _wall_s, "clock_gettime": _clock_s}
-    clocks |= dict.fromkeys(("monotonic", "perf_counter", "process_time", "thread_time"), _monotonic_s)
+    clocks |= dict.fromkeys(STEADY_CLOCKS, _monotonic_s)
     for name, clock in clocks.items():
         yield Replacement(time, name, clock)
         yield Replacement(time, f"{name}_ns", _in_nanoseconds(clock))
-    yield from (Replacement(time, name, _of_present_time(name)) for name in ("gmtime", "localtime", "ctime"))
+    yield from (Replacement(time, name, _of_present_time(name)) for name in TIME_CONVERTERS)
     yield Replacement(time, "asctime", lambda process, *moment: NotImplemented if moment else time.ctime())
     yield Replacement(time, "strftime", _strftime)
     yield Replacement(os, "times", _times)
@@ -104,7 +105,7 @@ def replacements() -> Iterator[Replacement | Patch]:
     yield Replacement(sys.modules.get("ssl"), "RAND_bytes", lambda process, size: process.entropy(size))
     yield assignment(random, "_urandom", os.urandom)
     yield Replacement(random.Random, "seed", _seed)
-    yield from (Replacement(random, name, _of_generator(name)) for name in determinism_guard._RANDOM_FUNCTIONS)
+    yield from (Replacement(random, name, _of_generator(name)) for name in RANDOM_FUNCTIONS)
     yield Replacement(uuid, "uuid1", _uuid1)
     yield Replacement(uuid, "getnode", lambda process: process.host.index)
     yield Replacement(tempfile, "_get_candidate_names", lambda process: iter(lambda: process.entropy(4).hex(), None))
@@ -120,7 +121,7 @@ def _generator_method(generator: random.Random, name: str) -> Function:
 
 def generator_patches(name: str, library: ModuleType) -> Iterator[Patch]:
     """Make a library's own ``random.Random()``, which was seeded at import, draw from the running process."""
-    if name.partition(".")[0] in sys.stdlib_module_names or type(library) is not ModuleType:  # it may load lazily
+    if is_standard_library(name) or type(library) is not ModuleType:  # it may load lazily
         return
     values = list(vars(library).values())
     if name == "aiohttp._websocket.writer":  # the generator of its masks is a default argument

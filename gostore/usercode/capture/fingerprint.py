@@ -27,6 +27,7 @@ from typing import Any, Final
 from gostore.compat import released_name
 from gostore.system.package_root import PACKAGE_ROOT
 from gostore.usercode.free_names import names_in
+from gostore.usercode.module_origin import is_in_site_packages, is_standard_library
 
 INSTALLED: Final = tuple(
     str(Path(str(folder)).resolve())
@@ -289,10 +290,14 @@ def _home(value: object) -> types.ModuleType | None:
 
 
 def _is_installed(module: str) -> bool:
-    """Return whether a module belongs to the standard library, an installed package or GoStore."""
+    """Return whether a module belongs to the standard library, an installed package or GoStore.
+
+    Unlike :func:`gostore.usercode.module_origin.is_library`, this trusts a standard module's name, and knows only the
+    packages of the running environment. The fingerprints in stored results depend on these rules.
+    """
     if module == "__main__":  # a notebook or script is user code, wherever it is stored
         return False
-    if module.partition(".")[0] in sys.stdlib_module_names or module == "builtins":
+    if is_standard_library(module) or module == "builtins":
         return True
     file = getattr(sys.modules.get(module), "__file__", None)
     return file is not None and any(Path(file).resolve().is_relative_to(folder) for folder in INSTALLED)
@@ -306,4 +311,4 @@ def has_hashed_attributes(kind: type) -> bool:
 def _is_in_site(module: str) -> bool:
     """Return whether a module is in any site-packages directory, even one that :data:`INSTALLED` does not list."""
     file = getattr(sys.modules.get(module), "__file__", None) or ""
-    return not {"site-packages", "dist-packages"}.isdisjoint(Path(file).parts)
+    return is_in_site_packages(Path(file))

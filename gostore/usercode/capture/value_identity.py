@@ -33,7 +33,7 @@ from gostore.usercode.capture.source_match import CACHED, assignments_in, resolv
 from gostore.usercode.free_names import codes_in
 from gostore.usercode.imported_code import imported_in
 from gostore.usercode.literals import is_plain
-from gostore.usercode.module_origin import is_library, is_own
+from gostore.usercode.module_origin import is_compiled, is_library, is_own, is_standard_library, is_user_code
 from gostore.usercode.syntax_trees import parse
 
 DIGITS: Final = 32
@@ -130,7 +130,7 @@ class ValueIdentity:
         package = str(module).partition(".")[0]
         if package == "gostore":  # its version is a column of the table
             return released_name(str(module), name)
-        if package in sys.stdlib_module_names or not is_library(module):
+        if is_standard_library(package) or not is_library(module):
             return package, name if package == module else f"{module}.{name}"
         return str(module), name, str(getattr(sys.modules.get(package), "__dict__", {}).get("__version__"))
 
@@ -155,7 +155,7 @@ class ValueIdentity:
 
     def _class(self, cls: type) -> tuple[Any, ...]:
         name = self._name(cls.__module__, cls.__qualname__)
-        if _is_compiled(cls) or (is_library(cls.__module__) and is_importable(cls)):
+        if is_compiled(cls) or (is_library(cls.__module__) and is_importable(cls)):
             return ("class", *name)
         return ("class", *name, type(cls), cls.__bases__, *self._members(cls), *self._definition(cls))
 
@@ -252,29 +252,6 @@ class LiveState(ValueIdentity):
 
     def _module(self, module: types.ModuleType) -> tuple[Any, ...]:
         return ("module", *_variables_of(module))
-
-
-def is_user_code(thing: object) -> bool:
-    """Return whether a value is a function, class or module that is not from Python, GoStore or a package."""
-    if isinstance(thing, types.FunctionType):
-        return not is_library(thing.__globals__.get("__name__"))  # functools.wraps overwrites __module__
-    if isinstance(thing, types.ModuleType):
-        name = thing.__name__
-        if hasattr(thing, "__path__"):
-            return is_own(name)
-        return name != "__main__" and not is_library(name) and not is_library(name.partition(".")[0])
-    return isinstance(thing, type) and not is_library(thing.__module__) and not _is_compiled(thing)
-
-
-def _is_compiled(cls: type) -> bool:
-    """Return whether a class is written in C. Cython's own classes are in a module that has no file."""
-    heap_type = 1 << 9
-    immutable = 1 << 8
-    return (
-        cls.__flags__ & (heap_type | immutable) != heap_type
-        or not isinstance(cls.__module__, str)
-        or cls.__module__.startswith("_cython")
-    )
 
 
 def objects_in(module: types.ModuleType) -> dict[str, Any]:

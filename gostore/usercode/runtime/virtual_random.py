@@ -17,12 +17,11 @@ from types import CodeType, ModuleType
 from typing import Any, Final
 
 from gostore.usercode.module_origin import imported
+from gostore.usercode.runtime.nondeterministic_functions import RANDOM_FUNCTIONS
 from gostore.usercode.runtime.proxies import ProxyClassMeta, ProxyModule
 
 SEED_BITS: Final = 128
 """The size, in bits, of the seed that a generator gets from the node when the user creates it without one."""
-
-_FUNCTIONS: Final = [name for name in random.__all__ if name[0].islower()]
 
 
 def find_random_export(function: object) -> tuple[str, str] | None:
@@ -31,7 +30,9 @@ def find_random_export(function: object) -> tuple[str, str] | None:
     A function such as ``random.random`` is a bound method, so it does not record its module.
     """
     for module in ("random", "secrets", "numpy.random"):
-        for name, value in vars(sys.modules[module]).items() if module in sys.modules else ():
+        if module not in sys.modules:
+            continue
+        for name, value in vars(sys.modules[module]).items():
             if value is function and name[0] != "_":
                 return module, name
     return None
@@ -48,7 +49,7 @@ def random_module(rng: Any, loading: Callable[[], object], entropy: Any) -> Modu
     ``entropy`` is the generator behind ``SystemRandom``; None selects the operating system's. ``random.seed`` is
     ignored while ``loading()`` is true, because a module that seeds on import would give all nodes the same numbers.
     """
-    own = {name: getattr(rng, name) for name in _FUNCTIONS if hasattr(rng, name)}
+    own = {name: getattr(rng, name) for name in RANDOM_FUNCTIONS if hasattr(rng, name)}
     own["seed"] = lambda *args, **options: None if loading() else rng.seed(*args, **options)
     own["Random"] = _random_class(rng)
     if entropy is not None:

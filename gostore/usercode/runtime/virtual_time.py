@@ -14,6 +14,7 @@ from functools import partial
 from types import ModuleType
 from typing import Any, Final
 
+from gostore.usercode.runtime.nondeterministic_functions import STEADY_CLOCKS, TIME_CONVERTERS
 from gostore.usercode.runtime.proxies import ProxyClassMeta, ProxyModule
 
 EPOCH_S: Final = 1_767_225_600.0
@@ -21,7 +22,7 @@ EPOCH_S: Final = 1_767_225_600.0
 
 _REALTIME: Final[int] = getattr(_time, "CLOCK_REALTIME", 0)  # Windows lacks the constant
 
-_PYTHONS: Final = {name: vars(_time)[name] for name in ("asctime", "ctime", "gmtime", "localtime", "strftime")}
+_PYTHONS: Final = {name: vars(_time)[name] for name in (*TIME_CONVERTERS, "asctime", "strftime")}
 """The original functions of ``time``, saved at import because the functions below may be patched in over them."""
 
 
@@ -92,17 +93,15 @@ def functions_of(clock: Clock) -> dict[str, Callable[..., Any]]:
         "time": now_s, "time_ns": now_ns, **_of_present(now_s),
         "clock_gettime": clock_gettime, "clock_gettime_ns": clock_gettime_ns,
     }  # fmt: skip
-    for name in _STEADY:
-        functions[name], functions[f"{name}_ns"] = steady_s, steady_ns
+    for name in STEADY_CLOCKS:
+        functions[name] = steady_s
+        functions[f"{name}_ns"] = steady_ns
     return functions
-
-
-_STEADY: Final = ("monotonic", "perf_counter", "process_time", "thread_time")
 
 
 def _noted_functions(through: Callable[[Callable[[], Any]], Any]) -> dict[str, Callable[..., Any]]:
     """Return the clock functions of ``time`` by name, wrapped so that ``through`` records each result for replay."""
-    names = [each for name in ("time", *_STEADY) for each in (name, f"{name}_ns")]
+    names = [each for name in ("time", *STEADY_CLOCKS) for each in (name, f"{name}_ns")]
     functions: dict[str, Callable[..., Any]] = {
         name: partial(through, vars(_time)[name]) for name in names if name in vars(_time)
     }
@@ -127,10 +126,8 @@ def _of_present(now_s: Callable[[], float]) -> dict[str, Callable[..., Any]]:
     def strftime(text: str, moment: Any = None) -> str:
         return str(_PYTHONS["strftime"](text, _PYTHONS["localtime"](now_s()) if moment is None else moment))
 
-    return {
-        "gmtime": of_present("gmtime"), "localtime": of_present("localtime"), "ctime": of_present("ctime"),
-        "asctime": asctime, "strftime": strftime,
-    }  # fmt: skip
+    converters = {name: of_present(name) for name in TIME_CONVERTERS}
+    return {**converters, "asctime": asctime, "strftime": strftime}
 
 
 def datetime_module(clock: Clock) -> ModuleType:
@@ -158,7 +155,7 @@ def datetime_module(clock: Clock) -> ModuleType:
         # Instances belong to the standard class, so they can be pickled and compared anywhere.
         def __new__(cls, *args: Any, **options: Any) -> Any:
             if cls is Datetime:
-                return _datetime.datetime(*args, **options)  # noqa: DTZ001
+                return _datetime.datetime(*args, **options)  # noqa: DTZ001 - the caller chooses the time zone
             return super().__new__(cls, *args, **options)
 
         @classmethod

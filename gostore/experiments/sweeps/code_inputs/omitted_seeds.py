@@ -14,8 +14,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from gostore.usercode.capture.source_lookup import module_text
-from gostore.usercode.capture.value_identity import globals_and_imports, is_user_code
+from gostore.usercode.capture.value_identity import globals_and_imports
 from gostore.usercode.free_names import names_in
+from gostore.usercode.module_origin import is_user_code
 
 _ENGINES: Final = frozenset({"simulate", "simulate_hosts", "explore", "workload", "check_determinism", "search_faults"})
 
