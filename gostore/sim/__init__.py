@@ -2,10 +2,11 @@
 
 :func:`simulate` creates a simulated cluster. It runs in a :class:`~gostore.sim.world.World`, which owns the scheduler
 (:mod:`gostore.sim.scheduler`), one event loop per node (:mod:`gostore.sim.loop`), the network (:mod:`gostore.sim.net`)
-and the disks (:mod:`gostore.sim.disk`). The modules ``host_*`` extend it to run ordinary asyncio programs.
+and the disks (:mod:`gostore.sim.disk`). The sub-package :mod:`gostore.sim.hosts` is a small operating system on top of
+these, on which the modules ``host_*`` run ordinary programs.
 
-The package is large but flat on purpose. Its modules refer to each other too much for sub-packages to form layers: for
-example, the event loop opens sockets in the network, and the network posts callbacks to the event loop.
+Apart from that sub-package, the package is flat on purpose. Its modules refer to each other too much to form layers:
+for example, the event loop opens sockets in the network, and the network posts callbacks to the event loop.
 """
 
 from __future__ import annotations

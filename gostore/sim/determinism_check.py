@@ -135,7 +135,8 @@ def check_determinism(run: Callable[[UserValue], object], seed: int | str | None
     if not callable(run):
         raise BadRequest(f"run must be a function that simulates the given seed, got {run!r:.100}")
     seed = choose_seed(seed)
-    (first, first_result), (second, second_result) = _traced(run, seed), _traced(run, seed)
+    first, first_result = _traced(run, seed)
+    second, second_result = _traced(run, seed)
     violation = _first_difference(first, second, seed)
     is_comparable = not is_deeper([first_result], DEPTH_MAX) and is_plain_value(first_result)
     if not violation and is_comparable and first_result != second_result:

@@ -337,7 +337,8 @@ class SimDisk:
         """Add a file, or with None a directory, as if it had been on stable storage from the start."""
         node = _Directory() if content is None else _Inode()
         if isinstance(node, _Inode):
-            node.cached, node.durable = bytearray(content or b""), bytearray(content or b"")
+            node.cached = bytearray(content or b"")
+            node.durable = bytearray(content or b"")
         directory, last = self._parent(name)
         directory.cached[last] = directory.durable[last] = node
 
@@ -359,7 +360,7 @@ class SimDisk:
         directories = [(node, node.pending.number) for node in above if isinstance(node, _Directory)]
         number = 0 if file is None else file._inode.pending.number
         wait()
-        self.coverage["failed_syncs" if self.failing else "syncs" if file else "directory_syncs"] += 1
+        self._count_sync(directory=file is None)
         if file is not None:
             file.complete_sync(number, self.failing)
         elif self.failing:
@@ -368,11 +369,20 @@ class SimDisk:
             for change in node.pending.take(changes):
                 _apply_names(node.durable, change)
 
+    def _count_sync(self, *, directory: bool) -> None:
+        if self.failing:
+            self.coverage["failed_syncs"] += 1
+        elif directory:
+            self.coverage["directory_syncs"] += 1
+        else:
+            self.coverage["syncs"] += 1
+
     def sync_all(self, name: str = "") -> None:
         """Make everything in the directory ``name`` durable at once."""
         self.sync_blocking(name, None if self.is_directory(name) else self.open(name), lambda: None)
-        for entry in self.listdir(name) if self.is_directory(name) else ():
-            self.sync_all(f"{name}/{entry}".lstrip("/"))
+        if self.is_directory(name):
+            for entry in self.listdir(name):
+                self.sync_all(f"{name}/{entry}".lstrip("/"))
 
     # faults
 
@@ -484,7 +494,7 @@ class SimDisk:
             await future
         if life != self.life:
             raise OSError(errno.EIO, "the node lost its disk meanwhile", name)
-        self.coverage["failed_syncs" if self.failing else "directory_syncs" if directory else "syncs"] += 1
+        self._count_sync(directory=directory)
         return self.failing
 
     # power cuts
@@ -519,9 +529,11 @@ class SimDisk:
         inode.cached = bytearray(inode.durable)
 
     def _cut_fragment(self, inode: _Inode, at: int, fragment: bytes, kept: int) -> None:
-        self.coverage["dropped" if kept == 0 else "kept" if kept == len(fragment) else "torn"] += 1
+        """Make the first ``kept`` bytes of an unsynced write durable, as a power cut may."""
         if kept == 0:
+            self.coverage["dropped"] += 1
             return
+        self.coverage["kept" if kept == len(fragment) else "torn"] += 1
         if (hole := at - len(inode.durable)) > 0:
             inode.durable += self._hole(hole)
         _apply(inode.durable, (at, fragment[:kept]))
@@ -564,7 +576,8 @@ def _copy(directory: _Directory) -> _Directory:
             clone.cached[name] = _copy(node)
         else:
             file = clone.cached[name] = _Inode()
-            file.cached, file.durable = bytearray(node.cached), bytearray(node.cached)
+            file.cached = bytearray(node.cached)
+            file.durable = bytearray(node.cached)
     clone.durable = dict(clone.cached)
     return clone
 

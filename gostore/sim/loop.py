@@ -155,7 +155,12 @@ class SimLoop(asyncio.AbstractEventLoop):
         scheduler.loops.append(self)
 
     def __repr__(self) -> str:
-        state = "dead" if self.dead else "paused" if self.paused else "alive"
+        if self.dead:
+            state = "dead"
+        elif self.paused:
+            state = "paused"
+        else:
+            state = "alive"
         return f"<SimLoop {self.name} {state}>"
 
     # -- callbacks and timers

@@ -74,7 +74,8 @@ class _DriverEnv:
     tasks: Tasks
 
     def __init__(self, machine: ProtocolMachine) -> None:
-        self.name, self.hlc = machine.name, SimStamps(machine.clock)
+        self.name = machine.name
+        self.hlc = SimStamps(machine.clock)
         self.disk = deferred(getattr, machine, "disk")
         self.rng = deferred(_rng_after_seed, machine)
         self.events = _NO_EVENTS

@@ -139,7 +139,8 @@ class Rerun(ProtocolControl):
         self._left_at = self._scheduler.count
 
     def _apply(self, intervention: Intervention, is_done: Callable[[], bool]) -> None:
-        cluster, (_, _, kind, arguments) = self.cluster, intervention
+        cluster = self.cluster
+        _, _, kind, arguments = intervention
         if kind == "drop":
             with contextlib.suppress(GoStoreError):  # the runs differ, which their comparison reports
                 self.drop(arguments["message"])

@@ -58,7 +58,7 @@ class SimSocket:
         return -1
 
     def getsockname(self) -> SocketAddress:
-        return self.name if self.name is not None else ("0.0.0.0", 0)  # noqa: S104
+        return self.name if self.name is not None else ("0.0.0.0", 0)  # noqa: S104 - the address of an unbound socket
 
     def getpeername(self) -> SocketAddress:
         if self.peer is None:

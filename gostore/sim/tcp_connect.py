@@ -135,7 +135,8 @@ class TcpConnector:
         """Connect a socket that the caller has created, like asyncio's ``loop.sock_connect``."""
         stream = await self.connect(loop, address[0], int(address[1]), sock.name)
         sock.stream = stream
-        sock.name, sock.peer = stream.get_extra_info("sockname"), stream.get_extra_info("peername")
+        sock.name = stream.get_extra_info("sockname")
+        sock.peer = stream.get_extra_info("peername")
 
     async def connect(self, loop: SimLoop, host: Any, port: int, local: SocketAddress | None) -> SimStream:
         """Perform the handshake and return the client's end of the connection, with no protocol attached yet."""

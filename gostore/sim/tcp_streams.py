@@ -87,7 +87,12 @@ class SimStream(asyncio.Transport):
         host.streams[self] = None
 
     def __repr__(self) -> str:
-        state = "gone" if self.gone else "closing" if self._closing else "open"
+        if self.gone:
+            state = "gone"
+        elif self._closing:
+            state = "closing"
+        else:
+            state = "open"
         return f"<SimStream {self.name} -> {self.get_extra_info('peername')} {state}>"
 
     @staticmethod

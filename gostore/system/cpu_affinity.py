@@ -37,7 +37,8 @@ def _bind(others: Sequence[int]) -> set[int]:
     """Pin this thread and ``others`` to the current core. Return its previous affinity, or an empty set on failure."""
     if sys.platform == "linux" and others and _current_cpu is not None:
         with contextlib.suppress(OSError, ValueError):  # The process belongs to another user, or has exited.
-            allowed, here = os.sched_getaffinity(0), {_current_cpu()}
+            allowed = os.sched_getaffinity(0)
+            here = {_current_cpu()}
             for process in (*others, 0):
                 os.sched_setaffinity(process, here)
             return allowed

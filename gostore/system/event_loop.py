@@ -55,7 +55,12 @@ class UnlimitedSelector(selectors.SelectSelector):
             readers = [key.fd for key in group if key.events & selectors.EVENT_READ]
             writers = [key.fd for key in group if key.events & selectors.EVENT_WRITE]
             # Only the last call waits. Its group has the oldest sockets: the loop's own, and a node's UDP socket.
-            wait_s = 0.0 if start or ready else ROTATION_S if timeout is None else max(0.0, min(timeout, ROTATION_S))
+            if start or ready:
+                wait_s = 0.0
+            elif timeout is None:
+                wait_s = ROTATION_S
+            else:
+                wait_s = max(0.0, min(timeout, ROTATION_S))
             readable, writable, failed = map(set, select.select(readers, writers, writers, wait_s))
             writable |= failed  # Windows reports a failed connect as an exceptional condition.
             for key in group:

@@ -10,13 +10,16 @@ from gostore.system.platforms import MACOS, WINDOWS
 
 ALL: Final = ("0.0.0.0", "::")  # noqa: S104 - what a user may write for "everywhere"
 
-LOCAL_NETWORK_ADVICE: Final = (
-    ". On macOS, also allow your terminal or editor under System Settings, Privacy & Security, Local Network"
-    if MACOS
-    else ". On Windows, also allow Python in Windows Defender Firewall"
-    if WINDOWS
-    else ""
-)
+
+def _local_network_advice() -> str:
+    if MACOS:
+        return ". On macOS, also allow your terminal or editor under System Settings, Privacy & Security, Local Network"
+    if WINDOWS:
+        return ". On Windows, also allow Python in Windows Defender Firewall"
+    return ""
+
+
+LOCAL_NETWORK_ADVICE: Final = _local_network_advice()
 """A sentence to append to a message about an unreachable computer, if this system blocks the network by default."""
 
 _INNER: Final = (

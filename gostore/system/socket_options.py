@@ -8,7 +8,16 @@ from typing import Final
 
 from gostore.system.platforms import MACOS, WINDOWS
 
-STALL_OPTION: Final[int] = 5 if WINDOWS else 0x80 if MACOS else 18
+
+def _stall_option() -> int:
+    if WINDOWS:
+        return 5
+    if MACOS:
+        return 0x80
+    return 18
+
+
+STALL_OPTION: Final[int] = _stall_option()
 """The TCP option that closes a connection whose sent data stays unacknowledged for some time.
 
 It is ``TCP_MAXRT`` on Windows, ``TCP_RXT_CONNDROPTIME`` on macOS and ``TCP_USER_TIMEOUT`` on Linux.

@@ -49,7 +49,9 @@ def refuse_copied_names(function: Callable[..., object], nodes: Mapping[str, Any
     if len(nodes) > _COMPARED_MAX:
         nodes = _representatives(nodes)
     for node in nodes.values():
-        if function not in (accepted := _accepted.get(cls := type(node), [])):
+        cls = type(node)
+        accepted = _accepted.get(cls, [])
+        if function not in accepted:
             if name := _copied_name(function, cls):
                 raise ConfigError(
                     f"the function {getattr(function, '__name__', type(function).__name__)} compares with {name}, but "
@@ -168,8 +170,10 @@ def _is_assigned(cls: type, attribute: str, methods: Iterable[types.FunctionType
 
 def _origin_of(value: object) -> object:
     """Return the user's class or sentinel on which comparisons with ``value`` depend, or None."""
+    if type(value) is object:  # a sentinel
+        return value
     cls = value if isinstance(value, type) else type(value)
-    return value if type(value) is object else None if is_foreign(cls.__module__) else cls
+    return None if is_foreign(cls.__module__) else cls
 
 
 def _is_copy(path: str, other: object, name: str, original: object) -> bool:

@@ -53,8 +53,10 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
 
 def _markers_in(node: ast.ClassDef) -> set[str]:
     """Return the names that ``dataclass`` looks up in annotations: ``ClassVar``, or ``t`` in ``t.ClassVar``."""
+    if not node.decorator_list:
+        return set()
     names = set()
-    for statement in node.body if node.decorator_list else ():
+    for statement in node.body:
         annotation = statement.annotation if isinstance(statement, ast.AnnAssign) else None
         match annotation.value if isinstance(annotation, ast.Subscript) else annotation:
             case ast.Name(name) if name in _MARKERS:

@@ -53,9 +53,12 @@ def _written(module: BundledModule) -> str:
 
 def read(source: str) -> Iterator[BundledModule]:
     """Yield the user's modules that :func:`append_bundle` has embedded in the comments of ``source``."""
+    if _BEGIN not in source:
+        return
+    bundle = source.rpartition(_BEGIN)[2]
     head: tuple[str, str, str] | None = None
     lines: list[str] = []
-    for line in (*source.rpartition(_BEGIN)[2].split("\n"), "#: ()") if _BEGIN in source else ():
+    for line in (*bundle.split("\n"), "#: ()"):  # the empty head ends the last module
         if line.startswith("#: "):
             if head:
                 yield BundledModule(*head, "\n".join(lines))

@@ -84,7 +84,8 @@ def wrap_in_calls(tree: _Node, functions: Mapping[ast.AST, str]) -> _Node:
     An expression that may suspend its frame becomes ``expression @ THEN(function)``, so that the frame holds no more
     than it did.
     """
-
+    if not functions:
+        return tree
     suspending = {expression for expression in functions if has_suspension(expression)}
 
     def wrapped(child: Any) -> Any:
@@ -96,7 +97,7 @@ def wrap_in_calls(tree: _Node, functions: Mapping[ast.AST, str]) -> _Node:
         then = ast.copy_location(ast.Call(ast.copy_location(ast.Name(THEN, ast.Load()), child), [function], []), child)
         return ast.copy_location(ast.BinOp(child, ast.MatMult(), then), child)
 
-    for parent in [*ast.walk(tree)] if functions else ():
+    for parent in [*ast.walk(tree)]:
         for field, value in ast.iter_fields(parent):
             setattr(parent, field, [*map(wrapped, value)] if isinstance(value, list) else wrapped(value))
     return tree

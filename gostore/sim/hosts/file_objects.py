@@ -102,6 +102,15 @@ def _thread_safe(buffered: type) -> type:
     return type(buffered.__name__, (buffered,), methods)
 
 
+def _access_and_buffer_class(mode: str) -> tuple[int, Any]:
+    """Return the access flag of ``os.open`` and the buffered class of ``io`` for a ``mode`` of ``open``."""
+    if "+" in mode:
+        return os.O_RDWR, io.BufferedRandom
+    if "r" in mode:
+        return os.O_RDONLY, io.BufferedReader
+    return os.O_WRONLY, io.BufferedWriter
+
+
 def open_file(
     files: HostFiles, file: Any, mode: str = "r", buffering: int = -1, encoding: str | None = None,
     errors: str | None = None, newline: str | None = None, closefd: bool = True, opener: Any = None,
@@ -112,7 +121,8 @@ def open_file(
         raise ValueError(f"invalid mode: {mode!r}")
     if buffering == 0 and "b" not in mode:
         raise ValueError("can't have unbuffered text I/O")
-    flags = _CREATION[kinds[0]] | (os.O_RDWR if "+" in mode else os.O_RDONLY if "r" in mode else os.O_WRONLY)
+    access, buffered = _access_and_buffer_class(mode)
+    flags = _CREATION[kinds[0]] | access
     opener = opener or functools.partial(files.open, mode=0o666)
     fd = file if isinstance(file, int) else opener(os.fspath(file), flags)
     if fd is NotImplemented or fd < FIRST_DESCRIPTOR:
@@ -126,7 +136,6 @@ def open_file(
         raw.seek(0, os.SEEK_END)
     if buffering == 0:
         return raw
-    buffered: Any = io.BufferedRandom if "+" in mode else io.BufferedReader if "r" in mode else io.BufferedWriter
     stream = files.streams[fd] = _thread_safe(buffered)(raw, buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE)
     if "b" in mode:
         return stream
@@ -142,7 +151,8 @@ class _DirectoryEntry:
     """An entry of a simulated directory, with the interface of ``os.DirEntry``."""
 
     def __init__(self, files: HostFiles, directory: Any, name: str) -> None:
-        self._files, self._dir_fd = files, directory if isinstance(directory, int) else None
+        self._files = files
+        self._dir_fd = directory if isinstance(directory, int) else None
         self.name = name
         self.path = name if isinstance(directory, int) else os.path.join(directory, name)
 

@@ -457,18 +457,25 @@ class HostFiles:
         self._disk.sync_all()
 
     def flock(self, fd: int, operation: int) -> None:
-        own = self._descriptor(fd)
-        own.lock = 0
+        """Take, convert or release the lock on a whole file, which is either exclusive or shared with other readers."""
+        descriptor = self._descriptor(fd)
+        # As on Linux, the old lock is released before the new one is requested.
+        descriptor.lock = 0
         self._process.scheduler.notify(self)
+        if operation & _UNLOCK:
+            return
 
         def is_free() -> bool:
-            held = (other.lock for other in self.descriptors.values() if other.attributes is own.attributes)
-            return not any(lock and (lock | operation) & _LOCK_EXCLUSIVE for lock in held)
+            same_file = [other for other in self.descriptors.values() if other.attributes is descriptor.attributes]
+            held = [other.lock for other in same_file if other.lock]
+            if operation & _LOCK_EXCLUSIVE:
+                return not held
+            return not any(lock & _LOCK_EXCLUSIVE for lock in held)
 
-        if not operation & _UNLOCK:
-            if not self._process.wait(self, is_free, 0.0 if operation & _LOCK_NONBLOCKING else None):
-                raise _error(errno.EAGAIN)
-            own.lock = operation
+        timeout_s = 0.0 if operation & _LOCK_NONBLOCKING else None
+        if not self._process.wait(self, is_free, timeout_s):
+            raise _error(errno.EAGAIN)
+        descriptor.lock = operation
 
     def lockf(self, fd: int, *args: Any) -> None:
         """Grant any lock of this kind, which excludes only other processes."""

@@ -275,7 +275,8 @@ class HostProcess(SimLoop):
         for entry in self._globals:
             owner, name, value = entry
             namespace = owner.__dict__  # if that were stored, closing would search all of ``sys`` for coroutines
-            entry[2], namespace[name] = namespace.get(name), value
+            entry[2] = namespace.get(name)  # the next swap puts it back
+            namespace[name] = value
 
     def report(self, error: BaseException) -> None:
         """Report an exception that no code of the program has handled."""

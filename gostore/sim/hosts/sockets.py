@@ -194,7 +194,9 @@ class Endpoint:
 
     def new_connection(self, name: SocketAddress, peer: SocketAddress) -> Endpoint:
         accepted = Endpoint(self.process, self.family, self.kind, self.proto)
-        accepted.name, accepted.peer, accepted.options = name, peer, dict(self.options)
+        accepted.name = name
+        accepted.peer = peer
+        accepted.options = dict(self.options)
         self.unaccepted.append(accepted)
         return accepted
 

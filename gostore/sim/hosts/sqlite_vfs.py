@@ -260,7 +260,9 @@ def _open(_: int, name: bytes | None, address: int, flags: int, granted: Any) ->
 def _delete(_: int, name: bytes, _syncs_directory: int) -> None:
     with suppress(FileNotFoundError):
         os.remove(name)
-    if (path := os.fsdecode(name)) not in (synced := _process().part(_SyncedPaths)):
+    path = os.fsdecode(name)
+    synced = _process().part(_SyncedPaths)
+    if path not in synced:
         return
     synced.remove(path)
     # Deleting the journal commits a transaction. Real SQLite syncs the directory only with synchronous=EXTRA, and

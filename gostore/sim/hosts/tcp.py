@@ -182,7 +182,10 @@ class TcpEnd:
         self.is_broken = self.gone = self.outgoing.dead = True
         is_reset = error.errno == errno.ECONNRESET
         self.incoming.dead |= is_reset
-        self.endpoint.fail(errno.EPIPE if is_reset and self.has_received_fin else error.errno or errno.EIO)
+        if is_reset and self.has_received_fin:
+            self.endpoint.fail(errno.EPIPE)
+        else:
+            self.endpoint.fail(error.errno or errno.EIO)
 
     # keepalive (RFC 1122, section 4.2.3.6)
 
@@ -229,7 +232,9 @@ class SocketAttempt(ConnectAttempt):
         if self.given_up:
             end.close(reset=True)
         else:
-            self._endpoint.attempt, self._endpoint.tcp, self._endpoint.peer = None, end, self.target
+            self._endpoint.attempt = None
+            self._endpoint.tcp = end
+            self._endpoint.peer = self.target
             self._endpoint.changed()
 
     def failed(self, error: OSError) -> None:

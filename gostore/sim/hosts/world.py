@@ -66,8 +66,10 @@ class HostNode(SimNode):
         super().start()
         process = self.loop
         life = f"{self.name}:{self.incarnation}"
-        process.node, process.entropy = self, self.env.entropy
-        process.rng, process.timing = self._scheduler.rng(f"random:{life}"), self._scheduler.rng(f"timing:{life}")
+        process.node = self
+        process.entropy = self.env.entropy
+        process.rng = self._scheduler.rng(f"random:{life}")
+        process.timing = self._scheduler.rng(f"timing:{life}")
         process.files = None if self.name == self.host.net.client else HostFiles(process)
         self.packets = PacketEvents(self.env)
         self.event_loop = None

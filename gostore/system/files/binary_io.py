@@ -37,6 +37,14 @@ if sys.platform == "win32":
     _POSITION_LOCKS = tuple(threading.Lock() for _ in range(64))
     """Reads and appends both move a descriptor's position. Descriptors share these locks by their number."""
 
+    def _creation_disposition(flags: int) -> int:
+        """Translate the ``flags`` of ``os.open`` into what ``CreateFile`` does with an existing or missing file."""
+        if not flags & os.O_CREAT:
+            return _TRUNCATE_EXISTING if flags & os.O_TRUNC else _OPEN_EXISTING
+        if flags & os.O_EXCL:
+            return _CREATE_NEW
+        return _CREATE_ALWAYS if flags & os.O_TRUNC else _OPEN_ALWAYS
+
     def _open(path: str | os.PathLike[str], flags: int, attributes: int) -> int:
         name = os.fspath(path)
         if "\0" in name:
@@ -44,10 +52,7 @@ if sys.platform == "win32":
         access = (0 if flags & os.O_WRONLY else _GENERIC_READ) | (
             _GENERIC_WRITE if flags & (os.O_WRONLY | os.O_RDWR) else 0
         )
-        if flags & os.O_CREAT:
-            creation = _CREATE_NEW if flags & os.O_EXCL else _CREATE_ALWAYS if flags & os.O_TRUNC else _OPEN_ALWAYS
-        else:
-            creation = _TRUNCATE_EXISTING if flags & os.O_TRUNC else _OPEN_EXISTING
+        creation = _creation_disposition(flags)
         handle = _create_file(name, access, _SHARE_READ_WRITE_DELETE, None, creation, attributes, None)
         if handle == _INVALID_HANDLE:
             raise win32.last_error(name)

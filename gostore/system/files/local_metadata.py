@@ -28,7 +28,9 @@ def permission_bits(status: os.stat_result) -> int:
     """Return a file's permissions. On Windows they are 755, 644 or 444, so that a copy elsewhere is not open to all."""
     if not WINDOWS:
         return status.st_mode & 0o777
-    return 0o755 if stat.S_ISDIR(status.st_mode) else 0o644 if status.st_mode & stat.S_IWRITE else 0o444
+    if stat.S_ISDIR(status.st_mode):
+        return 0o755
+    return 0o644 if status.st_mode & stat.S_IWRITE else 0o444
 
 
 def has_permissions(status: os.stat_result, bits: int | None) -> bool:

@@ -73,7 +73,7 @@ def temporary_folder() -> str:
         import tempfile
 
         return tempfile.gettempdir()
-    return os.environ.get("TMPDIR") or "/tmp"  # noqa: S108
+    return os.environ.get("TMPDIR") or "/tmp"  # noqa: S108 - the usual default of TMPDIR
 
 
 def allow_removal(path: str | bytes) -> None:
@@ -90,7 +90,9 @@ def remove_tree(path: str | os.PathLike[str]) -> None:
 
     root = extended_path(os.fspath(path))
     shutil.rmtree(root, ignore_errors=True)
-    for delay_s in SHARING_DELAYS_S if WINDOWS else ():
+    if not WINDOWS:
+        return
+    for delay_s in SHARING_DELAYS_S:
         if not os.path.lexists(root):
             return
         sleep(delay_s)

@@ -65,8 +65,9 @@ def open_output(path: str | os.PathLike[str], kind: FileKind | None) -> Iterator
 
 def write_output(path: str | os.PathLike[str], kind: FileKind | None, text: str | Iterable[str]) -> None:
     """Write a text, or its successive parts, as UTF-8. See :func:`open_output`."""
+    parts = [text] if isinstance(text, str) else text
     with open_output(path, kind) as file:
-        file.writelines(part.encode() for part in ([text] if isinstance(text, str) else text))
+        file.writelines(part.encode() for part in parts)
 
 
 def _has_content(path: str | os.PathLike[str]) -> bool:

@@ -118,7 +118,13 @@ if sys.platform == "linux":
             return False
         rights = next(mask for since, mask in sorted(_FILE_RIGHTS.items(), reverse=True) if version >= since)
         attributes = struct.pack("=QQQ", rights, 3 if version >= 4 else 0, 3 if version >= 6 else 0)
-        size = 8 if version < 4 else 16 if version < 6 else 24
+        # The kernel gets only the fields that its version knows.
+        if version < 4:
+            size = 8
+        elif version < 6:
+            size = 16
+        else:
+            size = 24
         ruleset = libc.syscall(_CREATE_RULESET, attributes, size, 0)
         if ruleset < 0:
             return False

@@ -261,8 +261,10 @@ class Collector:
         }
         if isinstance(definition.node, ast.Lambda):  # `[lambda x, i=i: x + i for i in range(3)]`
             gone |= {name for default in definition.node.args.defaults for name in names_read(default)}
+        if not gone:
+            return definition
         replacements: dict[ast.expr, str] = {}
-        for expression, value in results_in(thing, definition.node) if gone else ():
+        for expression, value in results_in(thing, definition.node):
             if not gone.isdisjoint(names_read(expression)):
                 try:
                     replacements[expression] = self.expression(
@@ -270,7 +272,7 @@ class Collector:
                     )
                 except NotSerializable:
                     raise PolicyError(f"{thing.__name__} uses {_unserializable(unparse(expression), value)}") from None
-        for part in ast.walk(definition.node) if gone else ():
+        for part in ast.walk(definition.node):
             for decorator in getattr(part, "decorator_list", ()):
                 if not gone.isdisjoint(names_read(decorator)):  # the decorator's result is assigned separately
                     replacements[decorator] = "lambda it: it"
@@ -279,13 +281,17 @@ class Collector:
     def _without_late(self, thing: Any, definition: Definition, scope: Mapping[str, Any]) -> Definition:
         """Return a definition's source without decorators that register it in an object, like ``@app.route("put")``."""
         late = self._late & _used_by(definition) & definition_time_names(definition.node)
+        if not late:
+            return definition
         replacements: dict[ast.expr, str] = {}
         inside = definition.node.body if isinstance(definition.node, ast.ClassDef) else []
-        for part in (definition.node, *inside) if late else ():
+        for part in (definition.node, *inside):
             name = getattr(part, "name", "")
             live = scope.get(name, thing) if part is definition.node else vars(thing).get(name)
             is_bare = isinstance(live, type) or getattr(getattr(live, "__code__", None), "co_name", "") == name
-            for decorator in getattr(part, "decorator_list", ()) if is_bare else ():
+            if not is_bare:  # a decorator has replaced the definition, so it cannot be left out
+                continue
+            for decorator in getattr(part, "decorator_list", ()):
                 if not late.isdisjoint(names_read(decorator)):
                     replacements[decorator] = "lambda it: it"
         definition = substitute_expressions(definition, replacements) if replacements else definition
@@ -356,7 +362,11 @@ class Collector:
                 return
             raise PolicyError(f"two different things named {name!r} are used by {self._user}; rename one")
         self._seen[name] = value
-        defined = value if isinstance(value, type) else _undecorated(value, name) if callable(value) else None
+        defined: Any = None
+        if isinstance(value, type):
+            defined = value
+        elif callable(value):
+            defined = _undecorated(value, name)
         if isinstance(value, types.ModuleType):
             self._import(f"import {released_name(value.__name__)[0]} as {name}", value.__name__, user, name)
         elif isinstance(defined, type | types.FunctionType) and not find_random_export(value) and is_local(value):
@@ -370,15 +380,20 @@ class Collector:
             else:
                 self._add(original, value, user)
                 self.definitions.append(f"{name} = {original}")
-            for kind, each in getattr(value, "registry", {}).items() if hasattr(value, "dispatch") else ():
-                if each is not defined:  # registered with `functools.singledispatch`
-                    types_and_function = (self.expression(part, user, name) for part in (kind, each))
-                    self.definitions.append(f"{name}.register({', '.join(types_and_function)})")
+            if hasattr(value, "dispatch"):
+                self._add_registrations(name, value, defined, user)
         elif (home := _home_of(value)) is not None:
             module, exported_name = released_name(*home)
             self._import(f"from {module} import {exported_name} as {name}", home[0], user, name)
         else:
             self._add_value(name, value, user)
+
+    def _add_registrations(self, name: str, function: Any, default: Any, user: Any) -> None:
+        """Register the implementations of a ``functools.singledispatch`` function, other than its ``default``."""
+        for kind, implementation in getattr(function, "registry", {}).items():
+            if implementation is not default:
+                type_and_function = (self.expression(part, user, name) for part in (kind, implementation))
+                self.definitions.append(f"{name}.register({', '.join(type_and_function)})")
 
     def _add_value(self, name: str, value: Any, user: Any) -> None:
         is_filled = type(value) in FILLED and not is_plain(value) and self.places.find(value) is None
@@ -486,7 +501,8 @@ class Collector:
             raise NotSerializable from None
         if isinstance(reduced, str):  # pickled only by reference to its name
             raise NotSerializable
-        function, args, state, items, pairs, *_ = (*reduced, None, None, None)
+        padded: tuple[Any, ...] = (*reduced, None, None, None)  # all items after the second are optional
+        function, args, state, items, pairs, *_ = padded
         if is_generator(value):
             raise NotSerializable
         expression = f"{each([function])}({each(args)})"

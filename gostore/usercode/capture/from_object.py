@@ -51,7 +51,8 @@ def capture(
         own += _define_after(collector, cls, role, also)
     except RecursionError:
         raise PolicyError(f"{cls.__name__} uses a value that contains itself; make it inside the class") from None
-    text, (body, *assigned) = collector.text(), collector.definitions[-own:]
+    text = collector.text()
+    body, *assigned = collector.definitions[-own:]
     source = with_modules(text, collector.modules)
     if len(source.encode()) > SOURCE_SIZE_BYTES_MAX:
         raise PolicyError(

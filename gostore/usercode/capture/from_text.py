@@ -219,8 +219,16 @@ def _closure(statements: list[_Statement], class_name: str) -> list[_Statement]:
         name, end = wanted.pop()
         # `Mine.seen.append(1)` mutates a class, but `Mine.run()` rarely does, and `plt.figure().show()` mutates no
         # module.
-        definers = _definers(statements[:end], name, 3 if name in modules else 2 if name in classes else 1)
-        for index in definers or ([] if hasattr(builtins, name) else stars):
+        if name in modules:
+            depth_min = 3
+        elif name in classes:
+            depth_min = 2
+        else:
+            depth_min = 1
+        definers = _definers(statements[:end], name, depth_min)
+        if not definers and not hasattr(builtins, name):
+            definers = stars  # any `from module import *` may have bound the name
+        for index in definers:
             if index in chosen:
                 continue
             chosen.add(index)
@@ -229,6 +237,17 @@ def _closure(statements: list[_Statement], class_name: str) -> list[_Statement]:
             wanted += sorted(uses - known)
             known |= uses
     return [statement for index, statement in enumerate(statements) if index in chosen]
+
+
+def _mutated_in(function: ast.FunctionDef) -> set[str]:
+    """Return the names that a function's statements change directly, or declare as global."""
+    names: set[str] = set()
+    for part in ast.walk(function):
+        if isinstance(part, ast.Global):
+            names.update(part.names)
+        elif isinstance(part, ast.stmt):
+            names.update(_changed_directly(part))
+    return names
 
 
 def _note_registers(statements: list[_Statement]) -> None:
@@ -248,12 +267,7 @@ def _note_registers(statements: list[_Statement]) -> None:
                 altered = altered.union(*map(names_read, call.args))
             statement.changes.update(dict.fromkeys(sorted(altered)))
         if isinstance(node, ast.FunctionDef):
-            inside = (part for part in ast.walk(node) if isinstance(part, ast.stmt))
-            mutated = {
-                name
-                for part in inside
-                for name in (part.names if isinstance(part, ast.Global) else _changed_directly(part))
-            }
+            mutated = _mutated_in(node)
             is_filler = not mutated.isdisjoint(part.arg for part in ast.walk(node.args) if isinstance(part, ast.arg))
             alters[node.name] = mutated | ({_ARGUMENTS} if is_filler else set())
         elif isinstance(node, ast.Assign):

@@ -74,7 +74,8 @@ class PickledFunction:
         exec(_compile_bundle(self.modules), {})  # creating a class may have changed a module, as in a registry
         vars(main).update(around)
         for cls, name, text in names:  # a class defined in a function loses its qualified name
-            cls.__qualname__, made_from[cls] = name, text
+            cls.__qualname__ = name
+            made_from[cls] = text
         return function, values
 
 

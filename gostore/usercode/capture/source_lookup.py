@@ -242,7 +242,9 @@ def assignments_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
     around = thing.__qualname__.rpartition(".<locals>")[0]
     for text in _texts(functions[0].__code__.co_filename if functions else _file_of(thing), history=False):
         compiled = _compiled(text, _futures_of(functions)) if name in text else None
-        for node in (*compiled.nodes.get(around, ()), compiled.tree) if compiled is not None else ():
+        if compiled is None:
+            continue
+        for node in (*compiled.nodes.get(around, ()), compiled.tree):
             if expression := assignments_in(statements(node, inside=False)).get(name):
                 yield expression, text
                 break
@@ -284,7 +286,9 @@ def _changes_in(module: types.ModuleType, text: _Text) -> Changes | None:
     assigned = assignments_in(text.tree.body).keys()
     undefined = assigned - text.nodes.keys() | {"__annotate__"}
     for name, value in live.items():
-        for thing in _defined_in(module, name, value) if name not in undefined else ():
+        if name in undefined:
+            continue
+        for thing in _defined_in(module, name, value):
             definition = text.definition_of(thing)
             if definition is None:
                 return None
@@ -352,8 +356,10 @@ def cells(*, history: bool) -> Iterator[str]:
             yield from _under_magic(text)
             yield text
     shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
-    for text in reversed(getattr(getattr(shell, "history_manager", None), "input_hist_raw", [])) if history else ():
-        yield as_python(text)
+    if history:
+        history_manager = getattr(shell, "history_manager", None)
+        for text in reversed(getattr(history_manager, "input_hist_raw", [])):
+            yield as_python(text)
 
 
 def why_missing(name: str) -> str:

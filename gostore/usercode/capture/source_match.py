@@ -111,7 +111,9 @@ def layers_of(value: Any, name: str, depth: int = 0) -> Iterator[list[Any]]:
         inside += closed_over(value).values()
     elif wrapped is None:
         inside += _held_in(value)
-    for each in inside if depth < _LAYERS_MAX else ():
+    if depth >= _LAYERS_MAX:
+        return
+    for each in inside:
         if isinstance(each, types.FunctionType):
             yield from ([value, *layers] for layers in layers_of(each, name, depth + 1))
 
@@ -150,7 +152,9 @@ def closed_over(function: Any) -> dict[str, Any]:
     """Return a function's closure variables by name, except references to itself. A class has none."""
     variables: dict[str, Any] = {}
     code = getattr(function, "__code__", None)
-    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True) if code is not None else ():
+    if code is None:
+        return variables
+    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
         with contextlib.suppress(ValueError):  # not assigned yet
             if cell.cell_contents is not function:
                 variables[name] = cell.cell_contents
@@ -259,13 +263,14 @@ def changes_in(
 
 def assignments_in(body: Iterable[ast.AST]) -> dict[str, ast.expr]:
     """Return each name that the statements assign, mapped to the last expression assigned to it."""
-    return {
-        name: value
-        for statement in body
-        if isinstance(statement, ast.Assign | ast.AnnAssign) and statement.value is not None
-        for target in (statement.targets if isinstance(statement, ast.Assign) else [statement.target])
-        for name, value in _names_given(target, statement.value)
-    }
+    assigned: dict[str, ast.expr] = {}
+    for statement in body:
+        if isinstance(statement, ast.Assign):
+            for target in statement.targets:
+                assigned.update(_names_given(target, statement.value))
+        elif isinstance(statement, ast.AnnAssign) and statement.value is not None:
+            assigned.update(_names_given(statement.target, statement.value))
+    return assigned
 
 
 def per_node_modules_in(expression: ast.AST, scope: Mapping[str, Any]) -> set[str]:
@@ -282,7 +287,9 @@ def _names_given(target: ast.expr, value: ast.expr) -> Iterator[tuple[str, ast.e
         yield target.id, value
     elif isinstance(target, ast.Tuple | ast.List) and isinstance(value, ast.Tuple | ast.List):
         starred = any(isinstance(part, ast.Starred) for part in (*target.elts, *value.elts))
-        for each, part in () if starred else zip(target.elts, value.elts, strict=True):
+        if starred:
+            return
+        for each, part in zip(target.elts, value.elts, strict=True):
             yield from _names_given(each, part)
 
 
@@ -339,7 +346,8 @@ def value_of(expression: ast.expr, scope: Mapping[str, Any]) -> Any:
     if not all(isinstance(part, _PURE) for part in parts) or not all(map(is_plain, names.values())):
         return NOTHING
     try:
-        return eval(compile_tree(ast.Expression(expression), "<value>"), {"__builtins__": {}}, names)  # noqa: S307
+        code = compile_tree(ast.Expression(expression), "<value>")
+        return eval(code, {"__builtins__": {}}, names)  # noqa: S307 - only pure operations on plain values
     except Exception:
         return NOTHING
 

@@ -105,8 +105,11 @@ class ProtocolEnvironment:
         begun_s = self.clock.begun_s
         if steady_s is None:
             return self.clock
+
         # Freeze the clocks during loading, so that module-level readings are equal on all nodes and after a restart.
-        hold: Callable[[], bool] = lambda: self.is_loading or self.modules.is_loading()  # noqa: E731
+        def hold() -> bool:
+            return self.is_loading or self.modules.is_loading()
+
         return Clock(lambda: 0.0 if hold() else wall_s(), lambda: 0.0 if hold() else steady_s(), begun_s)
 
     def _entropy(self) -> Any:

@@ -64,7 +64,9 @@ def note_failure(text: str) -> bool:
 def leave_to_debugger(error: BaseException) -> None:
     """Store ``error`` as the interactive session's last exception, so that ``%debug`` and ``pdb.pm()`` can open it."""
     if hasattr(sys, "ps1"):
-        sys.last_type, sys.last_value, sys.last_traceback = type(error), error, error.__traceback__
+        sys.last_type = type(error)
+        sys.last_value = error
+        sys.last_traceback = error.__traceback__
         if sys.version_info >= (3, 12):
             sys.last_exc = error
 
@@ -157,7 +159,8 @@ def failure_facts(source: PolicySource, callback: str, error: BaseException) -> 
 def line_below(place: str, text: str) -> str:
     """Format the source line that raised an error, for display below the error message.
 
-    ``place`` says where the line is, and is empty if it is outside the user's class. ``place`` is empty if the line is
-    outside the class.
+    ``place`` says where the line is, and is empty if it is outside the user's class.
     """
-    return f"\n    {place}: {text}" if place else f"\n    {text}" if text else ""
+    if place:
+        return f"\n    {place}: {text}"
+    return f"\n    {text}" if text else ""

@@ -170,8 +170,10 @@ def _container_operands(node: ast.AST) -> dict[ast.AST, str]:
         case ast.Subscript(value, _, ast.Load()) if not isinstance(value, ast.Constant):
             return {value: INDEXED}
         case ast.For(target, items) | ast.comprehension(target, items):
+            if _is_range(items):
+                return {}
             is_unpacked = any(isinstance(part, ast.Starred) for part in ast.walk(target))
-            return {} if _is_range(items) else {items: UNPACKED if is_unpacked else ITERATED}
+            return {items: UNPACKED if is_unpacked else ITERATED}
         case ast.Assign([ast.Tuple() | ast.List()], items) | ast.YieldFrom(items) | ast.Starred(items, ast.Load()):
             return {items: ITERATED}
     return {}
