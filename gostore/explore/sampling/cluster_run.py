@@ -5,6 +5,10 @@ and the checkers those of ``gs.check``, so a run relies neither on the model's r
 
 The simulator's own faults would exceed what a search assumes, since they bound neither delays nor duplicates. This
 module therefore chooses the fate of each message and the rate of each clock, and :class:`SpecifiedRun` judges the run.
+
+Before each callback, :class:`_DriftingNodes` asks :meth:`ClusterRun.admit_callback`, which advances the nodes' clocks
+and counts the callback. A run ends with a violation, after :data:`CALLBACKS_MAX` callbacks, or at :data:`HORIZON_S` if
+nothing is left to happen. It proceeds in *slices* of a few callbacks, between which the search can interrupt it.
 """
 
 from __future__ import annotations
@@ -30,6 +34,7 @@ from gostore.protocol.class_loading import Runnable, StartArguments
 from gostore.protocol.node import Action, Core, Send
 from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.sim.loop import Processor
+from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.specified_run import SpecifiedRun
 from gostore.sim.steering import SentMessage, SteeredNetwork, SteeredNodes, TimerSetting
 from gostore.sim.watched_run import CLOCK_FIELDS, unchecked_fields
@@ -55,8 +60,13 @@ _FAILURE_KINDS: Final = {
 
 
 def can_simulate(config: Setup) -> bool:
-    """Return whether a run can check ``config``. Asking for ``peek`` would change it, and ``start`` has no copy."""
-    return config.is_local and config.start is None and not unchecked_fields(config.spec, ClusterRun.respected_fields)
+    """Return whether a :class:`ClusterRun` can check ``config``."""
+    if not config.is_local:
+        return False
+    if config.start is not None:  # A simulation cannot begin with a copy of a running cluster.
+        return False
+    # One such field is ``peek``, whose requests would change the run.
+    return not unchecked_fields(config.spec, ClusterRun.respected_fields)
 
 
 class ClusterRun(SpecifiedRun):
@@ -73,19 +83,38 @@ class ClusterRun(SpecifiedRun):
         self.config = config
         self.durations_s = durations_s
         self.rng = Random(seed)
-        self.conditions = Conditions.drawn(self.rng, len(config.names), sorted(durations_s), isolates=bool(seed % 2))
-        self.clocks = DriftingClocks(self.rng, config.spec.clock_drift or 0, 0.0, (0.0,) * len(config.names))
+        node_count = len(config.names)
+        isolates_node = bool(seed % 2)
+        self.conditions = Conditions.drawn(self.rng, node_count, sorted(durations_s), isolates=isolates_node)
+        drift = config.spec.clock_drift or 0
+        self.clocks = DriftingClocks(self.rng, drift, now_s=0.0, values_s=(0.0,) * node_count)
+
         self._channels = Network.of(config.channels)
         rules = config.rules(self._channels, Budget())
         self.steering = rules.steering
         self.has_faults = self.steering.groups is not None
+        """Whether the network is partitioned, a node has crashed, or a message was lost or duplicated."""
         self._monitor = rules.clients.monitor
         self._callbacks = 0
         self._duplicates_left = DOUBLES
         self._arrivals_s: dict[tuple[int, int], float] = {}
+        """The latest time of arrival on each FIFO link, by the indexes of sender and receiver."""
         self._slice_ended = asyncio.Event()
         self._outage = asyncio.Lock()
+        """Held from a crash until the restart, so that clients send no request meanwhile."""
         self._tasks: list[asyncio.Task[None]] = []
+
+        cluster = self._create_cluster(seed)
+        if config.channels != SYNCHRONOUS:
+            self._network = SteeredNetwork(cluster, self._plan_arrivals)
+        # If nothing is left to happen, a goal of either kind is violated only if it is false.
+        spec = config.spec.replace(sometimes=None, eventually=goal, eventually_always=None)
+        super().__init__(spec, cluster)
+        self.watch_callbacks()
+
+    def _create_cluster(self, seed: int) -> SimProtocolCluster:
+        """Create a simulated cluster whose clocks drift, and whose callbacks take no time, as in a search."""
+        config = self.config
         cluster = _DriftingNodes(self).simulate(
             config.names,
             dict(zip(config.names, config.programs, strict=True)),
@@ -97,11 +126,7 @@ class ClusterRun(SpecifiedRun):
             hashed=False,
         )
         cluster.disable_recording()
-        if config.channels != SYNCHRONOUS:
-            self._network = SteeredNetwork(cluster, self._plan_arrivals)
-        # If nothing is left to happen, a goal of either kind is violated only if it is false.
-        super().__init__(config.spec.replace(sometimes=None, eventually=goal, eventually_always=None), cluster)
-        self.watch_callbacks()
+        return cluster
 
     @property
     def finding(self) -> Violation | None:
@@ -138,10 +163,12 @@ class ClusterRun(SpecifiedRun):
     # the choices
 
     async def _begin(self) -> None:
+        """Start the task that crashes nodes, and one task for each client."""
         clients = [self.send_requests(requests, 2 * HORIZON_S) for requests in self.config.asks]
         self._tasks = [asyncio.create_task(script) for script in (self._crash_nodes(), *clients)]
 
     async def _run_slice(self) -> None:
+        """Let the simulation run until the slice ends. If it reaches the horizon instead, check and end the run."""
         try:
             async with asyncio.timeout(HORIZON_S - self.cluster.sim.now):
                 await self._slice_ended.wait()
@@ -152,11 +179,14 @@ class ClusterRun(SpecifiedRun):
             self.end()
 
     async def wait_to_send(self, request: PlannedRequest) -> bool:
+        """Wait for a random time and for the end of any outage. Return whether the node of ``request`` is up."""
         await asyncio.sleep(self.conditions.pause_s(self.rng))
         async with self._outage:
-            return self.cluster.process_state(self.config.names[request.node]).alive
+            name = self.config.names[request.node]
+            return self.cluster.process_state(name).alive
 
     async def _crash_nodes(self) -> None:
+        """Spend the budget of crashes on random nodes at random times. Each restarts, unless crashes are final."""
         for _ in range(self.config.spec.crashes):
             await asyncio.sleep(2 * self.conditions.pause_s(self.rng))
             name = self.rng.choice(self.config.names)
@@ -173,43 +203,65 @@ class ClusterRun(SpecifiedRun):
 
     def _plan_arrivals(self, message: SentMessage) -> None:
         """Delay, lose or duplicate a new message, as the conditions of the run say."""
-        link = self.config.names.index(message.source.name), self.config.names.index(message.target.name)
-        delays_s = self.conditions.delays_s(self.rng, self._channels, link, message.sent_s, self.spec.max_delay_s)
-        if self.steering.has_lossy_queues and self.conditions.loses(self.rng, link, message.sent_s):
-            delays_s = []
-        del delays_s[1 + self._duplicates_left :]
-        self._duplicates_left -= len(delays_s[1:])
-        self.has_faults |= len(delays_s) != 1
+        sender = self.config.names.index(message.source.name)
+        receiver = self.config.names.index(message.target.name)
+        link = sender, receiver
+        delays_s = self._draw_delays(link, message.sent_s)
+        if len(delays_s) != 1:
+            self.has_faults = True
         if not delays_s:
             self._network.drop(message)
         for copy, delay_s in enumerate(delays_s, 1):
             arrival_s = message.sent_s + delay_s
-            if self._channels is Network.FIFO:
-                arrival_s = self._arrivals_s[link] = max(arrival_s, self._arrivals_s.get(link, 0))
-            self._network.deliver_at(arrival_s, message, keeps_copy=copy < len(delays_s))
+            if self._channels is Network.FIFO:  # A message must not overtake an earlier one.
+                arrival_s = max(arrival_s, self._arrivals_s.get(link, 0))
+                self._arrivals_s[link] = arrival_s
+            is_last_copy = copy == len(delays_s)
+            self._network.deliver_at(arrival_s, message, keeps_copy=not is_last_copy)
+
+    def _draw_delays(self, link: tuple[int, int], sent_s: float) -> list[float]:
+        """Draw one delay for each copy of a message that arrives. A duplicate is charged to the run's budget."""
+        delays_s = self.conditions.delays_s(self.rng, self._channels, link, sent_s, self.spec.max_delay_s)
+        if self.steering.has_lossy_queues and self.conditions.loses(self.rng, link, sent_s):
+            return []
+        copies_max = 1 + self._duplicates_left
+        delays_s = delays_s[:copies_max]
+        duplicates = delays_s[1:]
+        self._duplicates_left -= len(duplicates)
+        return delays_s
 
     def admit_callback(self, node: int, deadline_s: float | None = None) -> bool:
-        """Set the clocks for an event at ``node``, and return whether the run goes on. A timer has a deadline."""
+        """Count a callback that is about to run at ``node``, advance the clocks, and return whether the run goes on.
+
+        For a timer, ``deadline_s`` is its deadline on the clock of that node.
+        """
         self._callbacks += 1
-        if not self._callbacks % SLICE_CALLBACKS:
+        if self._callbacks % SLICE_CALLBACKS == 0:
             self._end_slice()
-        if deadline_s is not None or self._callbacks > CALLBACKS_MAX:
+        is_timer = deadline_s is not None
+        is_too_long = self._callbacks > CALLBACKS_MAX
+        if is_timer or is_too_long:
             self.check_effects()  # before another timeout is counted
-        if self._callbacks > CALLBACKS_MAX:
+        if is_too_long:
             self.end()
         if deadline_s is None:
-            self.clocks.advance(quantized(max(self.cluster.sim.now, self.clocks.now_s)) + QUANTUM_S)
+            # The clocks advance by at least a quantum, so that this callback reads a later time than the last one.
+            now_s = max(self.cluster.sim.now, self.clocks.now_s)
+            self.clocks.advance(quantized(now_s) + QUANTUM_S)
         else:
             self.clocks.advance_to_deadline(node, deadline_s)
-        # A message that is about to be handled is neither in flight nor at its node.
+        # The passing of time alone may violate a property. One that reads messages is not checked here, because a
+        # message that is about to be handled is neither in flight nor at its node.
         if self.spec.is_timed and not self.reads_messages:
             self.check_state()
         return not self.is_over
 
     def _end_slice(self) -> None:
+        """Wake :meth:`_run_slice`, which waits on the client's event loop."""
         self.cluster.sim.client().loop.call_soon(self._slice_ended.set)
 
     def end(self) -> None:
+        """End the run, and with it the present slice."""
         super().end()
         self._end_slice()
 
@@ -217,26 +269,32 @@ class ClusterRun(SpecifiedRun):
 
     def is_transient(self) -> bool:
         # On lossy channels, a search takes a crash and its restart as one step.
+        """Return whether the cluster is in the middle of what a search takes as one step, so no property applies."""
         are_up = len(self.cluster.running_instances()) == len(self.config.names)
         is_restarting = self.spec.channels == "lossy" and self.spec.restarts and not are_up
         return is_restarting or super().is_transient()
 
     def check_effects(self) -> None:
+        """Check the replies and deliveries so far, unless the checker applies only to a finished run."""
         if not self._monitor.checks_only_at_end:
             super().check_effects()
 
     def _check_end(self) -> None:
         """Check what must be true if nothing is left to happen but the passing of time."""
-        waiting = [operation for operation in self.cluster.history if not operation.finished]
-        is_pausing = sum(not task.done() for task in self._tasks) > len(waiting)
-        if self.is_over or is_pausing or not self.is_quiescent():
+        unanswered = [operation for operation in self.cluster.history if not operation.finished]
+        # Each unanswered request blocks one task. Any further task still has a request or a crash to come.
+        unfinished_tasks = sum(not task.done() for task in self._tasks)
+        has_more_to_do = unfinished_tasks > len(unanswered)
+        if self.is_over or has_more_to_do or not self.is_quiescent():
             return
         self._await_goal()
         self.fail_open_goal()
+
+        # Only a run without faults owes every reply and delivery.
         if self.is_over or self.has_faults or not self._monitor.checks_end:
             return
-        if self._monitor.checks_requests and waiting:
-            self.fail_unanswered(waiting[0].kind)
+        if self._monitor.checks_requests and unanswered:
+            self.fail_unanswered(unanswered[0].kind)
         else:
             self.apply_check(self._monitor)
 
@@ -244,8 +302,11 @@ class ClusterRun(SpecifiedRun):
         """Let time pass without events, until the goal is true. Invariants apply meanwhile."""
         idle_since_s = self.clocks.now_s
         self.await_goals()
-        for seconds in WAITS_S if self.spec.is_timed else ():
-            if self.spec.eventually is not None and self.open_goal is None:
+        if not self.spec.is_timed:
+            return
+        for seconds in WAITS_S:
+            has_reached_goal = self.spec.eventually is not None and self.open_goal is None
+            if has_reached_goal:
                 return
             self.clocks.advance(idle_since_s + quantized(seconds))
             self.check_state()
@@ -258,28 +319,36 @@ class _DriftingNodes(SteeredNodes):
         super().__init__()
         self._run = run
         self._is_at_deadline = False
+        """Whether a timer's callback is running, and has not read the clock yet."""
         self._indexes = {name: index for index, name in enumerate(run.config.names)}
 
     def read_clock(self, node: str) -> float:
+        """Return what the clock of ``node`` shows. In a timer's callback, that is a moment after the deadline."""
         if self._is_at_deadline:  # Only a callback that looks sees that its timer is late, so the others stay on time.
             self._is_at_deadline = False
             self._run.clocks.step_past_deadline()
         return self._run.clocks.values_s[self._indexes[node]]
 
     def delay_timer(self, node: str, name: Hashable, setting: TimerSetting) -> float:
+        """Return the virtual seconds in which the drifting clock of ``node`` reaches the deadline of a new timer."""
         if name == ROUND_TIMER or not setting.seconds:
             return setting.seconds
-        self._run.durations_s.add(float(f"{setting.seconds:.1g}"))
-        due_s = self._run.clocks.time_of(self._indexes[node], setting.clock_s + setting.seconds)
+        rounded_s = float(f"{setting.seconds:.1g}")  # One digit keeps the set small if durations are random.
+        self._run.durations_s.add(rounded_s)
+        deadline_s = setting.clock_s + setting.seconds
+        due_s = self._run.clocks.time_of(self._indexes[node], deadline_s)
         return max(due_s - setting.set_s, 0.0)
 
     def create_core(self, program: Runnable, node: str, peers: tuple[str, ...], start: StartArguments) -> Core:
+        """Create the core of a node that starts. A restart counts as a callback, and advances the clocks."""
         self.cluster.sim.node(node).disk.sync_s = None  # Saves take no time.
-        if start["life"] > 1:
+        is_restart = start["life"] > 1
+        if is_restart:
             self._run.admit_callback(self._indexes[node])
         return super().create_core(program, node, peers, start)
 
     def handle(self, node: str, event: str, handler: Callable[..., list[Action]], *args: Any) -> list[Action]:
+        """Let ``node`` handle an event if the run admits it. Return its actions, except sends across a partition."""
         index = self._indexes[node]
         if event in ("message", "request") and not self._run.admit_callback(index):
             return []
@@ -290,16 +359,20 @@ class _DriftingNodes(SteeredNodes):
         return [action for action in actions if not self._is_cut(index, action)]
 
     def _admit_timer(self, node: str, name: Hashable) -> bool:
+        """Advance the clocks to the deadline of a timer that fires, count it, and return whether the run goes on."""
         run = self._run
         index = self._indexes[node]
         setting = self.timers.get((node, name))
-        if setting is None or name == ROUND_TIMER or not setting.seconds:  # these use no budget, and take no time
-            return run.admit_callback(index, 0.0)
-        if not run.admit_callback(index, deadline_after(setting.clock_s, setting.seconds)):
+        if setting is None or name == ROUND_TIMER or not setting.seconds:
+            # These are no timeouts, and take no time: a deadline of 0 leaves the clocks where they are.
+            return run.admit_callback(index, deadline_s=0.0)
+        deadline_s = deadline_after(setting.clock_s, setting.seconds)
+        if not run.admit_callback(index, deadline_s):
             return False
         run.timeouts[node] += 1
         self._is_at_deadline = True
         return True
 
     def _is_cut(self, sender: int, action: Action) -> bool:
+        """Return whether ``action`` sends a message to a node that a partition separates from ``sender``."""
         return isinstance(action, Send) and not self._run.steering.connects(sender, self._indexes[action.to])

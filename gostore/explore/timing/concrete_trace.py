@@ -3,6 +3,15 @@
 Zones may contain times that are impossible, so the constraints of all steps are solved together as a linear program.
 Its unknowns are the real time before each step, what each clock gains on its slowest rate meanwhile, and the random
 durations. The steps are then taken again with plain numbers, and count only if they end in the same violation.
+
+Theory of operation
+-------------------
+1. :class:`_LinearProgram` follows the steps over zones. It keeps each time variable as a :data:`Row`, a linear function
+   of the unknowns, and so turns each constraint of a step into a row that must not be negative.
+2. The solver works with fractions, but the protocol computes with floats. A solution is therefore sought with several
+   :class:`_Margins` in turn, until one survives the rounding.
+3. :func:`_exact_steps` turns a solution into steps, with waits between them and with the draws that it needs.
+4. :func:`_execute` takes these steps. Only this execution is reported, so a wrong solution cannot cause a false alarm.
 """
 
 from __future__ import annotations
@@ -43,7 +52,7 @@ from gostore.explore.timing.zones import ZoneUpdate
 from gostore.explore.walk import TokenStep, Walk
 
 Row = dict[int, Rational]
-"""A linear function of the unknowns."""
+"""A linear function: maps the index of each unknown to its coefficient, and ``CONSTANT`` to the constant term."""
 
 
 class _Margins(NamedTuple):
@@ -69,7 +78,10 @@ _LATE: Final = _Margins(Fraction(1, 2**21), timer_s=Fraction(TOLERANCE_S) / 2)
 
 
 class _Moment(NamedTuple):
-    """A step, or the end of the execution if that is None, with the value of each variable at that time."""
+    """A step, or the end of the execution if ``step`` is None.
+
+    ``now`` is the real time of the step, and ``values`` has the value of each variable on its clock at that time.
+    """
 
     step: TokenStep | None
     outcome: Outcome | None
@@ -85,40 +97,63 @@ def with_exact_times(config: Setup, findings: Findings) -> Findings:
     timing = rules.timing
     if not isinstance(timing, ContinuousTime) or not timing.follows_messages:
         return findings
+
+    # The exact execution does not judge a deadlock again, so it cannot confirm one that may rest on a guess.
     is_guess = failure.kind == "waits" and isinstance(rules.nodes, SymbolicTransitions) and rules.nodes.has_guessed
-    found = None if is_guess else next(exact_counterexamples(config, rules, failure), None)
-    if found is not None:
-        return replace(findings, counterexample=found)
+    if not is_guess:
+        confirmed = next(exact_counterexamples(config, rules, failure), None)
+        if confirmed is not None:
+            return replace(findings, counterexample=confirmed)
+
+    # The violation is neither confirmed nor refuted, which an approximation must record.
     findings = replace(findings, counterexample=None, covered=None)
     if any(cause is Cause.CLOCK for cause, _ in findings.approximations):
         return findings
     claim = " ".join(failure.what.split())
-    cause = timing.inexact and f", because the use of clock readings{timing.inexact} is modelled only roughly"
-    return findings.with_approximation(Cause.CLOCK, f"no exact times reproduce a suspected violation ({claim}){cause}")
+    text = f"no exact times reproduce a suspected violation ({claim})"
+    if timing.inexact:
+        text += f", because the use of clock readings{timing.inexact} is modelled only roughly"
+    return findings.with_approximation(Cause.CLOCK, text)
 
 
 def exact_counterexamples(
     config: Setup, rules: Rules, failure: Failure, endings: Iterable[Guards] = ((),)
 ) -> Iterator[Counterexample]:
-    """Yield executions with exact times that take the steps of ``failure``, and end under one of the ``endings``."""
+    """Yield executions with exact times that take the steps of ``failure``.
+
+    Each of the ``endings`` is a set of constraints on the time after the last step, and an execution satisfies one of
+    them. For an invariant, the endings are instead the constraints under which it is violated.
+    """
     exact_rules = config.rules(rules.network, rules.budget, EXACT)
-    if not failure.steps or failure.steps[-1].kind == StepKind.START:
+    is_at_start = not failure.steps or failure.steps[-1].kind == StepKind.START
+    if is_at_start:
         try:
             exact_rules.started(failure.steps)
         except ViolationFound as error:
             yield exact_rules, Failure(str(error), error.kind, failure.steps)
-        if failure.kind in ("failed", "check"):
+        if failure.kind in ("failed", "check"):  # The start itself fails, so there are no times to solve for.
             return
     program = _LinearProgram(rules, failure.steps)
     if failure.kind == "always":
         cases = program.timing.cases(program.last.time, *invariant_test(rules, config.invariants, program.last))
         endings = [guards for guards, violation in cases if violation]
     for ending in endings:
-        attempts = _ATTEMPTS if program.solution(ending, _EXACT) is not None else ()
-        for margins in (*attempts, _LATE) if program.has_late_timer else attempts:
+        for margins in _margins_to_try(program, ending):
             solution = program.solution(ending, margins)
-            if solution is not None and (found := _execute(config, exact_rules, failure, program, solution)):
-                yield exact_rules, found
+            if solution is None:
+                continue
+            if exact_failure := _execute(config, exact_rules, failure, program, solution):
+                yield exact_rules, exact_failure
+
+
+def _margins_to_try(program: _LinearProgram, ending: Guards) -> list[_Margins]:
+    """Return the margins with which ``program`` is solved for ``ending``, in the order of preference."""
+    attempts: list[_Margins] = []
+    if program.solution(ending, _EXACT) is not None:
+        attempts += _ATTEMPTS
+    if program.has_late_timer:
+        attempts.append(_LATE)
+    return attempts
 
 
 class _LinearProgram:
@@ -126,50 +161,72 @@ class _LinearProgram:
 
     def __init__(self, rules: Rules, steps: Sequence[Step]) -> None:
         assert isinstance(rules.timing, ContinuousTime)
-        self.timing = timing = rules.timing
+        self.timing = rules.timing
         self.rules = rules
         self.opening = [step for step in steps if step.kind == StepKind.START]
+        """The leading steps, which replace the first starts of some nodes."""
         self.first_starts = rules.first_starts()
         self.moments: list[_Moment] = []
         self.has_late_timer = False
-        self._drift = exact(timing.zones.drift)
-        self._presents = list(map(present_of, range(rules.count)))
-        self._unknowns = count(len(steps) + 1)  # the first ones are the real durations
+        self._drift = exact(self.timing.zones.drift)
+        self._presents = [present_of(node) for node in range(rules.count)]
+        self._unknowns = count(len(steps) + 1)
+        """Yields the indexes of new unknowns. The lower indexes are the real durations before the moments."""
         self._real: dict[TimeVariable, Row] = {variable: {} for variable in (ORIGIN, *self._presents)}
+        """The real time of each variable."""
         self._values = dict(self._real)
+        """The value of each variable on the clock of its node."""
         self._rates: list[Row] = []
+        """The rows that limit how much a clock can gain."""
         self._rows: list[tuple[Row, Constraint]] = []
+        """The constraints of the steps, each after its row."""
+
         walk = Walk(rules)
         for step in self.opening:
             self.first_starts[step.node] = rules.outcome(walk.state, step)
             walk.take(step)
-        self.first_values = self._apply(timing.first_update(rules, *rules.started(self.opening)))
+        first_update = self.timing.first_update(rules, *rules.started(self.opening))
+        self.first_values = self._apply(first_update)
         for step in steps[len(self.opening) :]:
             self._take(walk, step)
         self.last: GlobalState = walk.state
+        # Time may pass after the last step too, for example until an invariant is violated.
         self._pass_time()
-        self.moments.append(_Moment(None, None, self._real[self._presents[0]], self._values))
+        self.moments.append(_Moment(step=None, outcome=None, now=self._real_now(), values=self._values))
+
+    def _real_now(self) -> Row:
+        """Return the present in real time, which is the same for all nodes."""
+        return self._real[self._presents[0]]
 
     def _take(self, walk: Walk, step: Step) -> None:
+        """Let time pass, take ``step`` with ``walk``, and record its constraints and its moment."""
         rules = walk.rules
         before = walk.state
         encoded = walk.encode(step)
         self._pass_time()
         exact_step = step
-        if step.clock is not None and step.clock.is_late:  # Its comparisons must hold for the real reading.
+        if step.clock is not None and step.clock.is_late:
+            # An exact time cannot be infinitesimally late, so the comparisons must hold for the reading itself.
             self.has_late_timer = True
             exact_step = step._replace(clock=step.clock._replace(is_late=False))
         try:
             walk.take(step)
             update = self.timing.update(rules, before, exact_step, walk.state)
         except ViolationFound:
-            update = ZoneUpdate(tuple(self.timing.conditions(rules, before, exact_step)), ())
+            # No state follows a step that fails, so the step has only its conditions.
+            conditions = self.timing.conditions(rules, before, exact_step)
+            update = ZoneUpdate(constraints=tuple(conditions), sources=())
         values = self._apply(update)
-        self.moments.append(_Moment(encoded, rules.outcome(before, step), self._real[self._presents[0]], values))
+        self.moments.append(_Moment(encoded, rules.outcome(before, step), self._real_now(), values))
 
     def _pass_time(self) -> None:
-        duration = len(self.moments)
+        """Advance the present of every node by the unknown real duration that precedes the next moment.
+
+        A clock advances by ``(1 - drift) * duration + gain``, where ``0 <= gain <= 2 * drift * duration``.
+        """
+        duration = len(self.moments)  # the index of that unknown
         for present in self._presents:
+            # The rows are copied, because earlier moments and other variables still refer to the old ones.
             self._real[present] = {**self._real[present], duration: 1}
             self._values[present] = {**self._values[present], duration: 1 - self._drift}
             if self._drift:
@@ -178,44 +235,66 @@ class _LinearProgram:
                 self._rates.append({duration: 2 * self._drift, gain: -1})
 
     def _apply(self, update: ZoneUpdate) -> dict[TimeVariable, Row]:
-        """Add the constraints of a step, and return the values of the variables during it."""
-        sources = {variable: variable for variable in (ORIGIN, *self._presents)} | dict(update.sources)
+        """Add the constraints of a step and rename the variables. Return their values during the step."""
+        # Each variable after the step takes the value of its source. The origin and the presents are their own.
+        sources = {variable: variable for variable in (ORIGIN, *self._presents)}
+        sources.update(update.sources)
+
+        # Time only advances, so a timer or a message that is not overdue at its end has never been overdue.
         ended = [variable for variable in self._values if variable not in sources.values()]
-        self._rows += map(self._row_of, (*update.constraints, *self.timing.zones.time_limits(ended)))
+        constraints = (*update.constraints, *self.timing.zones.time_limits(ended))
+        self._rows += map(self._row_of, constraints)
+
         during = self._values
         self._values = {variable: during[source] for variable, source in sources.items()}
         self._real = {variable: self._real[source] for variable, source in sources.items() if source in self._real}
         return during
 
     def _row_of(self, constraint: Constraint) -> tuple[Row, Constraint]:
+        """Return the row ``bound - sum of terms``, which is at least 0 if ``constraint`` holds, and the constraint.
+
+        A variable that appears for the first time, such as a new deadline, gets unknowns of its own.
+        """
         values = self._real if constraint.is_real else self._values
         row: Row = {CONSTANT: Fraction(constraint.bound_ns, NANOSECONDS)}
         for variable, factor in constraint.terms:
             if variable not in values:  # Unknowns are not negative, so a free variable is a difference of two.
-                values[variable] = {next(self._unknowns): 1, next(self._unknowns): -1}
+                positive_part = next(self._unknowns)
+                negative_part = next(self._unknowns)
+                values[variable] = {positive_part: 1, negative_part: -1}
             add_scaled(row, values[variable].items(), -factor)
         return row, constraint
 
     def solution(self, ending: Guards, margins: _Margins) -> list[Rational] | None:
         """Return values of the unknowns with which the constraints ``ending`` hold after the last step, or None."""
         rows = list(self._rates)
-        final = map(self._row_of, (*ending, *self.timing.zones.time_limits(self._values)))
-        for row, constraint in (*self._rows, *final):
-            rows.append({**row, CONSTANT: row.get(CONSTANT, 0) - _margin_of(constraint, margins)})
-        return solve(rows, next(self._unknowns))
+        nothing_overdue = self.timing.zones.time_limits(self._values)
+        final_rows = [self._row_of(constraint) for constraint in (*ending, *nothing_overdue)]
+        for row, constraint in (*self._rows, *final_rows):
+            constant = row.get(CONSTANT, 0) - _margin_of(constraint, margins)
+            rows.append({**row, CONSTANT: constant})
+        unknown_count = next(self._unknowns)
+        return solve(rows, unknown_count)
 
 
 def _margin_of(constraint: Constraint, margins: _Margins) -> Rational:
-    kinds = {variable.kind for variable, _ in constraint.terms}
+    """Return the seconds that ``constraint`` must have to spare. A negative margin relaxes it."""
     if constraint.is_strict:
         return margins.strict_s
+    kinds = {variable.kind for variable, _ in constraint.terms}
     if VariableKind.DEADLINE in kinds:
-        is_overdue_bound = any(one.kind is VariableKind.DEADLINE and factor < 0 for one, factor in constraint.terms)
-        return -margins.timer_s if is_overdue_bound else 0  # a timer is never early
-    return 0 if VariableKind.NEW_DEADLINE in kinds or constraint.is_real else margins.comparison_s
+        # A timer may be a little late, but never early. So only ``present - deadline <= 0`` is relaxed.
+        forbids_lateness = any(
+            variable.kind is VariableKind.DEADLINE and factor < 0 for variable, factor in constraint.terms
+        )
+        return -margins.timer_s if forbids_lateness else 0
+    if VariableKind.NEW_DEADLINE in kinds or constraint.is_real:  # These are rules of the model, not comparisons.
+        return 0
+    return margins.comparison_s
 
 
 def _value_of(row: Row, solution: Sequence[Rational]) -> float:
+    """Return the seconds that ``row``, which has no constant term, amounts to in ``solution``."""
     return float(sum(factor * solution[unknown] for unknown, factor in row.items()))
 
 
@@ -223,8 +302,10 @@ def _random_times(rules: Rules, outcome: Outcome) -> Iterator[JitteredTime]:
     """Yield the deadlines and the readings that the draws of a callback decide."""
     use = outcome.clock or NO_USE
     state = rules.nodes.states[outcome.state]
+    random_durations = dict(use.random_timers)
     for index, (name, _) in enumerate(state.timers):
-        if (jitter := dict(use.random_timers).get(name)) is not None:
+        jitter = random_durations.get(name)
+        if jitter is not None:
             deadline = TimeVariable(VariableKind.NEW_DEADLINE, state.node, index)
             yield JitteredTime(deadline, present_of(state.node), 1, jitter)
     yield from use.jittered
@@ -233,32 +314,46 @@ def _random_times(rules: Rules, outcome: Outcome) -> Iterator[JitteredTime]:
 def _draws_of(rules: Rules, outcome: Outcome, values: dict[TimeVariable, Row], solution: Sequence[Rational]) -> Draws:
     """Return the draws of ``outcome``, with those that give its random times their solved values."""
     draws = list(outcome.draws)
-    for one in _random_times(rules, outcome):
-        if one.variable in values:
-            offset_s = _value_of(values[one.variable], solution) - _value_of(values[one.base], solution)
-            draws[one.jitter.position] = one.draw_for(offset_s)
+    for random_time in _random_times(rules, outcome):
+        if random_time.variable not in values:  # No constraint mentions it, so its draw can stay.
+            continue
+        solved_s = _value_of(values[random_time.variable], solution)
+        base_s = _value_of(values[random_time.base], solution)
+        draws[random_time.jitter.position] = random_time.draw_for(solved_s - base_s)
     return tuple(draws)
+
+
+def _exact_opening(rules: Rules, program: _LinearProgram, solution: Sequence[Rational]) -> list[Step]:
+    """Return the leading steps of ``program``, with a first start for each node that must draw other numbers."""
+    starts = {step.node: step for step in program.opening}
+    for node, outcome in enumerate(program.first_starts):
+        draws = _draws_of(program.rules, outcome, program.first_values, solution)
+        if draws != rules.nodes.start(node).draws:
+            start = starts.get(node, Step(StepKind.START, node))
+            starts[node] = start._replace(draws=draws)
+    return opening_of(starts.values())
 
 
 def _exact_steps(walk: Walk, program: _LinearProgram, solution: Sequence[Rational]) -> Iterator[Step]:
     """Yield the steps and waits of a solution. The caller takes each with ``walk`` before it asks for the next."""
-    rules = walk.rules
-    starts = {step.node: step for step in program.opening}
-    for node, outcome in enumerate(program.first_starts):
-        if (draws := _draws_of(program.rules, outcome, program.first_values, solution)) != rules.nodes.start(
-            node
-        ).draws:
-            starts[node] = starts.get(node, Step(StepKind.START, node))._replace(draws=draws)
-    yield from opening_of(starts.values())
+    yield from _exact_opening(walk.rules, program, solution)
     first_clocks_s = walk.state.time.clocks_s
-    for encoded, ran, now, values in program.moments:
-        if (now_s := _value_of(now, solution)) > walk.state.time.now_s:
-            clocks_s = [at + _value_of(values[present_of(node)], solution) for node, at in enumerate(first_clocks_s)]
+    for moment in program.moments:
+        now_s = _value_of(moment.now, solution)
+        if now_s > walk.state.time.now_s:
+            clocks_s = [
+                first_s + _value_of(moment.values[present_of(node)], solution)
+                for node, first_s in enumerate(first_clocks_s)
+            ]
             yield Step(StepKind.WAIT, 0, (now_s, *clocks_s))
-        if encoded is not None and ran is not None:
-            step = walk.step_of(encoded)._replace(draws=())
-            draws = _draws_of(program.rules, ran, values, solution)
-            yield step if draws == rules.outcome(walk.state, step).draws else step._replace(draws=draws)
+        if moment.step is None or moment.outcome is None:  # the end of the execution
+            continue
+        step = walk.step_of(moment.step)._replace(draws=())
+        draws = _draws_of(program.rules, moment.outcome, moment.values, solution)
+        default_draws = walk.rules.outcome(walk.state, step).draws
+        if draws != default_draws:
+            step = step._replace(draws=draws)
+        yield step
 
 
 def _execute(
@@ -278,15 +373,17 @@ def _execute(
         return Failure(str(error), error.kind, steps)
     except BadRequest:  # a message or a timer does not exist
         return None
-    what = ""
+    # No step has failed, so the violation must be in the last state.
+    violation = ""
     if failure.kind == "always":
-        what = violation_in(rules, config.invariants, walk.state)
+        violation = violation_in(rules, config.invariants, walk.state)
     elif failure.kind in ("waits", "eventually") and _have_same_shape(rules, walk.state, program):
-        what = failure.what
-    return Failure(what, failure.kind, steps) if what else None
+        violation = failure.what
+    return Failure(violation, failure.kind, steps) if violation else None
 
 
 def _is_possible(rules: Rules, state: GlobalState, step: Step) -> bool:
+    """Return whether the request, the message and the crash point that ``step`` refers to exist in ``state``."""
     if step.kind == StepKind.REQUEST and step.what not in rules.clients.can_ask(state.clients):
         return False
     arriving = [number for number in rules.in_flight(state) if rules.nodes.messages[number].to == step.node]
@@ -297,7 +394,7 @@ def _is_possible(rules: Rules, state: GlobalState, step: Step) -> bool:
 
 def _have_same_shape(rules: Rules, state: GlobalState, program: _LinearProgram) -> bool:
     """Return whether the exact execution ends with as many timers and messages as the one over zones."""
-    timers = sum(variable.kind is VariableKind.DEADLINE for variable in program.last.time.variables)
-    return len(state.time.deadlines) == timers and len(rules.in_flight(state)) == len(
-        program.rules.in_flight(program.last)
-    )
+    timers_over_zones = sum(variable.kind is VariableKind.DEADLINE for variable in program.last.time.variables)
+    if len(state.time.deadlines) != timers_over_zones:
+        return False
+    return len(rules.in_flight(state)) == len(program.rules.in_flight(program.last))

@@ -4,6 +4,10 @@ The zone has a variable for each pending timer, for each clock reading that a no
 ``max_delay_s``, for each message in flight. It includes all that the passing of time makes of it, so time needs no step
 of its own. A step is enabled if some time in the zone satisfies its constraints.
 
+Clock readings are symbolic, so the zone may leave the result of a comparison open. A callback or a property therefore
+runs with a set of *assumed* comparisons, and reports the *guards* that it has passed: one constraint for the result of
+each comparison. :meth:`ContinuousTime._possible_runs` repeats it until every time in the zone is covered by a run.
+
 A timer expires exactly at its deadline, but a real one is a little late. So if its callback makes a comparison that the
 least delay would change, such as ``now - heard > PATIENCE``, the step has a second branch in which the reading is later
 by an infinitesimal amount. That changes only which comparisons are strict, so no delay accumulates in the zones.
@@ -47,6 +51,10 @@ MODELLED_USES: Final = (
 T = TypeVar("T")
 
 Guards = tuple[Constraint, ...]
+"""Constraints on time that hold together."""
+
+_Sources = dict[TimeVariable, TimeVariable]
+"""Maps each variable after a step to the variable whose value it takes."""
 
 
 class Evaluation(NamedTuple):
@@ -64,24 +72,46 @@ def deadline_of(node: int, index: int) -> TimeVariable:
 
 def _depends_on_lateness(outcome: Outcome, node: int) -> bool:
     """Return whether a comparison in a callback of ``node`` may have another result a moment later."""
-    return any(guard.just_after(present_of(node)) != guard for guard, _ in (outcome.clock or NO_USE).guards)
+    use = outcome.clock or NO_USE
+    return any(guard.just_after(present_of(node)) != guard for guard, _ in use.guards)
 
 
 def _reply_to(client: int) -> TimeVariable:
+    """Return the variable for the time of the latest reply of which ``client`` knows."""
     return TimeVariable(VariableKind.REPLIED, -1, client)
 
 
-def _known_replies(rules: Rules, before: GlobalState, after: GlobalState) -> dict[TimeVariable, TimeVariable]:
-    """Return the source of the latest reply of which each client knows, if that client can send a request."""
+def _known_replies(rules: Rules, before: GlobalState, after: GlobalState) -> _Sources:
+    """Return the sources of the variables :func:`_reply_to`, for the clients that can send a request after a step.
+
+    A variable moves to the present if its client learns of a reply in this step. Otherwise it keeps its value.
+    """
     clients = rules.clients
+    # A client's progress is twice the number of its replies, plus 1 while it waits.
     progress = zip(clients.states[before.clients].at, clients.states[after.clients].at, strict=True)
     answered = {client for client, (old, new) in enumerate(progress) if old // 2 != new // 2}
     is_known_to_all = answered and clients.monitor.checks_requests  # A history orders the requests of all clients.
     sources = {}
     for client in clients.can_ask(after.clients):
-        is_new = not isinstance(before.time, Zone) or is_known_to_all or client in answered
         variable = _reply_to(client)
-        sources[variable] = present_of(0) if is_new or variable not in before.time.variables else variable
+        learns_of_reply = is_known_to_all or client in answered
+        if not learns_of_reply and isinstance(before.time, Zone) and variable in before.time.variables:
+            sources[variable] = variable
+        else:
+            sources[variable] = present_of(0)
+    return sources
+
+
+def _departures(in_flight: Iterable[int], sent: Sequence[TimeVariable]) -> _Sources:
+    """Return the sources of the departure times of the messages that are ``in_flight`` after a step.
+
+    ``sent`` has the variables of the older messages among them. All further copies depart at present.
+    """
+    sources = {}
+    for message, copies in sorted(Counter(in_flight).items()):
+        older_copies = iter([variable for variable in sent if variable.number == message])
+        for copy in range(copies):
+            sources[TimeVariable(VariableKind.SENT, -1, message, copy)] = next(older_copies, present_of(0))
     return sources
 
 
@@ -105,38 +135,52 @@ class ContinuousTime(Timing):
         self._scales = scales
         self._has_check = spec.check is not None
         self._evaluations: dict[Hashable, Evaluation] = {}
+        """Caches the runs of properties, by their key and the assumed comparisons."""
         self._noted: set[ClockUse] = set()
+        """The uses that :meth:`_note` has recorded."""
         self._continuations: TimedContinuations | None = None
 
     def __str__(self) -> str:
         return "Time is continuous."
 
     def includes(self, time: Zone, other: Zone) -> bool:
+        """Return whether the zone ``time`` contains all times of the zone ``other``."""
         return time.includes(other)
 
     # enabled steps
 
     def is_due(self, rules: Rules, state: GlobalState, node: int, index: int) -> bool:
-        return self.zones.allows(state.time, (at_most(deadline_of(node, index), present_of(node), 0),))
+        """Return whether the pending timer ``index`` of ``node`` has reached its deadline at some time in the zone."""
+        deadline_reached = at_most(deadline_of(node, index), present_of(node), 0)
+        return self.zones.allows(state.time, (deadline_reached,))
 
     def branches(self, rules: Rules, state: GlobalState, step: Step) -> Iterator[tuple[Step, Outcome]]:
+        """Yield ``step`` with its outcome, once for each possible result of its comparisons and its random draws."""
         if not self.is_symbolic:
             yield from super().branches(rules, state, step)
             return
-        others = [number for node, number in enumerate(state.nodes) if node != step.node]
-        held = self._held_by(others, rules.in_flight(state))
+        # A new reading must not take the name of an older one that another node or a message still holds.
+        other_nodes = [number for node, number in enumerate(state.nodes) if node != step.node]
+        held = self._held_by(other_nodes, rules.in_flight(state))
         reserved = frozenset(variable for variable in held if creator_of(variable) == step.node)
 
         def run(assumed: frozenset[Constraint]) -> Iterator[tuple[Guards, ClockUse, tuple[Step, Outcome]]]:
-            timed = step._replace(clock=ClockInput(assumed, reserved))
-            for draws, outcome in rules.outcome(state, timed).branches():
+            """Run the callback with the ``assumed`` comparisons, and yield a result for each of its random draws."""
+            assuming = step._replace(clock=ClockInput(assumed, reserved))
+            for draws, outcome in rules.outcome(state, assuming).branches():
                 use = outcome.clock or NO_USE
-                yield self._preconditions(rules, state, step, use), use, (timed._replace(draws=draws), outcome)
+                preconditions = self._preconditions(rules, state, step, use)
+                branch = assuming._replace(draws=draws)
+                yield preconditions, use, (branch, outcome)
 
-        runs = [(guards, *result) for guards, result in self._possible_runs(state.time, run)]
-        if step.kind == StepKind.TIMER and any(_depends_on_lateness(outcome, step.node) for *_, outcome in runs):
-            for guards, (branch, outcome) in self._possible_runs(state.time, run, present_of(step.node)):
-                runs.append((guards, branch._replace(clock=branch.clock._replace(is_late=True)), outcome))
+        runs = [(guards, branch, outcome) for guards, (branch, outcome) in self._possible_runs(state.time, run)]
+        # If it matters, a timer also fires just after its deadline.
+        if step.kind == StepKind.TIMER and any(_depends_on_lateness(outcome, step.node) for _, _, outcome in runs):
+            for guards, (branch, outcome) in self._possible_runs(state.time, run, late=present_of(step.node)):
+                late_branch = branch._replace(clock=branch.clock._replace(is_late=True))
+                runs.append((guards, late_branch, outcome))
+
+        # Runs with equal guards and draws are the same branch.
         seen = set()
         for guards, branch, outcome in runs:
             if (guards, outcome.draws) not in seen:
@@ -152,85 +196,130 @@ class ContinuousTime(Timing):
     ) -> Iterator[tuple[Guards, T]]:
         """Yield each result that ``run`` can have at some time in ``zone``, with the constraints on that time.
 
-        None is missed. Take any time, and a run that agrees with it on the first comparisons and assumes nothing else.
-        If it disagrees on the next one, it has taken that as false, and the loop queues the run in which it is true.
-        The comparisons are made just after the variable ``late``, if there is one.
+        ``run`` receives the comparisons that it must assume to be true. It yields triples of the preconditions, the use
+        of the clock and a result. The comparisons are made just after the variable ``late``, if there is one.
+
+        No result is missed. Take any time, and a run that agrees with it on the first comparisons and assumes nothing
+        else. If it disagrees on the next one, it has taken that as false, and the loop queues the run in which it is
+        true.
         """
         queue: list[frozenset[Constraint]] = [frozenset()]
-        for assumed in queue:
-            for given, use, result in run(assumed):
-                known = times = *given, *use.definitions
+        for assumed in queue:  # The queue grows meanwhile.
+            for preconditions, use, result in run(assumed):
+                # Both tuples describe the run up to the next guard. Only ``conditions`` accounts for ``late``.
+                passed = (*preconditions, *use.definitions)
+                conditions = passed
                 for guard, _ in use.guards:
                     condition = guard if late is None else guard.just_after(late)
-                    if guard not in assumed and self.zones.allows(zone, (*times, condition.negated())):
-                        other = assumed.intersection(known) | {guard.negated()}
-                        if other not in queue:
-                            queue.append(other)
-                    known = *known, guard
-                    times = *times, condition
-                if not use.is_impossible and (not times or self.zones.allows(zone, times)):
+                    if guard not in assumed and self.zones.allows(zone, (*conditions, condition.negated())):
+                        # The comparison can go the other way: queue the run that differs first at this guard.
+                        alternative = assumed.intersection(passed) | {guard.negated()}
+                        if alternative not in queue:
+                            queue.append(alternative)
+                    passed = (*passed, guard)
+                    conditions = (*conditions, condition)
+                if use.is_impossible:
+                    continue
+                if not conditions or self.zones.allows(zone, conditions):
                     self._note(use)
-                    yield times, result
+                    yield conditions, result
 
     def _preconditions(self, rules: Rules, state: GlobalState, step: Step, use: ClockUse) -> Guards:
-        """Return when ``step`` can happen: a timer at its deadline, and a reading after those that precede it."""
+        """Return the constraints on the time of ``step`` that do not come from the comparisons of its callback.
+
+        A timer must have reached its deadline. A request, or a callback that reads the clock, must come strictly after
+        the earlier readings that it can know of.
+        """
         present = present_of(step.node)
         if step.kind == StepKind.TIMER:
             names = [name for name, _ in self._nodes.states[state.nodes[step.node]].timers]
-            return (at_most(deadline_of(step.node, names.index(step.what)), present, 0),)
-        if not self.is_symbolic or not (use.has_read or step.kind == StepKind.REQUEST):
+            deadline = deadline_of(step.node, names.index(step.what))
+            return (at_most(deadline, present, 0),)
+        if not self.is_symbolic:
             return ()
+        if not use.has_read and step.kind != StepKind.REQUEST:
+            return ()
+
+        # The step knows of the readings that its node has made or holds, and of those in the message that arrives.
         arriving = [step.what] if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE) else []
         known = self._held_by([state.nodes[step.node]], arriving)
         readings = [variable for variable in state.time.variables if variable.kind is VariableKind.READING]
-        if step.kind == StepKind.REQUEST:  # Concurrent requests may get equal readings.
-            known.update(one for one in readings if state.time.precedes(one, _reply_to(step.what)))
-        earlier = [variable for variable in readings if variable.node == step.node or variable in known]
+        if step.kind == StepKind.REQUEST:
+            # A request also follows its client's latest reply. Concurrent requests may get equal readings.
+            known.update(reading for reading in readings if state.time.precedes(reading, _reply_to(step.what)))
+        earlier = [reading for reading in readings if reading.node == step.node or reading in known]
+        # The negation of ``present <= variable`` is the strict ``present > variable``.
         return tuple(at_most(present, variable, 0, is_real=True).negated() for variable in (ORIGIN, *earlier))
 
     def _held_by(self, states: Iterable[int], messages: Iterable[int]) -> set[TimeVariable]:
+        """Return the time variables that are stored in the node states and the messages with these numbers."""
         held: set[TimeVariable] = set()
-        if (nodes := self._symbolic) is not None:
-            held.update(*map(nodes.variables_of_state, states), *map(nodes.variables_of_message, messages))
+        nodes = self._symbolic
+        if nodes is not None:
+            for state in states:
+                held.update(nodes.variables_of_state(state))
+            for message in messages:
+                held.update(nodes.variables_of_message(message))
         return held
 
     # what the protocol does with time
 
     def _note(self, use: ClockUse) -> None:
-        """Record a use that is possible. The search restarts if its zones have forgotten something that it needs."""
+        """Record the durations that a possible run has compared, and its uses of the clock that zones cannot follow.
+
+        The search restarts if its zones have forgotten something that this run needs.
+        """
         if use is NO_USE or use in self._noted:
             return
-        for constraint, place in (*use.guards, *((one, "") for one in use.definitions)):
-            pair = constraint.difference()
-            seconds = constraint.bound_ns / NANOSECONDS
-            if pair is None:
-                self._scales.require(relative_s=abs(seconds))
-                self.inexact = self.inexact or place
-                continue
-            if ORIGIN in pair:
-                seconds = seconds if pair[1] == ORIGIN else -seconds
-                self._scales.require(absolute_s=seconds)
-            else:
-                seconds = abs(seconds)
-                mixes_clocks = bool(self.zones.drift) and pair[0].node != pair[1].node
-                self._scales.require(relative_s=seconds, mixes_clocks=mixes_clocks)
-                if mixes_clocks:
-                    self.inexact = self.inexact or place
-            self.longest_comparison = max(self.longest_comparison, (seconds, place))
-        self.inexact = self.inexact or use.rounding
+        for guard, place in use.guards:
+            self._note_constraint(guard, place)
+        for definition in use.definitions:
+            self._note_constraint(definition, place="")
+        self._note_inexact(use.rounding)
         if use.unmodelled:
             self._nodes.approximations.add(Cause.CLOCK, f"{use.unmodelled}, {MODELLED_USES}")
         self._noted.add(use)
 
+    def _note_constraint(self, constraint: Constraint, place: str) -> None:
+        """Make the zones remember times for as long as ``constraint``, from ``place`` in the source, needs them."""
+        pair = constraint.difference()
+        seconds = constraint.bound_ns / NANOSECONDS
+        if pair is None:  # A zone can express only the difference of two variables.
+            self._scales.require(relative_s=abs(seconds))
+            self._note_inexact(place)
+            return
+        later, earlier = pair
+        if ORIGIN in pair:  # A reading is compared with a constant.
+            if earlier != ORIGIN:
+                seconds = -seconds
+            self._scales.require(absolute_s=seconds)
+        else:
+            seconds = abs(seconds)
+            mixes_clocks = bool(self.zones.drift) and later.node != earlier.node
+            self._scales.require(relative_s=seconds, mixes_clocks=mixes_clocks)
+            if mixes_clocks:
+                self._note_inexact(place)
+        self.longest_comparison = max(self.longest_comparison, (seconds, place))
+
+    def _note_inexact(self, place: str) -> None:
+        """Record the place of a use that zones follow only roughly, unless an earlier one is known."""
+        if not self.inexact:
+            self.inexact = place
+
     def _note_visible_readings(self, outcome: Outcome) -> None:
+        """Record an approximation if a reply or a delivery contains a symbolic reading that ``check`` would see."""
+        if not self._has_check:
+            return
         replies, delivered = outcome.visible
-        if self._has_check and variables_in([*delivered, *(data for _, _, data in replies)]):
+        replied = [data for _, _, data in replies]
+        if variables_in([*delivered, *replied]):
             text = "a clock reading is replied or delivered, and check= cannot compare it; leave it out of that value"
             self._nodes.approximations.add(Cause.CLOCK, text)
 
     # successors
 
     def begin(self, rules: Rules, state: GlobalState, starts: Sequence[Outcome]) -> GlobalState:
+        """Return the initial ``state`` with its zone: the instant of the first ``starts``, and the time after it."""
         for outcome in starts:
             self._note(outcome.clock or NO_USE)
             self._note_visible_readings(outcome)
@@ -238,21 +327,27 @@ class ContinuousTime(Timing):
         return state._replace(time=self.zones.elapsed(zone, False))
 
     def after(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> GlobalState:
-        if step.kind == StepKind.WAIT:  # it comes from the token of a search in which the clock was read
+        """Return the state ``after`` with its zone: the instant of ``step``, and the time that may pass after it."""
+        if step.kind == StepKind.WAIT:
+            # Zones have no waits. This one is from the token of a search in which the clock was read, so start again.
             raise HiddenStateFound(CLOCK)
-        return after._replace(time=self.zones.elapsed(self.zone_on_entry(rules, before, step, after), False))
+        entry = self.zone_on_entry(rules, before, step, after)
+        return after._replace(time=self.zones.elapsed(entry, False))
 
     def zone_on_entry(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> Zone:
         """Return the zone at the instant of ``step``, before any further time has passed."""
         return self.zones.updated(before.time, self.update(rules, before, step, after))
 
     def first_update(self, rules: Rules, state: GlobalState, starts: Sequence[Outcome]) -> ZoneUpdate:
-        """Return what the first starts of all nodes mean for time."""
-        constraints = [one for outcome in starts for one in (outcome.clock or NO_USE).definitions]
-        return self._update(rules, state, state, starts, constraints, [])
+        """Return the constraints and the variables that the first starts of all nodes add to the empty zone."""
+        definitions: list[Constraint] = []
+        for outcome in starts:
+            use = outcome.clock or NO_USE
+            definitions += use.definitions
+        return self._update(rules, state, state, starts, definitions, sent=[])
 
     def conditions(self, rules: Rules, state: GlobalState, step: Step) -> list[Constraint]:
-        """Return the constraints on the time of ``step``."""
+        """Return the constraints on the time of ``step``: its preconditions, and those of its callback's branch."""
         use = rules.outcome(state, step).clock or NO_USE
         guards = [guard for guard, _ in use.guards]
         if step.clock is not None and step.clock.is_late:
@@ -260,13 +355,13 @@ class ContinuousTime(Timing):
         return [*self._preconditions(rules, state, step, use), *use.definitions, *guards]
 
     def update(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> ZoneUpdate:
-        """Return what ``step``, which leads from ``before`` to ``after``, means for time."""
+        """Return how ``step``, which leads from ``before`` to ``after``, constrains the zone and renames variables."""
         sent = [variable for variable in before.time.variables if variable.kind is VariableKind.SENT]
-        # Of equal messages the oldest arrives, which leaves the most time for the others.
-        if step.kind in (StepKind.MESSAGE, StepKind.LOSE) and (
-            copies := [one for one in sent if one.number == step.what]
-        ):
-            sent.remove(copies[rules.copy_taken(before, step)])
+        if step.kind in (StepKind.MESSAGE, StepKind.LOSE):
+            copies = [variable for variable in sent if variable.number == step.what]
+            if copies:
+                # Of equal messages the oldest arrives, which leaves the most time for the others.
+                sent.remove(copies[rules.copy_taken(before, step)])
         conditions = self.conditions(rules, before, step)
         return self._update(rules, before, after, rules.effects(before, step), conditions, sent)
 
@@ -279,67 +374,92 @@ class ContinuousTime(Timing):
         constraints: list[Constraint],
         sent: list[TimeVariable],
     ) -> ZoneUpdate:
+        """Return the update for callbacks with these ``outcomes``, which names a source for each variable of ``after``.
+
+        ``constraints`` has the conditions of the callbacks; those of new timers are appended to it. ``sent`` has the
+        departure times of the older messages that are still in flight.
+        """
         states = self._nodes.states
-        sources = dict[TimeVariable, TimeVariable]()
-        started = {
-            (states[one.state].node, name): (seconds, one) for one in outcomes for name, seconds in one.timers_set
+        sources: _Sources = {}
+
+        # A timer's variable is named by its index, which changes when other timers of its node end.
+        new_timers = {
+            (states[outcome.state].node, name): (seconds, outcome)
+            for outcome in outcomes
+            for name, seconds in outcome.timers_set
         }
         for node, number in enumerate(after.nodes):
             old_names = [name for name, _ in states[before.nodes[node]].timers]
             for index, (name, _) in enumerate(states[number].timers):
-                if (node, name) in started:
+                if (node, name) in new_timers:
+                    seconds, outcome = new_timers[node, name]
                     source = TimeVariable(VariableKind.NEW_DEADLINE, node, index)
-                    constraints += self._deadline_constraints(source, *started[node, name])
+                    constraints += self._deadline_constraints(source, seconds, outcome)
                 else:
                     source = deadline_of(node, old_names.index(name))
                 sources[deadline_of(node, index)] = source
+
+        # A stored reading keeps its value, unless one of the callbacks has given its name to a new one.
         in_flight = rules.in_flight(after) if self.follows_messages else []
-        named = {name: variable for one in outcomes for variable, name in (one.clock or NO_USE).names}
+        newly_named = {name: variable for outcome in outcomes for variable, name in (outcome.clock or NO_USE).names}
         for variable in sorted(self._held_by(after.nodes, in_flight)):
-            sources[variable] = named.get(variable, variable)
-        for message, copies in sorted(Counter(in_flight).items()) if self.max_delay_s is not None else ():
-            earlier = iter([variable for variable in sent if variable.number == message])
-            for copy in range(copies):
-                sources[TimeVariable(VariableKind.SENT, -1, message, copy)] = next(earlier, present_of(0))
+            sources[variable] = newly_named.get(variable, variable)
+
+        if self.max_delay_s is not None:
+            sources |= _departures(in_flight, sent)
         if self.is_symbolic:
             sources |= _known_replies(rules, before, after)
         return ZoneUpdate(tuple(constraints), tuple(sources.items()))
 
     def _deadline_constraints(self, deadline: TimeVariable, seconds: float, outcome: Outcome) -> list[Constraint]:
+        """Return the constraints that define the ``deadline`` of a timer that ``outcome`` has set for ``seconds``."""
         present = present_of(deadline.node)
-        duration = dict((outcome.clock or NO_USE).durations).get(seconds)
-        if duration is None:
+        use = outcome.clock or NO_USE
+        symbolic_duration = dict(use.durations).get(seconds)
+        if symbolic_duration is None:  # The duration is a number, or a random one from a range.
             if self.is_symbolic:
                 self._scales.require(timer_s=longest(seconds))
             return between(deadline, present, shortest(seconds), longest(seconds))
+
+        # The duration is computed from readings: deadline - present - duration_terms == constant_s.
+        duration_terms, constant_s = symbolic_duration
         terms: dict[TimeVariable, Rational] = {deadline: 1, present: -1}
-        add_scaled(terms, duration[0], -1)
-        upper = Constraint(tuple(terms.items()), round(duration[1] * NANOSECONDS))
-        if upper.difference() is None:
-            self.inexact = self.inexact or " in the duration of a timer"
-        return [at_most(present, deadline, 0), upper, upper.negated()._replace(is_strict=False)]
+        add_scaled(terms, duration_terms, -1)
+        upper_bound = Constraint(tuple(terms.items()), round(constant_s * NANOSECONDS))
+        lower_bound = upper_bound.negated()._replace(is_strict=False)
+        if upper_bound.difference() is None:
+            self._note_inexact(" in the duration of a timer")
+        not_in_the_past = at_most(present, deadline, 0)
+        return [not_in_the_past, upper_bound, lower_bound]
 
     # properties
 
     def results(self, state: GlobalState, key: Hashable, function: Callable[[], T]) -> Iterable[T]:
+        """Return each result that the property ``function`` has at some time in the zone of ``state``."""
         return (result for _, result in self.cases(state.time, key, function))
 
     def cases(self, zone: Zone, key: Hashable, function: Callable[[], T]) -> Iterator[tuple[Guards, T]]:
-        """Yield each result of a property in ``zone``, with the constraints under which it has that result."""
+        """Yield each result of a property in ``zone``, with the constraints under which it has that result.
+
+        ``function`` evaluates the property. Its runs are cached by ``key``, which must identify all that it reads.
+        """
 
         def run(assumed: frozenset[Constraint]) -> Iterator[tuple[Guards, ClockUse, Evaluation]]:
+            """Yield the only run of the property with the ``assumed`` comparisons. It has no preconditions."""
             evaluation = self._evaluations.get((key, assumed))
             if evaluation is None:
-                evaluation = self._evaluations[key, assumed] = self._evaluate(assumed, function)
+                evaluation = self._evaluate(assumed, function)
+                self._evaluations[key, assumed] = evaluation
             yield (), evaluation.clock, evaluation
 
         for guards, (result, error, use) in self._possible_runs(zone, run):
             if error is None:
                 yield guards, result
-            elif not use.unmodelled:
+            elif not use.unmodelled:  # Otherwise a symbolic reading may be the cause, and an approximation says so.
                 raise error
 
     def _evaluate(self, assumed: frozenset[Constraint], function: Callable[[], Any]) -> Evaluation:
+        """Run the property ``function`` once, with the ``assumed`` comparisons as true and all others as false."""
         if self._symbolic is None:
             return Evaluation(function(), None, NO_USE)
         run = ClockRun(assumed, self._symbolic.symbolic.find_line)
@@ -354,21 +474,28 @@ class ContinuousTime(Timing):
         return Evaluation(result, error, ClockUse.of(run))
 
     def peek(self, rules: Rules, state: int, event: Event) -> Outcome:
-        """Make the comparisons of the request's callback a part of the property that is being evaluated."""
-        run = ClockRun.active
-        if run is None:
+        """Return the outcome of the request ``event``, by which a property looks at the node state ``state``.
+
+        The comparisons of the request's callback become a part of the property that is being evaluated, so that
+        :meth:`cases` tries their other results too.
+        """
+        property_run = ClockRun.active
+        if property_run is None:
             return super().peek(rules, state, event)
-        outcome = self._nodes.after(state, event._replace(clock=ClockInput(run.assumed)))
+        outcome = self._nodes.after(state, event._replace(clock=ClockInput(property_run.assumed)))
         for _, branch in outcome.branches():
             use = branch.clock or NO_USE
-            run.guards.update(use.guards)
-            run.is_impossible |= use.is_impossible
-            run.unmodelled = run.unmodelled or use.unmodelled
+            property_run.guards.update(use.guards)
+            property_run.is_impossible |= use.is_impossible
+            property_run.unmodelled = property_run.unmodelled or use.unmodelled
+            # The request is not a step, so the zone has no variable for a time that its callback creates.
             replied = variables_in(data for _, _, data in branch.visible.replies)
             if use.definitions or any(name in replied for _, name in use.names):
-                run.unmodelled = "the reply to peek= contains the present time"
+                property_run.unmodelled = "the reply to peek= contains the present time"
         return outcome
 
     def is_hopeless(self, rules: Rules, state: GlobalState) -> bool:
-        self._continuations = self._continuations or TimedContinuations(rules, self)
+        """Return whether a request that waits in ``state`` gets no reply, even if faults stop and time goes on."""
+        if self._continuations is None:
+            self._continuations = TimedContinuations(rules, self)
         return self._continuations.is_hopeless(state, rules.rescue)
