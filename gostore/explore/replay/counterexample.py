@@ -61,14 +61,23 @@ class CounterexampleReplay(ReplayResult):
 
         For a replay token without a violation, as from an interactive game, it says whether all steps were reproduced.
         """
-        is_reached = partial(self._run.checks.is_satisfied, "sometimes")
-        if self.token.kind == "sometimes" and not any(map(is_reached, self.token.predicates_in(self.spec))):
+        token = self.token
+        if token.kind == "sometimes" and not self._has_reached_predicate():
             return False
+        has_taken_all_steps = self.step == len(token.steps)
         if self._run.violation is None:
-            return not self.token.what and not self._director.strayed and self.step == len(self.token.steps)
-        if self.token.kind in ("waits", "eventually"):  # a token of an earlier release describes these in other words
-            return self.step == len(self.token.steps) and self._run.violation.kind != "always"
-        return self.violation == self.token.what or self.token.kind in ("check", "failed")
+            expects_violation = bool(token.what)
+            return not expects_violation and not self._director.strayed and has_taken_all_steps
+        if token.kind in ("waits", "eventually"):  # a token of an earlier release describes these in other words
+            return has_taken_all_steps and self._run.violation.kind != "always"
+        if token.kind in ("check", "failed"):  # any violation counts, whatever its text
+            return True
+        return self.violation == token.what
+
+    def _has_reached_predicate(self) -> bool:
+        """Return whether the replay has satisfied a predicate of ``sometimes`` for which the token is a witness."""
+        predicates = self.token.predicates_in(self.spec)
+        return any(self._run.checks.is_satisfied("sometimes", predicate) for predicate in predicates)
 
     @property
     def checked(self) -> CheckCoverage:
@@ -76,6 +85,7 @@ class CounterexampleReplay(ReplayResult):
         return self._run.checks.coverage(self.cluster, self.step, len(self.token.steps))
 
     def _gaps(self) -> list[str]:
+        """Return one clause for each reason why the replay cannot confirm that the properties hold."""
         gaps = self._deviations()
         if self.step < len(self.token.steps):
             gaps.append(f"only {self.step:,} of the {len(self.token.steps):,} steps were replayed")
@@ -84,9 +94,11 @@ class CounterexampleReplay(ReplayResult):
         return gaps + self._run.checks.gaps()
 
     def _subjects(self) -> list[str]:
+        """Return the words for the violated property or, without a violation, for all properties."""
         return self._run.subjects()
 
     def _length(self) -> str:
+        """Return the number of replayed steps in words, such as "8 steps"."""
         return plural(self.step, "step")
 
     def _deviations(self) -> list[str]:
@@ -116,7 +128,10 @@ class CounterexampleReplay(ReplayResult):
     @property
     def _is_failure(self) -> bool:
         """Whether there is a violation to explain. A paused replay, or that of an interactive game, may have none."""
-        return bool(self.violation or (self.token.what and self.step == len(self.token.steps)))
+        if self.violation:
+            return True
+        # The violation of the search counts too once all its steps are taken, even if the simulation has missed it.
+        return bool(self.token.what) and self.step == len(self.token.steps)
 
     @renamed_keywords(worlds_max="max_states")
     def turning_point(self, *, max_states: int = STATES_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
@@ -131,12 +146,17 @@ class CounterexampleReplay(ReplayResult):
         """
         if not self._is_failure:
             raise BadRequest("these steps have no violation, so they have no turning point (the step that causes one)")
+        # An incomplete analysis is repeated, because this call may have higher limits.
         if self._turning is None or not self._turning.complete:
-            director = self._director
+            replayed_part = replace(self.token, steps=self.token.steps[: self.step])
             self._turning = turning_point(
-                replace(self.token, steps=self.token.steps[: self.step]), director.found,
-                violation=self.violation, picture=self.space_time, max_states=max_states, limit_s=limit_s,
-            )  # fmt: skip
+                replayed_part,
+                self._director.found,
+                violation=self.violation,
+                picture=self.space_time,
+                max_states=max_states,
+                limit_s=limit_s,
+            )
         return self._turning
 
     def event_of(self, step: int) -> Event | None:
@@ -145,13 +165,17 @@ class CounterexampleReplay(ReplayResult):
         Args:
             step: The number of the step, from 1.
         """
-        began = [*self._director.began, math.inf][step - 1 : step + 1]
-        if not step or len(began) < 2:
+        # A step lasts until the next one begins, and the last one for ever.
+        boundaries_s = [*self._director.began, math.inf]
+        interval_s = boundaries_s[step - 1 : step + 1]
+        if not step or len(interval_s) < 2:
             return None
-        name = self._director.names[self.token.steps[step - 1][1]]
+        start_s, end_s = interval_s
+        _, node, *_ = self.token.steps[step - 1]
+        name = self._director.names[node]
         for event in self.cluster.events:
             affected = event.data["arguments"].get("node") if event.kind == "fault" else event.node
-            if began[0] <= event.time_s < began[1] and affected == name:
+            if start_s <= event.time_s < end_s and affected == name:
                 return event
         return None
 
@@ -169,20 +193,30 @@ class CounterexampleReplay(ReplayResult):
         """
         from gostore.viz.spacetime.violation import events_of  # A search without a diagram loads no drawing code.
 
-        options.setdefault("title", self.violation or (self.token.what if self._is_failure else ""))
+        title = self.violation
+        if not title and self._is_failure:
+            title = self.token.what
+        options.setdefault("title", title)
+
+        # If the counterexample ends in a cycle, mark the last event before that.
         stall = None if self._run.stalled is None else self._run.stalled.stall
         if stall is not None and stall.cycle and self.step == stall.length:
-            began_s = self._director.began[-stall.cycle]
-            before = [event for event in self.cluster.events if event.time_s < began_s]
-            options.setdefault("landmarks", [(event, CYCLE_LANDMARK) for event in before[-1:]])
-        if "too_late" not in options and self._is_failure and self.token.steps and self.token.kind != "eventually":
+            cycle_start_s = self._director.began[-stall.cycle]
+            before_cycle = [event for event in self.cluster.events if event.time_s < cycle_start_s]
+            options.setdefault("landmarks", [(event, CYCLE_LANDMARK) for event in before_cycle[-1:]])
+
+        # Finding the turning point takes a search, so it is skipped if the caller has chosen the step to mark.
+        has_turning_point = self._is_failure and bool(self.token.steps) and self.token.kind != "eventually"
+        if has_turning_point and "too_late" not in options:
             options["too_late"] = self.turning_point().marked_step
-        director = self._director
-        options.setdefault("branch", partial(load_view("open_failure", "play"), director.found, self.token))
-        last = self.cluster.events.recent(1)
-        if self.token.kind == "sometimes" and self.reproduced and last:
-            options.setdefault("landmarks", [(last[0], REACHED_LANDMARK)])
-        options.setdefault("violation", events_of(self.cluster, self.about) or (last if self.violation else ()))
+        open_game = partial(load_view("open_failure", "play"), self._director.found, self.token)
+        options.setdefault("branch", open_game)
+
+        last_events = self.cluster.events.recent(1)
+        if self.token.kind == "sometimes" and self.reproduced and last_events:
+            options.setdefault("landmarks", [(last_events[0], REACHED_LANDMARK)])
+        # A violation that names no events of its own is shown at the last event.
+        options.setdefault("violation", events_of(self.cluster, self.about) or (last_events if self.violation else ()))
         return self.cluster.space_time(**options)
 
     def film(self, **encodings: Unpack[ViewOptions]) -> FilmPlayer:
@@ -194,12 +228,17 @@ class CounterexampleReplay(ReplayResult):
         return cast("FilmPlayer", load_view("play_counterexample", "film")(self, **encodings))
 
     def __repr__(self) -> str:
-        deviations = "; ".join(self._deviations()) if self.violation else ""
-        return self._describe(deviations and f"But {deviations}.")
+        # Without a violation, the summary already gives the deviations as its reason.
+        if self.violation and (deviations := self._deviations()):
+            return self._describe(f"But {'; '.join(deviations)}.")
+        return self._describe()
 
     @html_output
     def _repr_html_(self) -> str:
-        remark = f"<p>{html.escape(repr(self))}</p>" if self.reason or self._deviations() else ""
+        """Show the diagram in a notebook, after the summary if the replay is inconclusive or has deviated."""
+        remark = ""
+        if self.reason or self._deviations():
+            remark = f"<p>{html.escape(repr(self))}</p>"
         return remark + self.space_time()._repr_html_()
 
 
@@ -213,7 +252,8 @@ def perform(token: Token, found: Setup) -> CounterexampleReplay:
     for seed in range(SEEDS_MAX):
         director = Director(token, found, seed)
         director.perform()
-        if not director.strayed or seed == SEEDS_MAX - 1:
+        is_last_seed = seed == SEEDS_MAX - 1
+        if not director.strayed or is_last_seed:
             break
         director.cluster.stop_sync()
     return CounterexampleReplay(director)
@@ -233,17 +273,18 @@ def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
     program, overrides, _ = given.prepare(parsed.names, parsed.channels)
     if unknown := [node for node in overrides if node not in parsed.names]:
         raise BadRequest(f"others: the token has no node {unknown[0]!r}; it has {', '.join(parsed.names)}")
-    used = tuple(overrides.get(name, program) for name in parsed.names)
-    for name, node_program in zip(parsed.names, used, strict=True):
-        if hash_of(node_program) != parsed.classes[name]:
-            in_others = name not in overrides and hash_of(program) in parsed.classes.values()
-            advice = (
-                f"Pass its class as others={{{name!r}: ...}} or byzantine="
-                if in_others
-                else "Search again with gs.explore"
-            )
-            raise BadRequest(
-                f"the token was made for another {node_program.name} on {name}, so its steps do not apply. {advice}"
-            )
+    programs = tuple(overrides.get(name, program) for name in parsed.names)
+    for name, node_program in zip(parsed.names, programs, strict=True):
+        if hash_of(node_program) == parsed.classes[name]:
+            continue
+        # If the main class fits other nodes of the token, the caller has probably left out this node's own class.
+        lacks_override = name not in overrides and hash_of(program) in parsed.classes.values()
+        if lacks_override:
+            advice = f"Pass its class as others={{{name!r}: ...}} or byzantine="
+        else:
+            advice = "Search again with gs.explore"
+        raise BadRequest(
+            f"the token was made for another {node_program.name} on {name}, so its steps do not apply. {advice}"
+        )
     spec = parsed.specification(given)
-    return perform(parsed, Setup(parsed.names, used, parsed.asks, spec))
+    return perform(parsed, Setup(parsed.names, programs, parsed.asks, spec))

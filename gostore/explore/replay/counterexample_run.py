@@ -45,16 +45,25 @@ def find_stalled_goal(token: Token, found: Setup) -> StalledGoal | None:
     """Return the goal that the steps of ``token`` violate in the model, or None."""
 
     def stall_for(goal: Predicate) -> Stall | None:
-        return stall_of(found.rules(token.network, budget_of(token.steps), token.answers), goal, token)
+        rules = found.rules(token.network, budget_of(token.steps), token.answers)
+        return stall_of(rules, goal, token)
 
-    for goal in token.predicates_in(found.spec) if token.kind == "eventually" else ():
-        if (stall := found.settled(partial(stall_for, goal))) is not None:
+    if token.kind != "eventually":
+        return None
+    for goal in token.predicates_in(found.spec):
+        # ``settled`` repeats the analysis if it discovers state that the model must track.
+        stall = found.settled(partial(stall_for, goal))
+        if stall is not None:
             return StalledGoal(goal, stall)
     return None
 
 
 class CounterexampleRun(SpecifiedRun):
-    """The run in which ``cluster`` follows ``walk`` through the steps of ``token``, from the search ``found``."""
+    """Sends the requests and checks the properties while a simulated ``cluster`` takes the steps of ``token``.
+
+    ``found`` is the configuration of the search, and ``walk`` takes the same steps in the model. ``stalled`` is the
+    goal that the steps violate, if the token is a counterexample of liveness.
+    """
 
     runner = "gs.replay"
     respected_fields = REPLAYED_FIELDS
@@ -84,15 +93,19 @@ class CounterexampleRun(SpecifiedRun):
 
     def permit_request(self, client: int) -> None:
         """Let the client with this index send its next request."""
-        self._permits[self._found.asks[client][0].client].release()
+        client_name = self._found.asks[client][0].client  # Each of a client's requests has its name.
+        self._permits[client_name].release()
 
     async def wait_to_send(self, request: PlannedRequest) -> bool:
+        """Wait until a step permits the client of ``request`` to send it, and return True."""
         return await self._permits[request.client].acquire()
 
     def goes_on_after(self, error: GoStoreError) -> bool:
-        return True  # The steps decide.
+        """Keep a client running after a failed request, because only the steps decide whether it sends another."""
+        return True
 
     async def stop_clients(self) -> None:
+        """Cancel the clients, and wait until they have ended."""
         for task in self._clients:
             task.cancel()
         await asyncio.gather(*self._clients, return_exceptions=True)
@@ -101,14 +114,16 @@ class CounterexampleRun(SpecifiedRun):
 
     def is_transient(self) -> bool:
         # On lossy channels, a search takes a crash and its restart as one step.
+        """Return whether the cluster is in the middle of what a search takes as one step, so no property applies."""
         are_up = all(self.cluster.process_state(name).alive for name in self.names)
         is_restarting = Network(self._token.network).is_lossy and self.spec.restarts and not are_up
         return is_restarting or super().is_transient()
 
     def evidence_of(self, nodes: Mapping[str, Any]) -> tuple[Any, ...]:
+        """Return what shows a violated invariant: for each node at fault, its request ``peek`` or its latest event."""
         guilty = self._found.invariants.guilty_nodes(nodes, self.visible_messages())
-        latest = {event.node: event for event in self.cluster.events}
-        return tuple(self._peeks.get(name) or latest[name] for name in guilty)
+        latest_events = {event.node: event for event in self.cluster.events}
+        return tuple(self._peeks.get(name) or latest_events[name] for name in guilty)
 
     async def check_step(self, step: Step | None, *, is_last: bool) -> None:
         """Evaluate the properties after ``step``, which the walk has not taken yet. None stands for the start."""
@@ -121,13 +136,15 @@ class CounterexampleRun(SpecifiedRun):
             await self._check_peeked_nodes(step, is_last=is_last)
 
     def _check_history(self, *, is_last: bool) -> None:
+        """Apply ``check`` to the replies and deliveries so far. ``is_last`` says that no step follows."""
         kind = self._token.kind
         monitor = self._walk.rules.clients.monitor
         # Nodes may disagree for a while. Only the search knows whether the execution ends with its last step.
         has_ended = is_last and kind not in OF_NODES
         if monitor.checks_only_at_end and not has_ended:
             return
-        self.apply_check(monitor if kind in ("check", "waits") else None)
+        is_found_by_monitor = kind in ("check", "waits")
+        self.apply_check(monitor if is_found_by_monitor else None)
         if monitor.exempts_silent_nodes and kind == "waits":
             self._check_silent_nodes()
 
@@ -139,11 +156,18 @@ class CounterexampleRun(SpecifiedRun):
         deliveries = list(self.cluster.deliveries)
         correct = correct_nodes(self.cluster, deliveries)
         delivering = {delivery.node for delivery in deliveries}
-        groups = ([name for name in correct if name in delivering or name == silent] for silent in correct)
-        violations = [violation for group in groups if (violation := agreement(deliveries, group)) is not None]
-        if violations:
-            violation = next((one for one in violations if one.text == self._token.what), violations[0])
-            self.fail("missing delivery", self.spec.check_name, violation.text, violation.about)
+        violations = []
+        for suspect in correct:
+            # Each silent node is compared with the delivering nodes alone, so that a violation names that node.
+            group = [name for name in correct if name in delivering or name == suspect]
+            disagreement = agreement(deliveries, group)
+            if disagreement is not None:
+                violations.append(disagreement)
+        if not violations:
+            return
+        named_by_search = (violation for violation in violations if violation.text == self._token.what)
+        reported = next(named_by_search, violations[0])
+        self.fail("missing delivery", self.spec.check_name, reported.text, reported.about)
 
     async def _check_peeked_nodes(self, step: Step | None, *, is_last: bool) -> None:
         """Evaluate the functions on replies to ``peek``.
@@ -152,34 +176,49 @@ class CounterexampleRun(SpecifiedRun):
         receive the replies of the model.
         """
         if is_last and self.spec.always is not None:
-            replies = {}
-            for name in self.names:
-                if self.cluster.process_state(name).alive:
-                    replies[name] = await self.peek_at(name, PEEK_TIMEOUT_S)
-                    self._peeks[name] = self.cluster.history.latest
-            self.check_invariants(replies)
+            self.check_invariants(await self._peek_at_nodes())
         if self.is_over or not self.spec.predicates:
             return
         rules = self._walk.rules
-        with suppress(ViolationFound):
-            state = self._walk.state if step is None else rules.after(self._walk.state, step)
+        with suppress(ViolationFound):  # A step that fails in the model leads to no state.
+            state = self._walk.state
+            if step is not None:
+                state = rules.after(state, step)
             self.check_predicates(rules.objects(state.nodes))
+
+    async def _peek_at_nodes(self) -> dict[str, Any]:
+        """Send the request ``peek`` to each node that is up, and return the replies by node."""
+        replies = {}
+        for name in self.names:
+            if self.cluster.process_state(name).alive:
+                replies[name] = await self.peek_at(name, PEEK_TIMEOUT_S)
+                self._peeks[name] = self.cluster.history.latest
+        return replies
 
     def violates_peek(self, step: Step) -> bool:
         """Return whether the model's replies to ``peek`` violate an invariant after ``step``, which ends the replay."""
         rules = self._walk.rules
-        if self._found.invariants and self.spec.peek is not None:
-            with suppress(ViolationFound):
-                return bool(violation_in(rules, self._found.invariants, rules.after(self._walk.state, step)))
+        invariants = self._found.invariants
+        if invariants and self.spec.peek is not None:
+            with suppress(ViolationFound):  # A step that fails in the model leads to no state.
+                state_after = rules.after(self._walk.state, step)
+                return bool(violation_in(rules, invariants, state_after))
         return False
 
     def check_end(self, steps: int) -> None:
-        """Record a deadlock or the violation of a goal, if the cluster has faithfully taken ``steps`` steps."""
-        waiting = tuple(operation for operation in self.cluster.history if not operation.finished)
-        if self._token.kind == "waits" and steps == len(self._token.steps) and waiting:
-            self.fail("deadlock", self.spec.check_name, self._token.what, waiting)
+        """Record a deadlock or the violation of a goal, if the cluster has faithfully taken ``steps`` steps.
+
+        A finite run cannot show that something never happens. The search has shown that; the replay only confirms that
+        the reply or the goal is still missing.
+        """
+        unanswered = tuple(operation for operation in self.cluster.history if not operation.finished)
+        has_taken_all_steps = steps == len(self._token.steps)
+        if self._token.kind == "waits" and has_taken_all_steps and unanswered:
+            self.fail("deadlock", self.spec.check_name, self._token.what, unanswered)
+
         if self.stalled is None or steps < self.stalled.stall.length:
             return
         goal, stall = self.stalled
-        if not self.checks.is_satisfied(argument_of(goal), goal):
-            self.fail("eventually", name_of(goal), stall.describe(subject_of(argument_of(goal), goal)))
+        argument = argument_of(goal)  # "eventually" or "eventually_always"
+        if not self.checks.is_satisfied(argument, goal):
+            self.fail("eventually", name_of(goal), stall.describe(subject_of(argument, goal)))

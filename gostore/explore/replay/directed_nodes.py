@@ -21,12 +21,17 @@ class Incarnation:
     """The progress of one node since its latest start."""
 
     answers: FixedRandom
+    """The node's source of random numbers, which repeats the draws of the search."""
     latest: Callable[[], Observation]
+    """Returns the observation of the node after its latest callback."""
     events: int = 0
+    """The number of events that the node has handled."""
     writes: int = 0
     """The number of saves that have reached the disk."""
     writes_of_step: int = 0
+    """The number of those that belong to the present step. It is counted only while the node is to halt."""
     is_writing: bool = False
+    """Whether a save is on its way to the disk."""
 
 
 class DirectedNodes(SteeredNodes):
@@ -40,6 +45,7 @@ class DirectedNodes(SteeredNodes):
     ) -> None:
         super().__init__()
         self.clocks: dict[str, float] = {}
+        """What the clock of each node shows. The clocks stand still, and are set from the model at each step."""
         self.disks: dict[str, bytes | None] = {}
         """What each node must find on its disk when it restarts."""
         self.has_strayed = False
@@ -57,39 +63,54 @@ class DirectedNodes(SteeredNodes):
         return self.clocks.get(node, 0.0)
 
     def delay_timer(self, node: str, name: Hashable, setting: TimerSetting) -> None:
-        return None
+        return None  # Every timer is held, because only a step of the counterexample may fire it.
 
     def create_core(self, program: Runnable, node: str, peers: tuple[str, ...], start: StartArguments) -> Core:
+        """Create the core of a node that starts, with the random numbers that this incarnation drew in the search."""
         if start["saved"] != self.disks.get(node):
             self.has_strayed = True
         index = self._names.index(node)
         life = start["life"]
         script = self._draws.get((index, life), ())
-        start["rng"] = answers = FixedRandom(self._token.answers, index, first_unique_id(index, life), script)
+        answers = FixedRandom(self._token.answers, index, first_unique_id(index, life), script)
+        start["rng"] = answers
         core = super().create_core(program, node, peers, start)
-        self.incarnations[node] = Incarnation(answers, observe(core, program))
+        self.incarnations[node] = Incarnation(answers, latest=observe(core, program))
         return core
 
     def handle(self, node: str, event: str, handler: Callable[..., list[Action]], *args: Any) -> list[Action]:
+        """Let ``node`` handle an event, and record its state and its progress. Return the actions to perform."""
         incarnation = self.incarnations[node]
         incarnation.answers.begin()
         actions = self._until_halt(node, event, handler(*args))
         self.states.add(node, self.cluster.sim.now, incarnation.latest(), is_start=event == "start", actions=actions)
+
         incarnation.events += 1
-        incarnation.writes += event == "written"
-        if event == "written" or not incarnation.is_writing:
-            incarnation.is_writing = any(isinstance(action, Write) for action in actions)
+        if event == "written":  # A save has reached the disk.
+            incarnation.writes += 1
+            incarnation.is_writing = False
+        if any(isinstance(action, Write) for action in actions):
+            incarnation.is_writing = True
         return actions
 
     def _until_halt(self, node: str, event: str, actions: list[Action]) -> list[Action]:
-        """Return those actions of an event that precede the crash point at which ``node`` is to halt, if any."""
+        """Return those actions of an event that precede the crash point at which ``node`` is to halt, if any.
+
+        The crash point ``cut`` lies at the step's save number ``cut.write``. It is just after that save if actions were
+        waiting for it (``cut.withheld``), and otherwise just before.
+        """
         cut = self.halts.get(node)
         if cut is None:
             return actions
         incarnation = self.incarnations[node]
-        incarnation.writes_of_step = incarnation.writes_of_step + 1 if event == "written" else 0
-        if incarnation.writes_of_step == cut.write:
+        if event == "written":
+            incarnation.writes_of_step += 1
+        else:  # Any other event begins a step.
+            incarnation.writes_of_step = 0
+
+        if incarnation.writes_of_step == cut.write:  # The save is on disk, but nothing that waited for it happens.
             return []
-        if incarnation.writes_of_step == cut.write - 1 and not cut.withheld:
+        is_next_save_lost = incarnation.writes_of_step == cut.write - 1 and not cut.withheld
+        if is_next_save_lost:
             return [action for action in actions if not isinstance(action, Write)]
         return actions

@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import chain
 from typing import Any, Final, cast
 
 from gostore.check.predicates import functions_in
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
+from gostore.explore.model.transitions import Outcome
 from gostore.explore.replay.counterexample_run import OF_NODES, CounterexampleRun, find_stalled_goal
 from gostore.explore.replay.directed_nodes import DirectedNodes
 from gostore.explore.replay.step_performer import StepPerformer
@@ -43,12 +43,17 @@ class Director:
         self.began: list[float] = []
         """The virtual time at which each step began."""
         self._steps = token.steps[:until]
-        if token.kind in ("waits", "failed", *OF_NODES) and found.observed.conflicts_last is None:
-            found.observed.conflicts_last = False  # the search has tolerated any conflict of deliveries on this path
-        # Do a dry run first: only running the steps reveals which variables belong to a node's state.
+        # If the violation is of another kind, the search has tolerated any conflict of deliveries on its path.
+        is_other_violation = token.kind in ("waits", "failed", *OF_NODES)
+        if is_other_violation and found.observed.conflicts_last is None:
+            found.observed.conflicts_last = False
+
+        # Do dry runs in the model first: only running the steps reveals which variables belong to a node's state.
+        # ``settled`` repeats a function until it discovers no further ones.
         draws = found.settled(lambda: draws_by_incarnation(self._new_rules(), token.steps))
         found.settled(lambda: self._rehearse_functions(self._new_rules()))
         stalled = find_stalled_goal(token, found)
+
         self._walk = Walk(self._new_rules())
         self._nodes = self._create_nodes(draws)
         self.cluster = self._nodes.cluster
@@ -61,32 +66,53 @@ class Director:
         return self._nodes.has_strayed
 
     def _new_rules(self) -> Rules:
+        """Return fresh rules of the model, with a budget of faults and timers that suffices for the token's steps."""
         return self.found.rules(self.token.network, budget_of(self.token.steps), self.token.answers)
 
     def _create_nodes(self, draws: Mapping[tuple[int, int], Sequence[Any]]) -> DirectedNodes:
+        """Create the nodes and their cluster. ``draws`` has the random numbers of each node's index and incarnation."""
         found = self.found
         programs = dict(zip(found.names, found.programs, strict=True))
         nodes = DirectedNodes(self.token, programs, draws)
-        for kind, node, _, cut, *drawn in self._steps:
-            if kind == StepKind.START and cut:
-                nodes.halts[self.names[node]] = self._walk.rules.nodes.start(node, tuple(drawn)).cuts[abs(cut) - 1]
+        nodes.halts.update(self._crashes_in_first_starts())
         cluster = nodes.simulate(found.names, programs, found.classes, seed=self.seed, virtual_s_max=VIRTUAL_S_MAX)
         cluster.channels = found.channels
+
+        # The debugger shows the states that the nodes have observed, numbered by the steps of the counterexample.
         nodes.states.step_starts = self.began
-        logged = cast(Callable[[], StateHistory], cluster.events.states)
-        cluster.events.states = partial(nodes.states.with_inputs, logged)
-        cluster.events.cluster = type(None)
+        logged_states = cast(Callable[[], StateHistory], cluster.events.states)
+        cluster.events.states = partial(nodes.states.with_inputs, logged_states)
+        cluster.events.cluster = type(None)  # Calling this returns None, as for a journal without a cluster.
         return nodes
+
+    def _crashes_in_first_starts(self) -> dict[str, Outcome]:
+        """Return the crash point of each node that crashes during its first start.
+
+        All nodes start with the cluster, before any step is performed, so they must know these points in advance.
+        """
+        crash_points = {}
+        for kind, node, _, cut, *draws in self._steps:
+            if kind == StepKind.START and cut:
+                start = self._walk.rules.nodes.start(node, tuple(draws))
+                crash_points[self.names[node]] = start.cuts[abs(cut) - 1]
+        return crash_points
 
     def _rehearse_functions(self, rules: Rules) -> None:
         """Evaluate the user's functions along the steps, because they too may read a clock or an incarnation number."""
         walk = Walk(rules)
         spec = self.found.spec
-        if spec.reads_nodes and hasattr(walk, "state"):
-            for _ in chain(walk.along(map(walk.step_of, self.token.steps)), [None]):
-                violation_in(rules, self.found.invariants, walk.state)
-                for predicate in functions_in(spec.sometimes):
-                    is_reached_in(rules, predicate, walk.state)
+        # The walk has no state if the first start of a node fails.
+        if not spec.reads_nodes or not hasattr(walk, "state"):
+            return
+
+        def evaluate_functions() -> None:
+            violation_in(rules, self.found.invariants, walk.state)
+            for predicate in functions_in(spec.sometimes):
+                is_reached_in(rules, predicate, walk.state)
+
+        for _ in walk.along(map(walk.step_of, self.token.steps)):
+            evaluate_functions()  # before each step
+        evaluate_functions()  # after the last step
 
     def perform(self) -> None:
         """Start the simulated cluster and execute the steps of the counterexample.
@@ -98,15 +124,25 @@ class Director:
         self.run.raise_error()
 
     async def _perform(self) -> None:
+        """Check the initial state, perform the steps with a check after each, and check the end of the run."""
         run = self.run
-        walk = self._walk
         run.start_clients()
         await self._performer.settle()
         self._set_clocks(None)
         await run.check_step(None, is_last=not self.token.steps)
-        steps = () if run.is_over else self._steps
-        for number, step in enumerate(walk.along(map(walk.step_of, steps)), 1):
-            sent = self.token.steps[number - 1][2]
+        if not run.is_over:
+            await self._perform_steps()
+        if not self.strayed:
+            run.check_end(len(self.began))
+        await run.stop_clients()
+
+    async def _perform_steps(self) -> None:
+        """Perform the steps until a property is violated, a step is impossible in the cluster, or none is left."""
+        run = self.run
+        walk = self._walk
+        # The walk takes each step only after the loop's body, which thus sees the model's state before the step.
+        for number, step in enumerate(walk.along(map(walk.step_of, self._steps)), 1):
+            _, _, sent, *_ = self.token.steps[number - 1]  # If the step has a message, this identifies it.
             if not self._performer.is_possible(step, sent):
                 break
             self.began.append(self.cluster.sim.now)
@@ -116,15 +152,13 @@ class Director:
             await run.check_step(step, is_last=is_last)
             if run.is_over or is_last:
                 break
-        if not self.strayed:
-            run.check_end(len(self.began))
-        await run.stop_clients()
 
     def _set_clocks(self, step: Step | None) -> None:
         """Set all clocks and the round to those that the model has after ``step``, or at the start if it is None."""
-        walk = self._walk
-        with suppress(ViolationFound):
-            nodes = (walk.rules.first() if step is None else walk.rules.after(walk.state, step)).nodes
-            self._nodes.clocks |= zip(self.names, [walk.rules.nodes.states[one].clock_s for one in nodes], strict=True)
-            if self.cluster.is_within_round and not walk.rules.is_transient(nodes):
+        rules = self._walk.rules
+        with suppress(ViolationFound):  # A step that fails in the model leads to no state.
+            state = rules.first() if step is None else rules.after(self._walk.state, step)
+            for name, number in zip(self.names, state.nodes, strict=True):
+                self._nodes.clocks[name] = rules.nodes.states[number].clock_s
+            if self.cluster.is_within_round and not rules.is_transient(state.nodes):
                 self.cluster.note_round(has_ended=True)

@@ -112,11 +112,16 @@ class ReplayResult(Verdict, ABC):
     def summary(self) -> str:
         """The verdict in one line: the outcome, the property, and the violation, the reason or the scope."""
         if self.outcome == VIOLATED:
-            detail = f"{self.violation.splitlines()[0].rstrip('.: ')} (after {self._length()})"
+            headline = self.violation.splitlines()[0].rstrip(".: ")
+            detail = f"{headline} (after {self._length()})"
+        elif self.outcome == HOLDS:
+            detail = f"({self._length()})"
         else:
-            detail = f"({self._length()})" if self.outcome == HOLDS else self.reason
+            detail = self.reason
         return verdict_line(self.outcome, self._subjects(), detail)
 
     def _describe(self, *remarks: str) -> str:
         """Return the summary, followed by those ``remarks`` that are not empty and by the violation's further lines."""
-        return "\n".join([" ".join(filter(None, [self.summary, *remarks])), *self.violation.splitlines()[1:]])
+        first_line = " ".join(part for part in (self.summary, *remarks) if part)
+        further_lines = self.violation.splitlines()[1:]
+        return "\n".join([first_line, *further_lines])

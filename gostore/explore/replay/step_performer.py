@@ -19,7 +19,10 @@ STEP_S: Final = 0.01
 """The virtual time between two steps, which lets the effects of the first one finish."""
 
 SETTLE_MAX: Final = 10_000
+"""The number of times that a wait for a node's saves looks at them, before it gives up."""
+
 MOMENT_S: Final = 1e-6
+"""A virtual time that only puts two events in order."""
 
 WAIT_S_MAX: Final = 600.0
 """The longest virtual time of a wait, so that no request times out. The nodes' clocks show the whole wait."""
@@ -46,8 +49,12 @@ class StepPerformer:
         """
         names = self._config.names
         if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE):
-            return bool(sent[1] < len(self._network.sent.get(names[sent[0]], ())))
-        return step.kind != StepKind.TIMER or (names[step.node], step.what) in self._nodes.timers
+            sender, index = sent
+            messages_of_sender = self._network.sent.get(names[sender], ())
+            return bool(index < len(messages_of_sender))
+        if step.kind == StepKind.TIMER:
+            return (names[step.node], step.what) in self._nodes.timers
+        return True
 
     async def perform(self, step: Step, sent: Any) -> None:
         """Perform a step from the present state of the walk, and wait for its effects."""
@@ -55,12 +62,16 @@ class StepPerformer:
         state = self._walk.state
         outcome = rules.outcome(state, step)
         name = self._config.names[step.node]
-        self._nodes.clocks[name] = rules.nodes.states[outcome.state].clock_s
-        self._nodes.disks[name] = rules.nodes.states[state.nodes[step.node]].disk
+        # The callback must read the time that it has read in the model, and a restart must find the model's disk.
+        node_before = rules.nodes.states[state.nodes[step.node]]
+        node_after = rules.nodes.states[outcome.state]
+        self._nodes.clocks[name] = node_after.clock_s
+        self._nodes.disks[name] = node_before.disk
         if rules.is_round_step(state, step) and not self._cluster.is_within_round:
             self._cluster.note_round(has_ended=False)
-        if step.cut:
-            await self._take_until_crash(name, step, sent, outcome.cuts[abs(step.cut) - 1])
+        if step.cut:  # The node crashes at one of the step's saves.
+            crash_point = outcome.cuts[abs(step.cut) - 1]
+            await self._take_until_crash(name, step, sent, crash_point)
         else:
             await self._take(name, step, sent)
         await self.settle()
@@ -74,10 +85,12 @@ class StepPerformer:
             await asyncio.sleep(STEP_S)
 
     def _message(self, sent: Any) -> SentMessage:
+        """Return the message of the simulated network that the token calls ``sent``."""
         sender, index = sent
         return self._network.sent[self._config.names[sender]][int(index)]
 
     async def _take(self, name: str, step: Step, sent: Any) -> None:
+        """Cause the event of ``step`` at the node ``name``, without waiting for its effects."""
         cluster = self._cluster
         match step.kind:
             case StepKind.MESSAGE | StepKind.DOUBLE:
@@ -88,12 +101,14 @@ class StepPerformer:
                 self._network.drop(self._message(sent), has_event=has_event)
             case StepKind.TIMER:
                 setting = self._nodes.timers[name, step.what]
-                await asyncio.sleep(max(setting.set_s + setting.seconds - cluster.sim.now, 0.0))
+                due_s = setting.set_s + setting.seconds
+                await asyncio.sleep(max(due_s - cluster.sim.now, 0.0))
                 cluster.fire(name, step.what)
             case StepKind.ROUND:
                 cluster.fire(name, ROUND_TIMER)
             case StepKind.WAIT if timing := self._walk.rules.timing:
-                await asyncio.sleep(min(timing.wait_s(self._walk.state, step), WAIT_S_MAX))
+                wait_s = timing.wait_s(self._walk.state, step)
+                await asyncio.sleep(min(wait_s, WAIT_S_MAX))
             case StepKind.REQUEST:
                 self._run.permit_request(step.what)
             case StepKind.CRASH | StepKind.RESTART:
@@ -112,6 +127,8 @@ class StepPerformer:
         incarnation = self._nodes.incarnations[name]
         events_before = incarnation.events
         writes_before = incarnation.writes
+        # A power cut cannot be timed to fall between a save and the actions that wait for it, or within a restart.
+        # The node then halts by itself at the crash point. After a first start, it has already done so.
         if cut.withheld or step.kind == StepKind.RESTART:
             halts[name] = cut
         await self._take(name, step, sent)
@@ -119,13 +136,18 @@ class StepPerformer:
             await self.settle()
             del halts[name]
         else:
+            # Wait until the callback has run, and the saves before the one that is to be lost are on disk.
             for _ in range(SETTLE_MAX):
-                if incarnation.events > events_before and incarnation.writes - writes_before >= cut.write - 1:
+                has_handled_event = incarnation.events > events_before
+                finished_writes = incarnation.writes - writes_before
+                if has_handled_event and finished_writes >= cut.write - 1:
                     break
                 await asyncio.sleep(MOMENT_S)
             await asyncio.sleep(MOMENT_S)  # let replies reach their clients
+
         self._nodes.disks[name] = self._walk.rules.nodes.states[cut.state].disk
         await self._cluster.faults.power_cut(name)
         await asyncio.sleep(MOMENT_S)
-        if step.cut > 0:
+        restarts = step.cut > 0
+        if restarts:
             await self._cluster.faults.restart(name)

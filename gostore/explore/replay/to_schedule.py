@@ -9,7 +9,7 @@ violation.
 from __future__ import annotations
 
 import copy
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from gostore.check.specification import PREDICATES, Specification
 from gostore.core.errors import GoStoreError
@@ -31,6 +31,20 @@ STEP_S: Final = 0.1
 SEED: Final = 1
 
 Steps = list[tuple[Any, ...]]
+"""Entries of a schedule, such as ``(0.1, "restart", "n1")``."""
+
+_Link = tuple[str, str]
+"""The names of a sender and a receiver."""
+
+_Arrivals = dict[tuple[int, int], list[int]]
+"""Maps a message, as (sender, index among its messages), to the numbers of the steps in which it arrives."""
+
+
+class _LinkFault(NamedTuple):
+    """How a link treats its messages: it delays them by a number of steps, and may duplicate them."""
+
+    delay_steps: int
+    duplicates: bool
 
 
 class _ScheduledRun(WatchedRun):
@@ -45,68 +59,94 @@ def schedule_of(token: Token, found: Setup) -> Steps | None:
     # A simulation starts with the nodes n1, n2, ... or on the same graph. Delays do not change its rounds.
     if not (is_numbered or topology_in(found.names)) or found.channels == SYNCHRONOUS:
         return None
-    if (
-        found.peek is not None
-        or token.kind == "eventually"
-        or any(kind in (StepKind.TIMER, StepKind.WAIT) or cut for kind, _, _, cut, *_ in token.steps)
-    ):
+    # The simulation of a schedule checks neither the replies to ``peek`` nor liveness.
+    if found.peek is not None or token.kind == "eventually":
         return None
-    steps = _build_schedule(token, found)
-    return steps if len(steps) <= STEPS_MAX and _reproduces(steps, found) else None
+    for kind, _, _, cut, *_ in token.steps:
+        # A schedule can neither fire a timer, nor set the clocks, nor crash a node within a callback.
+        if kind in (StepKind.TIMER, StepKind.WAIT) or cut:
+            return None
+    schedule = _build_schedule(token, found)
+    if len(schedule) > STEPS_MAX or not _reproduces(schedule, found):
+        return None
+    return schedule
 
 
 def _build_schedule(token: Token, config: Setup) -> Steps:
-    names = config.names
+    """Return the schedule in which step ``n`` of ``token`` happens at ``n * STEP_S``.
+
+    Half a step earlier, the links on which that step sends get the faults that its messages need.
+    """
     walk = Walk(config.rules(token.network, budget_of(token.steps), token.answers))
-    last = len(token.steps)
-    arrives: dict[tuple[int, int], list[int]] = {}
-    """Maps a message, as (sender, index among its messages), to the numbers of the steps in which it arrives."""
-    for number, (kind, _, what, *_) in enumerate(token.steps, 1):
-        if kind in (StepKind.MESSAGE, StepKind.DOUBLE):
-            arrives.setdefault((what[0], what[1]), []).append(number)
+    arrivals = _arrivals_in(token)
+    after_end = len(token.steps) + 2
     schedule: Steps = []
-    active: dict[tuple[int, str], tuple[int, bool]] = {}
-    """Maps each link to its current delay, counted in steps, and whether it duplicates messages."""
+    active: dict[_Link, _LinkFault] = {}
     for number, step in enumerate(walk.along(map(walk.step_of, token.steps)), 1):
-        node = step.node
+        step_s = round(number * STEP_S, 3)
+        before_step_s = round(step_s - STEP_S / 2, 3)
+
+        needed: dict[_Link, _LinkFault] = {}
         outcome = walk.rules.outcome(walk.state, step)
-        wanted: dict[tuple[int, str], tuple[int, bool]] = {}
-        for index, message in enumerate(outcome.sent, len(walk.sent[node])):
-            when = arrives.get((node, index), [])
-            to = names[walk.rules.nodes.messages[message].to]
-            until = when[0] if when else last + 2  # a message that is never delivered arrives after the end
-            wanted.setdefault((node, to), (until - number, len(when) > 1))
-        at_s = round(number * STEP_S, 3)
-        before_s = round(at_s - STEP_S / 2, 3)
-        if any(active.get(link, want) != want for link, want in wanted.items()):
-            schedule.append((before_s, "heal"))
+        for index, message in enumerate(outcome.sent, len(walk.sent[step.node])):
+            receiver = walk.rules.nodes.messages[message].to
+            link = config.names[step.node], config.names[receiver]
+            # A message that is never delivered arrives after the end.
+            arrival_steps = arrivals.get((step.node, index), [after_end])
+            fault = _LinkFault(delay_steps=arrival_steps[0] - number, duplicates=len(arrival_steps) > 1)
+            needed.setdefault(link, fault)  # A link has one fault at a time, so its first message decides.
+
+        # To change the fault of a link, the schedule heals all links.
+        if any(link in active and active[link] != fault for link, fault in needed.items()):
+            schedule.append((before_step_s, "heal"))
             active = {}
-        for (_, to), (steps, twice) in wanted.items():
-            if (node, to) not in active:
-                link = {"source": names[node], "target": to}
-                schedule.append((before_s, "delay", round(steps * STEP_S, 3), link))
-                if twice:
-                    schedule.append((before_s, "duplicate", 1.0, link))
-        active |= wanted
-        schedule += [(at_s, *happens) for happens in _entries_for(walk, step)]
+        for link, fault in needed.items():
+            if link not in active:
+                schedule += _fault_entries(before_step_s, link, fault)
+        active |= needed
+        schedule += [(step_s, *entry) for entry in _entries_for(walk, step)]
     return schedule
+
+
+def _arrivals_in(token: Token) -> _Arrivals:
+    """Return the steps of ``token`` in which each message arrives, counted from 1."""
+    arrivals: _Arrivals = {}
+    for number, (kind, _, message, *_) in enumerate(token.steps, 1):
+        if kind in (StepKind.MESSAGE, StepKind.DOUBLE):
+            sender, index = message
+            arrivals.setdefault((sender, index), []).append(number)
+    return arrivals
+
+
+def _fault_entries(time_s: float, link: _Link, fault: _LinkFault) -> Steps:
+    """Return the schedule entries that give ``link`` its ``fault`` at ``time_s``."""
+    source, target = link
+    options = {"source": source, "target": target}
+    entries: Steps = [(time_s, "delay", round(fault.delay_steps * STEP_S, 3), options)]
+    if fault.duplicates:
+        entries.append((time_s, "duplicate", 1.0, options))
+    return entries
 
 
 def _entries_for(walk: Walk, step: Step) -> Steps:
     """Return the schedule entries, without times, for a step's client request, crash or restart."""
-    kind, node, what = step[:3]
     rules = walk.rules
     state = walk.state
-    name = walk.rules.nodes.names[node]
-    if kind == StepKind.REQUEST:
-        ask = rules.clients.next_request(state.clients, what)
-        return [request_step(name, ask.kind, ask.args)]
-    cut: Steps = [("power_cut", name)] if rules.nodes.states[state.nodes[node]].is_up else []
-    return cut if kind == StepKind.CRASH else [*cut, ("restart", name)] if kind == StepKind.RESTART else []
+    name = rules.nodes.names[step.node]
+    if step.kind == StepKind.REQUEST:
+        request = rules.clients.next_request(state.clients, step.what)
+        return [request_step(name, request.kind, request.args)]
+    entries: Steps = []
+    is_up = rules.nodes.states[state.nodes[step.node]].is_up
+    if step.kind in (StepKind.CRASH, StepKind.RESTART) and is_up:
+        entries.append(("power_cut", name))
+    if step.kind == StepKind.RESTART:
+        entries.append(("restart", name))
+    return entries
 
 
 def _reproduces(schedule: Steps, config: Setup) -> bool:
-    """Return whether simulating ``schedule`` violates the same check or invariant as the counterexample."""
+    """Return whether simulating ``schedule`` violates a check or an invariant of ``config``, or makes a node fail."""
     programs: Any = dict(zip(config.names, config.programs, strict=True))
     first: Any = copy.copy(config.programs[0])
     first.names = config.names
