@@ -202,7 +202,8 @@ class Game:
         try:
             walk.take(step)
         except ViolationFound as error:
-            position.wrong, position.kind = str(error), error.kind
+            position.wrong = str(error)
+            position.kind = error.kind
         else:
             self._judge(position)
             self._judge_predicates(position, positions)
@@ -243,7 +244,8 @@ class Game:
             if (stall := stall_at_end(model, worlds, steps)) is not None:
                 position.wrong = stall.describe(subject_of(argument_of(goal), goal))
                 position.kind = "eventually"
-                position.stalled, position.cycle = name_of(goal), stall.cycle
+                position.stalled = name_of(goal)
+                position.cycle = stall.cycle
                 return
 
     # A step may reveal more node state to track (Depends); all positions are then rebuilt.
@@ -310,11 +312,11 @@ class Game:
         rules = walk.rules
         world = walk.state
         steps = list(rules.steps(world))
-        for step in () if self.now.after_loss else rules.start_cuts(self.steps()):
-            words = ("crash during the first start" if step.cut else "first start") + draws_text(
-                rules.outcome(world, step)
-            )
-            yield Option(step.node, "start", words, step, hint=text_of(rules, world, step, shows_copy=True))
+        if not self.now.after_loss:
+            for step in rules.start_cuts(self.steps()):
+                start = "crash during the first start" if step.cut else "first start"
+                words = start + draws_text(rules.outcome(world, step))
+                yield Option(step.node, "start", words, step, hint=text_of(rules, world, step, shows_copy=True))
         for step in steps:
             words = self._words(rules, world, step) + draws_text(rules.outcome(world, step))
             if step.cut:
@@ -329,13 +331,12 @@ class Game:
             elif step.kind == StepKind.MESSAGE:
                 yield Option(step.node, "message", words, step)
                 double = step._replace(kind=StepKind.DOUBLE)
-                off = (
-                    ""
-                    if double in steps
-                    else "these channels do not duplicate messages"
-                    if not rules.network.is_lossy
-                    else "no more duplicates in this game"
-                )
+                if double in steps:
+                    off = ""
+                elif rules.network.is_lossy:
+                    off = "no more duplicates in this game"
+                else:
+                    off = "these channels do not duplicate messages"
                 yield Option(step.node, "double", words, double, off)
                 if rules.network.is_lossy and not step.draws:
                     yield Option(step.node, "lose", words, step._replace(kind=StepKind.LOSE))
@@ -355,9 +356,11 @@ class Game:
             if rules.rounds is not None and rules.rounds.is_within(world.nodes):
                 off = "the round ends first"
             expiring = [step.what for step in steps if step.kind == StepKind.TIMER and step.node == node]
-            for index in state.due() if not rules.prunes(world) else ():
-                if (name := state.timers[index][0]) not in expiring:
-                    yield Option(node, "timer", f"timer {name}", Step(StepKind.TIMER, node, name), off)
+            if not rules.prunes(world):
+                for index in state.due():
+                    name, _ = state.timers[index]
+                    if name not in expiring:
+                        yield Option(node, "timer", f"timer {name}", Step(StepKind.TIMER, node, name), off)
             if state.is_up and not world.left.crashes and not rules.has_final_crashes:
                 yield Option(
                     node, "restart", "crash and restart", Step(StepKind.RESTART, node), "no more crashes in this game"

@@ -155,7 +155,8 @@ class Player(DebuggerWidget):
 
     def space_time(self) -> SpaceTime:
         """Return the steps so far as a space-time diagram."""
-        story, (too_late, _) = GameJournal(self.game), self._turning.get(self.game.at, (None, ""))
+        story = GameJournal(self.game)
+        too_late, _ = self._turning.get(self.game.at, (None, ""))
         return story.diagram(story.sentence() if self.game.now.wrong else self.title, WIDTH_PX, too_late)
 
     def __repr__(self) -> str:
@@ -420,7 +421,14 @@ def play_recording(
     end = run.violated_at or run.step
     # A game cannot repeat which messages a crash has lost, so it begins with the last round.
     last_round = [start for start in run.cluster.round_starts if start < end][-1:]
-    for begin in (last_round or _beginnings(run.steps, end, run.cluster.altered_steps)) if step is None else [step]:
+    beginnings: Iterable[int]
+    if step is not None:
+        beginnings = [step]
+    elif last_round:
+        beginnings = last_round
+    else:
+        beginnings = _beginnings(run.steps, end, run.cluster.altered_steps)
+    for begin in beginnings:
         player, note = _recorded_game(run, spec, begin, end, len(run.steps))
         if player.game.now.wrong or not run.violation:
             break
@@ -470,7 +478,8 @@ def _recorded_game(
     classes = {name: own for name, own in (spec.others or {}).items() if name in names}
     scenario = spec.replace(nodes=names, others=classes, channels=recording.channels, ask=asks)
     player = make_player(setup_for(scenario, start), not_checked=not_checked)
-    player._replay, game = run, player.game
+    player._replay = run
+    game = player.game
     if recording.channels == SYNCHRONOUS:  # the game may take the violating turn later in its round
         end = next((later for later in run.cluster.round_starts if later >= end), run.step)
     try:

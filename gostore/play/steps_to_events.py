@@ -48,7 +48,8 @@ class GameJournal(StepEvents):
             self.history, self._open = history_before(start)
             self._before = inherited_requests(start)
         for number, position in zip(game.step_numbers(), game.path(), strict=True):
-            self.now_s, first_index = float(number), len(self.events)
+            self.now_s = float(number)
+            first_index = len(self.events)
             self._add_position(position)
             self.latest = self.events[first_index:]
 

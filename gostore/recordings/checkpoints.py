@@ -62,10 +62,11 @@ class ModuleVariables:
         self.classes: dict[str, Any] = {}
         self._find("", cls.__module__, [*own.values(), *cls.__mro__])
         modules = modules_of(cls)
-        for name, module in modules.loaded.items() if modules is not None else ():
-            if module is not sys.modules.get(name):  # or else the nodes share it
-                self._globals[f"{name}:"] = vars(module)
-                self._find(f"{name}:", name, vars(module).values())
+        if modules is not None:
+            for name, module in modules.loaded.items():
+                if module is not sys.modules.get(name):  # or else the nodes share it
+                    self._globals[f"{name}:"] = vars(module)
+                    self._find(f"{name}:", name, vars(module).values())
         self.definitions = self._functions() | self.classes
         """The classes and the global functions, by name."""
         self._names = {id(definition): name for name, definition in reversed(self.definitions.items())}
@@ -349,7 +350,8 @@ class _StateReader:
 
     def _mapping(self, kind: str, parts: tuple[Any, ...]) -> Any:
         if kind == "dict":
-            mapping, keys, values = {}, *parts
+            keys, values = parts
+            mapping: Any = {}
         elif kind == "mapping":
             name, factory, keys, values = parts
             mapping = _MAPPINGS[name]()

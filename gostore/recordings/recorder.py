@@ -176,9 +176,12 @@ class RecordingProtocol:
         add = self._notes.add
         now = self._now
         started = core.start
-        message, timer, request, written, meet, refuse = (
-            core.message, core.timer, core.request, core.written, core.meet, core.refuse,
-        )  # fmt: skip
+        message = core.message
+        timer = core.timer
+        request = core.request
+        written = core.written
+        meet = core.meet
+        refuse = core.refuse
 
         # Actions are not kept if they may include a saved value or an exception, which can be large.
         is_eager = isinstance(self._notes, FileInputLog) or not isinstance(core, Core)

@@ -70,7 +70,8 @@ class _PeekedCopies:
     def reply(self, name: str, driver: Driver, step: int) -> Any:
         """Return the reply of the node ``name``, whose latest step has the number ``step``."""
         if self._peers.get(name) is not driver.core.given_peers:  # a copy keeps the peers with which it started
-            self._peers[name], self._copies = driver.core.given_peers, None
+            self._peers[name] = driver.core.given_peers
+            self._copies = None
         if name not in self._replies or self._replies[name][0] != step:
             self._replies[name] = step, self._config.settled(lambda: self._ask_copy(name, driver))
         return self._replies[name][1]

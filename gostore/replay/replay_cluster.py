@@ -115,7 +115,8 @@ class _ReplayProgram:
         self._program = program
         self._cluster = cluster
         self.names = names
-        self.name, self.source = program.name, program.source
+        self.name = program.name
+        self.source = program.source
         self.user_classes = getattr(program, "user_classes", None)
 
     def core(
@@ -327,8 +328,10 @@ class RecordedCluster(SimProtocolCluster):
         await asyncio.sleep(MOMENT_S)
         if self.must_stop():
             return
-        for name, why in self.played.ended.items() if self._until >= len(self._steps) else ():
-            self._terminate(name, final_state(why))
+        has_replayed_all_steps = self._until >= len(self._steps)
+        if has_replayed_all_steps:
+            for name, why in self.played.ended.items():
+                self._terminate(name, final_state(why))
 
     async def _put_on_disks(self) -> None:
         """Write the nodes' saved values to their simulated disks, so that a search from here can restart the nodes."""

@@ -50,7 +50,8 @@ class RecordedTurningPointSearch:
 
     def __init__(self, repeated: RecordingReplay, max_states: int, limit_s: float) -> None:
         self._repeated = repeated
-        self._max_states, self._end_s = max_states, time.monotonic() + limit_s
+        self._max_states = max_states
+        self._end_s = time.monotonic() + limit_s
         self.complete = True
 
     def first_lost(self, moments: Sequence[int]) -> int:

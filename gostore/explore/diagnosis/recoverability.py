@@ -73,6 +73,7 @@ class RecoverabilitySearch:
         state = state._replace(left=NO_MORE)
         if state in self._lost or self.is_broken(state):
             return True
+        # A single continuation without a violation is a proof, so sampling is sound for this answer.
         if any(not self.breaks(state) for _ in range(GLANCES)):
             return False
         waiting = [state]
@@ -90,6 +91,7 @@ class RecoverabilitySearch:
                 if after is not None and after not in seen and after not in self._lost:
                     seen.add(after)
                     waiting.append(after)
+        # All continuations of the visited states were followed, and none ends well. So each of them is lost too.
         self._lost |= seen
         return True
 
@@ -140,7 +142,7 @@ class RecoverabilitySearch:
     def is_over(self) -> bool:
         """Return whether the limit on states or time has been reached."""
         if self.states % LOOK_EACH == 0 and time.monotonic() > self.end_s:
-            self.states = self.max_states
+            self.states = self.max_states  # so that all later calls report the limit too
         return self.states >= self.max_states
 
     def breaks(self, state: GlobalState) -> bool:

@@ -82,7 +82,8 @@ class _Shortener:
     ) -> None:
         self._rules = rules
         self._is_target = is_target
-        self._steps, self._states = list(steps), [rules.first()]
+        self._steps = list(steps)
+        self._states = [rules.first()]
         self._executed = 0
         self._steps_max = steps_max if rules.timing is None else min(steps_max, TIMED_STEPS_MAX)
 
@@ -109,8 +110,10 @@ class _Shortener:
         steps = self._steps[:kept]
         states = self._states[: kept + 1]
         is_reached = not kept and callable(is_target) and is_target(states[0])
-        for step in rest if self._executed < self._steps_max else ():
-            if is_reached:
+        # The budget is looked at only here, so that an attempt that has begun is finished.
+        has_budget = self._executed < self._steps_max
+        for step in rest:
+            if is_reached or not has_budget:
                 break
             self._executed += 1
             if is_enabled(rules, states[-1], step, steps):

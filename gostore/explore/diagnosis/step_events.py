@@ -38,7 +38,9 @@ class StepEvents:
         self._sends: list[list[Event | None]] = [[] for _ in rules.nodes.names]
         """The event of each message that a node has sent, in the order of a token's indexes; None if it is unknown."""
         self._stamp = 0
-        self._last_seq, self._last_message, self._starts = Counter[str](), Counter[str](), Counter[str]()
+        self._last_seq = Counter[str]()
+        self._last_message = Counter[str]()
+        self._starts = Counter[str]()
         for event in earlier:
             self._count(event)
 

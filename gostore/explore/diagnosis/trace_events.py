@@ -80,7 +80,9 @@ class JournalContinuation(StepEvents):
         history.inputs = [step for step in history.inputs if step.time_s <= self._begun_s]
         history.advance(len(history.inputs))
         history.inputs = [*history.inputs, *self._timers]
-        history.replayed, history.step_starts, history.has_prologue = len(history.inputs), self._step_starts, True
+        history.replayed = len(history.inputs)
+        history.step_starts = self._step_starts
+        history.has_prologue = True
         return self._states.append_to(history)
 
     def space_time(self, **options: Any) -> Any:

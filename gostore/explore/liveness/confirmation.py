@@ -86,11 +86,13 @@ def _fits_durations(model: FairModel, states: Sequence[FairState], cycle: Sequen
                 bounds.append((now, start[0], -start[1]))
         started |= {(step.node, name): (now, seconds) for name, seconds in model.outcome(state, step).timers_set}
     times_s = [0.0] * (now + 1)
+    # Without a negative cycle, the times stop changing after at most as many passes as there are unknowns.
     for _ in range(now + 2):
         is_solved = True
         for one, other, seconds in bounds:
             if times_s[other] > times_s[one] + seconds + TOLERANCE_S:
-                times_s[other], is_solved = times_s[one] + seconds, False
+                times_s[other] = times_s[one] + seconds
+                is_solved = False
         if is_solved:
             return True
     return False

@@ -42,7 +42,8 @@ def build_counterexample(
         def root_in(state: GlobalState) -> FairState:
             return model.state_of(state) if is_reliable else model.state(state.nodes, state.clients, ())
 
-        cycles.shallow, cycles.visit = True, lambda: None
+        cycles.shallow = True
+        cycles.visit = lambda: None
         stem = shorten(rules, stem, lambda state: cycles.counterexample(root_in(state)) is not None)
         root = root_in(_states_along(rules, stem)[-1])
     if not is_reliable:
@@ -81,6 +82,7 @@ def _with_duplicates(rules: Rules, stem: Sequence[Step], root: FairState) -> lis
             root.in_flight if index == len(steps) else (steps[index].what,) * (steps[index].kind == StepKind.MESSAGE)
         )
         if missing := Counter(needed) - Counter(rules.in_flight(states[-1])):
+            # Let the latest delivery of a missing message leave a copy in flight, and execute again from there.
             index = max(
                 place
                 for place in range(index)

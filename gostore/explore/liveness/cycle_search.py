@@ -104,6 +104,12 @@ class CycleSearch:
         return self._failed.get(root)
 
     def _search(self, root: FairState) -> None:
+        """Run Gabow's search from ``root``, and test each component that it completes.
+
+        ``open_states`` has the visited states whose component is not complete, and ``places`` their indexes in it.
+        ``boundaries`` has the index at which each candidate for a component begins. ``path`` is the stack of the
+        depth-first search, with the edges that each of its states has left.
+        """
         edges = self._edges
         passed = self._passed
         open_states = [root]
@@ -115,8 +121,9 @@ class CycleSearch:
         while path:
             state = next(reversed(path))
             _, target = next(path[state], (None, None))
-            if target is None:
+            if target is None:  # All edges of this state have been followed.
                 path.popitem()
+                # If a candidate begins here, nothing after it leads back to an earlier state, so it is a component.
                 if boundaries[-1] == places[state]:
                     component = open_states[boundaries[-1] :]
                     if len(component) > 1 or any(following == state for _, following in edges[state]):
@@ -126,6 +133,7 @@ class CycleSearch:
                     for member in component:
                         del places[member], edges[member]
             elif target in places:
+                # The edge closes a cycle, which merges all candidates from that of ``target`` on.
                 while boundaries[-1] > places[target]:
                     boundaries.pop()
                 if target in path and (early_tests := early_tests + 1) <= EARLY_TESTS_MAX:
@@ -144,6 +152,7 @@ class CycleSearch:
                     watch_calls(self.model.rules, ((one.nodes, one.in_flight, one.clients) for one in path))
 
     def _expand(self, root: FairState, state: FairState) -> Iterator[Edge]:
+        """Record and return the edges of ``state``. Raises :class:`_Found` if it is stuck, or if a step fails."""
         self.states += 1
         self.visit()
         model = self.model
@@ -158,11 +167,13 @@ class CycleSearch:
                 after = model.after(state, step)
             except ViolationFound:
                 raise _Found([*self._route(root, {state}, self._edges)[0], step]) from None
+            # No counterexample leads through a passed state or one with the goal, so their edges can be left out.
             if after not in self._passed and not model.has_goal(after):
                 edges.append((step, after))
         return iter(edges)
 
     def _give_up(self, reason: str) -> None:
+        """Record that no proof is possible, and begin again with a shallow search unless this is one."""
         self.undecided = self.undecided or reason
         if not self.shallow:
             self.shallow = True
@@ -200,6 +211,7 @@ class CycleSearch:
             self._test_component(root, graph)
 
     def _test_component(self, root: FairState, members: Graph) -> None:
+        """Raise :class:`_Found` if the strongly connected ``members`` have a confirmed cycle without the goal."""
         entries = set(filter(self.model.lacks_goal, members)) if self.model.must_last else members
         if self._circulating and not entries:
             return
@@ -225,7 +237,10 @@ class CycleSearch:
         state = entry
         cycle: list[Step] = []
         waiting = model.pending(entry)
+        # A cycle is fair once each step that is pending at its entry has been served or disabled. Any other step is not
+        # pending all the time, so weak fairness does not demand it.
         while waiting:
+            # Maps each state to one of its edges that ends the wait of at least one step.
             ending = {
                 source: edge
                 for source in members

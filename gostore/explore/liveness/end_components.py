@@ -31,6 +31,7 @@ def end_components(
     }
 
     def staying(state: FairState, members: Collection[FairState]) -> list[Edge]:
+        """Return the edges of those choices in ``state`` all of whose random results lie among ``members``."""
         inside = [edge for edge in edges[state] if edge[1] in members]
         leaving = results[state] - Counter(model.choice(state, step) for step, _ in inside)
         return [edge for edge in inside if model.choice(state, edge[0]) not in leaving]
@@ -42,5 +43,5 @@ def end_components(
         parts = list(nx.strongly_connected_components(successors))
         if len(parts) > 1:
             candidates += parts
-        elif all(graph.values()):
+        elif all(graph.values()):  # A single state without an edge counts as strongly connected, but has no cycle.
             yield graph

@@ -165,7 +165,8 @@ class LivenessSearch:
             counting = self.searches[0]
             if counting.rules.steering.has_lossy_queues and counting.rules.timing is None:
                 counting = unpacked_search(counting.rules, has_losses=True)  # in the middle of a queue too
-            self._circulates, self._checked = True, {counting: 0}
+            self._circulates = True
+            self._checked = {counting: 0}
             self._seen.clear()
 
     def _roots(self, state: GlobalState, rules: Rules) -> Iterator[FairState]:
@@ -184,7 +185,8 @@ class LivenessSearch:
                 yield from (root,) if is_reliable else self._with_losses(root)
             return
         if not model.has_seen_false:
-            model.is_goal(nodes, rules.in_flight(state))
+            model.is_goal(nodes, rules.in_flight(state))  # This only updates ``has_seen_false``.
+        # No messages circulate, so only quiet states need a search. On lossy channels, all messages may be lost first.
         if (is_reliable and rules.in_flight(state)) or (nodes, clients) in self._seen:
             return
         self._seen.add((nodes, clients))

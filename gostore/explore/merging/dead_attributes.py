@@ -80,7 +80,10 @@ def guess_dead_attributes(
     for name, guards in sorted(merged.items()):
         best = Counter({guard: _score(guards[guard].values()) for guard in sorted(guards)}).most_common(GUARDS_MAX)
         for guard, score in best:
-            for node, counts in guards[guard].items() if score >= max(SCORE_MIN, best[0][1] / 2) else ():
+            _, top_score = best[0]
+            if score < max(SCORE_MIN, top_score / 2):
+                continue
+            for node, counts in guards[guard].items():
                 guesses[node].append(DeadAttribute(name, guard, frozenset(counts)))
     return guesses
 

@@ -51,7 +51,8 @@ class StateMerger:
 
     def __init__(self, exact: NodeTransitions) -> None:
         assert exact.local_callbacks is not None
-        self.exact, self._runner = exact, exact.local_callbacks
+        self.exact = exact
+        self._runner = exact.local_callbacks
         self.watcher = self._runner.watcher = AttributeWatcher()
         self.callbacks = WatchedCallbacks(exact, self._runner, self.watcher)
         self._guesses: dict[int, list[DeadAttribute]] = {}
@@ -228,8 +229,10 @@ class MergedTransitions(NodeTransitions):
         """Return the outcome of an event in a merged state. Raises :class:`GuessRefuted`."""
         exact, unknown = self._members.get(number, (number, frozenset()))
         outcome, accesses = self._merger.callbacks.outcome(exact, event)
+        # The outcome holds for all states of this class only if the callback has read nothing in which they can differ.
         if not (accesses.read.isdisjoint(unknown) and accesses.read.isdisjoint(EVERYTHING)):
             raise GuessRefuted(*accesses.read & (unknown | EVERYTHING))
+        # A value that is assigned comes from known attributes, so it is known too. A start creates a new object.
         unknown = frozenset() if event.kind == "start" else unknown - accesses.assigned
         merged = outcome.leading_to(self._merge(outcome.state, unknown))
         if outcome.others:
@@ -241,6 +244,10 @@ class MergedTransitions(NodeTransitions):
         self._merger.exact.run(exact, event)
 
     def _merge(self, exact: int, inherited: Unknown) -> int:
+        """Return the merged state for an exact one that has ``inherited`` these unknown attributes.
+
+        The first exact state of each class runs the callbacks for all later ones.
+        """
         if not self.states[exact].is_up:
             return exact
         number = self._merged.get((exact, inherited))

@@ -46,12 +46,17 @@ class Execution:
     """
 
     def __init__(self, rules: Rules, current: GlobalState, steps: list[Step], *, is_wrong: bool = False) -> None:
-        self.nodes, self.clients, self.steps = list(current.nodes), current.clients, steps
-        self.is_wrong, self.is_calm = is_wrong, not cuts_in(steps)
+        self.nodes = list(current.nodes)
+        self.clients = current.clients
+        self.steps = steps
+        self.is_wrong = is_wrong
+        self.is_calm = not cuts_in(steps)
         self.is_at_target = False
         self.cost = cuts_in(steps)
-        self._rules, self._transitions = rules, rules.nodes
-        self._is_fifo, self._is_lossy = rules.network is Network.FIFO, rules.network.is_lossy
+        self._rules = rules
+        self._transitions = rules.nodes
+        self._is_fifo = rules.network is Network.FIFO
+        self._is_lossy = rules.network.is_lossy
         self._has_lossy_queues = rules.steering.has_lossy_queues
         self._in_flight = rules.in_flight(current)
         """The messages that can arrive in this phase. Those of one FIFO channel are in order."""
@@ -65,15 +70,21 @@ class Execution:
             for node, state in enumerate(self.nodes)
             for name, seconds in rules.nodes.states[state].timers
         }
-        self._timers, self._crashes = current.left.timers, current.left.crashes
+        self._timers = current.left.timers
+        self._crashes = current.left.crashes
         self._node_timers = list(rules.steering.timers or [self._timers] * rules.count)
 
     def fork(self) -> Execution:
         """Return a copy that can be continued independently."""
         fork = object.__new__(type(self))
         fork.__dict__.update(self.__dict__)
-        fork.nodes, fork.steps, fork._node_timers = self.nodes[:], self.steps[:], self._node_timers[:]
-        fork._in_flight, fork._held, fork._deadlines = self._in_flight[:], self._held[:], self._deadlines.copy()
+        # The containers that a step changes in place must not be shared.
+        fork.nodes = self.nodes[:]
+        fork.steps = self.steps[:]
+        fork._node_timers = self._node_timers[:]
+        fork._in_flight = self._in_flight[:]
+        fork._held = self._held[:]
+        fork._deadlines = self._deadlines.copy()
         return fork
 
     @property
@@ -297,9 +308,12 @@ class Execution:
             event = self._faulty_event(step, state)
         if event is None:
             outcome = Outcome(transitions.crash(state) if kind == "crash" else state, ())
-        elif (outcome := transitions.after(state, event)).draws and (draws := outcome.random_draws(rng)):
-            step = step._replace(draws=draws)
-            outcome = transitions.after(state, event._replace(draws=draws))
+        else:
+            outcome = transitions.after(state, event)
+            # If the callback draws random numbers, take a random branch. Empty draws select the first one again.
+            if outcome.draws and (draws := outcome.random_draws(rng)):
+                step = step._replace(draws=draws)
+                outcome = transitions.after(state, event._replace(draws=draws))
         self.cost += kind == "request" and outcome.state == state and not outcome.sent
         is_cut = outcome.cuts and self._crashes and rng.random() < phase.crash
         if is_cut and (cuts := [*self._rules.cuts(outcome, self._crashes)]):

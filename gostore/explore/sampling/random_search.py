@@ -95,7 +95,8 @@ class RandomSearch:
         self._phases: dict[bool, list[Phase]] = {False: [], True: []}
         self._harmless: set[tuple[int, ...]] = set()
         self._covered: dict[tuple[int, int], _Checkpoint] = {}
-        self._chaotic, self._orderly = _Groups[_Checkpoint](), _Groups[Execution]()
+        self._chaotic = _Groups[_Checkpoint]()
+        self._orderly = _Groups[Execution]()
 
     def sample(self) -> Execution:
         """Run one more execution, and return it."""

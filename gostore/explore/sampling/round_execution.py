@@ -28,7 +28,9 @@ class RoundExecution(Execution):
             except ViolationFound:
                 self.is_wrong = True
                 return False
-            self.nodes, self.clients, self._in_flight = list(state.nodes), state.clients, rules.in_flight(state)
+            self.nodes = list(state.nodes)
+            self.clients = state.clients
+            self._in_flight = rules.in_flight(state)
             self.is_calm = state.left.crashes == rules.budget.crashes
             self.cost = sum(rules.budget) - sum(state.left)
             if not rules.is_transient(state.nodes) and any(observe(self, node) for node in range(rules.count)):

@@ -87,6 +87,13 @@ def draw_cut(rng: Random, nodes: int, active: int) -> int:
         return 0
     if shape == 3:
         return rng.getrandbits(nodes * nodes) & rng.getrandbits(nodes * nodes)
-    side = rng.getrandbits(nodes) if shape == 4 else 1 << (int(rng.random() * nodes) if shape == 5 else active)
-    other = (1 << nodes) - 1 ^ side
+    # The remaining shapes separate a set of nodes, ``side``, from all others.
+    if shape == 4:
+        side = rng.getrandbits(nodes)
+    elif shape == 5:
+        side = 1 << int(rng.random() * nodes)
+    else:
+        side = 1 << active
+    all_nodes = (1 << nodes) - 1
+    other = all_nodes ^ side
     return sum((other if side >> sender & 1 else side) << sender * nodes for sender in range(nodes))

@@ -157,7 +157,8 @@ class RandomSession:
             return self._stall(Execution(rules, run.state, run.steps))
         for goal, cycles in self._cycles.items():  # With exact times no state repeats, but one can be stuck.
             if run.is_idle and cycles.model.stays_false(run.state.nodes):
-                self._stalled, text = goal, Stall(len(run.steps), 0).describe(subject_of(argument_of(goal), goal))
+                text = Stall(len(run.steps), 0).describe(subject_of(argument_of(goal), goal))
+                self._stalled = goal
                 return rules, Failure(text, "eventually", run.steps)
         return None
 

@@ -61,7 +61,8 @@ class SimulatedRun:
         """Yield the first state, and the one after each step. Raises :class:`ViolationFound`."""
         self._begin()
         yield self.state
-        for step in self._timed_steps() if self._rules.rounds is None else self._round_steps():
+        steps = self._timed_steps() if self._rules.rounds is None else self._round_steps()
+        for step in steps:
             if self._rules.prunes(self.state) or (self._timing and not self._timing.is_punctual(self.state, step)):
                 return
             self._take(step)
@@ -233,6 +234,7 @@ class SeededRuns:
         states = self._rules.nodes.states
         for state in states[self._scanned :]:
             self._durations_s.update(float(f"{row[0]:.1g}") for row in state.bounds[-1:] if row[0])
-        self._scanned, self._count = len(states), self._count + 1
+        self._scanned = len(states)
+        self._count += 1
         conditions = Conditions.drawn(rng, self._rules.count, sorted(self._durations_s), isolates=not self._count % 2)
         return SimulatedRun(self._rules, rng, conditions)

@@ -140,8 +140,10 @@ class _Tracer:
                 return _SUSPICION_OF_CALLS[function] * self._has_name(node, frame)
             case ast.Subscript(value=sequence, ctx=ast.Load()):
                 value = _value_of(sequence, frame)
-                items = [value] if isinstance(value, str) else value if isinstance(value, list | tuple) else ()
-                return 2 * (bool(items) and all(isinstance(item, str) and item in self._names for item in items[-1:]))
+                if isinstance(value, list | tuple) and value:  # A sequence is judged by its last item.
+                    value = value[-1]
+                if isinstance(value, str) and value in self._names:
+                    return 2
         return 0
 
     def _has_name(self, node: ast.AST, frame: FrameType) -> bool:

@@ -50,7 +50,9 @@ class InvarianceCheck:
 
     def __init__(self, symmetry: Symmetry, verdict: Callable[[Mapping[str, Any]], object]) -> None:
         self.sampled = 0
-        self._symmetry, self._rules, self._verdict = symmetry, symmetry.rules, verdict
+        self._symmetry = symmetry
+        self._rules = symmetry.rules
+        self._verdict = verdict
         self._left = EVALUATIONS_MAX
         self._rng = random.Random(0)
         self._read: set[str] | None = set()
@@ -113,10 +115,12 @@ class InvarianceCheck:
             self._verified.update(minima)
             self._left -= len(queue)
             return
+        # The renamings are too many to evaluate them all, so random ones are compared, and ``sampled`` records that.
         for image in self._shuffles(first):
             if bool(self._evaluate(image)) != bool(expected):
                 self._refuse(None, first, image)
-        self._left, self.sampled = 0, self.sampled + 1
+        self._left = 0
+        self.sampled += 1
 
     def _descend(self, arrangement: Arrangement) -> Arrangement:
         """Return a renaming of ``arrangement`` that no swap makes smaller."""

@@ -71,7 +71,9 @@ class Symmetry:
         self.end_s = math.inf
         self.is_verifying = True
         """Whether new transitions are verified. This ends with the search, before its result is explained."""
-        self._nodes, self._clients, self._parts = rules.nodes, rules.clients, parts
+        self._nodes = rules.nodes
+        self._clients = rules.clients
+        self._parts = parts
         self.names = frozenset(name for swap in self.swaps for name in swap.names)
         self._verified: set[Transition] = set()
         self._verified_clients: set[ClientTransition] = set()
@@ -108,7 +110,8 @@ class Symmetry:
         """Verify a transition of the clients and the property's monitor, and all its renamings."""
         if transition in self._verified_clients or not self.is_verifying:
             return
-        (client_state, method, argument), known = transition, self.swaps[0]
+        client_state, method, argument = transition
+        known = self.swaps[0]
         if client_state in known.client_states and (method != "after_effects" or argument in known.effects):
             self._close(transition, self._verified_clients, self._client_twins)
 
@@ -133,7 +136,8 @@ class Symmetry:
 
     def _node_twins(self, transition: Transition, verified: set[Transition]) -> list[Transition]:
         """Compare a transition with its image under each swap, and return the images that are not verified yet."""
-        (state, event), twins = transition, []
+        state, event = transition
+        twins = []
         outcome = self._outcome(state, event)
         for swap in self.swaps:
             twin = (-1 - swap.node(-1 - state) if state < 0 else swap.states[state], swap.event(state, event))
@@ -173,6 +177,7 @@ class Symmetry:
             raise _Difference("different timers can expire next")
         if not self._are_alike(swap, one, other):
             raise _Difference(self._attribute_difference(swap, one, other))
+        # A swap is an automorphism only if each state has a single image, by whichever path it is reached.
         if not _bind(swap.states, one, other):
             raise _Difference(
                 "two executions lead to equal states on one node but not on the other, "
@@ -190,6 +195,7 @@ class Symmetry:
         for number in sent:
             message = messages[number]
             candidates = [other for other in unmatched if messages[other].to == swap.node(message.to)]
+            # A FIFO channel keeps the order of sending, so only the first message to that node can be the image.
             candidates = candidates[:1] if is_ordered else candidates
             image = swap.messages.get(number)
             if image is None:
@@ -281,7 +287,8 @@ class Symmetry:
 
     def _client_twins(self, transition: ClientTransition, verified: set[ClientTransition]) -> list[ClientTransition]:
         """Compare a transition with its image under each swap, and return the images that are not verified yet."""
-        (client_state, method, argument), twins = transition, []
+        client_state, method, argument = transition
+        twins = []
         result = self._client_result(*transition)
         for swap in self.swaps:
             if method == "after_effects":
@@ -298,9 +305,10 @@ class Symmetry:
                 is_alike = isinstance(result, str) and isinstance(image, str) and bool(result) == bool(image)
             if not is_alike:
                 violations = [one for one in (result, image) if isinstance(one, str) and one]
-                how = f"only one of two executions that differ in these names violates it ({violations[0]})" if (
-                    violations
-                ) else "the checker's state is not symmetric in these nodes"  # fmt: skip
+                if violations:
+                    how = f"only one of two executions that differ in these names violates it ({violations[0]})"
+                else:
+                    how = "the checker's state is not symmetric in these nodes"
                 raise ConfigError(
                     f"symmetric: the check does not treat {' and '.join(swap.names)} alike: {how}. "
                     "Change the check, or leave these nodes out of symmetric="

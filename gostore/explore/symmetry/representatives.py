@@ -71,6 +71,7 @@ class NodeSorter(Generic[S, R]):
         """Maps a slot to the swap with the next one, if that belongs to the same group."""
         self._exchanges = {slot: renamer((swap,)) for slot, swap in self._swaps.items()}
         groups = [number for number, members in enumerate(symmetry.members) for _ in members]
+        # The top bits of each sum hold the number of the node's group, so that sorting keeps each node in its group.
         self._group_ranks = sum(number << _SUM_BITS * (slot + 1) - 4 for slot, number in enumerate(groups))
         self._sums = struct.Struct(f"<{len(self._nodes)}Q")
         self._slots = range(len(self._nodes))
@@ -103,6 +104,7 @@ class NodeSorter(Generic[S, R]):
         current = list(self._slots)
         swaps = []
         for target, slot in enumerate(order):
+            # Swaps exist only between neighbouring slots, so the node moves down one slot at a time.
             position = current.index(slot)
             swaps += [self._swaps[lower] for lower in range(position - 1, target - 1, -1)]
             current.insert(target, current.pop(position))
@@ -122,7 +124,7 @@ class NodeSorter(Generic[S, R]):
                 if image not in found and len(found) < TIES_MAX:
                     found[image] = (*found[state], self._swaps[slot])
                     queue.append(image)
-            if len(found) == TIES_MAX:
+            if len(found) == TIES_MAX:  # Stopping early is sound, because any renaming may serve as representative.
                 break
         if len(self._least) >= CACHED_MAX:
             self._least.clear()

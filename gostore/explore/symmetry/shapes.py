@@ -37,7 +37,8 @@ class Shape(NamedTuple):
         """Return whether ``other`` is this shape with the names ``first`` and ``second`` exchanged."""
         if self.atoms != other.atoms and not only_names:
             return False
-        renamed = [(path, second if name == first else first if name == second else name) for path, name in self.names]
+        counterparts = {first: second, second: first}
+        renamed = [(path, counterparts.get(name, name)) for path, name in self.names]
         return sorted(renamed) == other.names
 
 

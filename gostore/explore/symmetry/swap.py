@@ -40,7 +40,11 @@ class Swap:
 
     def node(self, node: int) -> int:
         """Return the index of the counterpart of ``node``."""
-        return self.second if node == self.first else self.first if node == self.second else node
+        if node == self.first:
+            return self.second
+        if node == self.second:
+            return self.first
+        return node
 
     def request(self, request: int) -> int:
         """Return the number of the counterpart of ``request``."""
@@ -109,7 +113,8 @@ def renamed_steps(rules: Rules, steps: Sequence[Step], renaming: Renaming) -> li
         state = current.nodes[step.node]
         image = step
         for swap in renaming:
-            state, image = swap.states[state], swap.step(state, image)
+            image = swap.step(state, image)
+            state = swap.states[state]
         renamed.append(image)
         current = rules.after(current, step)
     starts = opening_of(step for step in renamed if step.kind == StepKind.START)

@@ -188,9 +188,11 @@ class SymbolicCallbacks(LocalCallbacks):
         return self._jitters.get((place, number)) if type(number) in (int, float) else None
 
     def _random_timers(self, chooser: object, place: tuple[Any, ...], actions: list[Action]) -> dict[SetTimer, Jitter]:
-        for draw in chooser.symbolic_draws() if isinstance(chooser, Probe) else ():
-            for function in draw.timers:
-                self._jitters["timer", place, function(draw.value)] = Jitter.of(draw, function)
+        """Return the random duration of each timer among ``actions`` that a draw at ``place`` decides."""
+        if isinstance(chooser, Probe):
+            for draw in chooser.symbolic_draws():
+                for function in draw.timers:
+                    self._jitters["timer", place, function(draw.value)] = Jitter.of(draw, function)
         keys = {one: ("timer", place, one.seconds) for one in actions if isinstance(one, SetTimer)}
         return {timer: self._jitters[key] for timer, key in keys.items() if key in self._jitters}
 

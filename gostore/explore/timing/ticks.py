@@ -89,7 +89,9 @@ class Ticks(Timing):
         return not rules.nodes.states[state.nodes[node]].timers[index][1]
 
     def waits(self, rules: Rules, state: GlobalState) -> Iterator[Step]:
-        for resolution_s, passed_s, slow in [state.time.waited] if state.time.waited else self._beginnings(rules):
+        # A wait that has begun keeps its resolution and its slow clocks.
+        beginnings: list[Wait] = [state.time.waited] if state.time.waited else list(self._beginnings(rules))
+        for resolution_s, passed_s, slow in beginnings:
             stops_s = [
                 left_s / self._rate(slow, node)
                 for node, number in enumerate(state.nodes)
@@ -114,7 +116,8 @@ class Ticks(Timing):
         return f"time advances by {describe_seconds(wait.seconds)}{remark if slow else ''}"
 
     def _waited(self, rules: Rules, state: GlobalState, wait: Wait) -> GlobalState:
-        (waited, moments), later = state.time, rules.nodes.later
+        waited, moments = state.time
+        later = rules.nodes.later
         counted = min(moments, int(wait.seconds * self._slow_rate / MOMENT_S))
         nodes = tuple(
             later(

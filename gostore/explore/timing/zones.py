@@ -256,8 +256,10 @@ class _Matrices:
         for matrix in self._matrices:
             for index in presents:
                 matrix[index] = [math.inf] * len(matrix)
-                for equal in presents if matrix is self._matrices[0] else (index,):
-                    matrix[index][equal] = 0
+                matrix[index][index] = 0
+                if matrix is self._matrices[0]:  # the one in real time
+                    for equal in presents:
+                        matrix[index][equal] = 0
 
     def widen(self, forgets_past: bool) -> None:
         """Forget the bounds that no comparison can depend on, so that states repeat (extrapolation)."""
@@ -277,9 +279,12 @@ class _Matrices:
             for past, memory in memories.items():
                 for index, row in enumerate(matrix):
                     if memory < row[past] < math.inf:
-                        row[past], has_changed = math.inf, True
+                        row[past] = math.inf
+                        has_changed = True
                     if forgets_past and matrix[past][index] < -memory - 1:
-                        matrix[past][index], has_changed = -memory - 1, True
+                        matrix[past][index] = -memory - 1
+                        has_changed = True
+            # Bounds were only loosened, so no time is lost. But zones are compared entry by entry, and must be tight.
             if has_changed:
                 _close(matrix)
 
