@@ -23,18 +23,25 @@ DEPTH: Final = 6
 def order_recording_attribute(nodes: NodeTransitions) -> str:
     """Return a sentence that names an attribute in whose order alone many node states differ, and a remedy; or ""."""
     numbers = sorted({outcome.state for _, _, outcome in nodes.callbacks_run() if nodes.states[outcome.state].is_up})
+    if nodes.local_callbacks is None:  # the objects are in another process
+        return ""
+    # For each node state, the keys of its attributes: as they are, and without their order.
     exact = []
     unordered = []
     kinds = {}
-    for number in numbers[:STATES_MAX] if nodes.local_callbacks is not None else ():
-        held = getattr(nodes.view(number), "__dict__", {})
-        exact.append({"": nodes.surroundings(number), **{name: key_of(value) for name, value in held.items()}})
-        unordered.append({name: _without_order(value, DEPTH) for name, value in held.items()})
-        kinds.update({name: type(value) for name, value in held.items() if value is not None})
+    for number in numbers[:STATES_MAX]:
+        attributes = getattr(nodes.view(number), "__dict__", {})
+        exact.append({"": nodes.surroundings(number), **{name: key_of(value) for name, value in attributes.items()}})
+        unordered.append({name: _without_order(value, DEPTH) for name, value in attributes.items()})
+        kinds.update({name: type(value) for name, value in attributes.items() if value is not None})
 
     def count(name: str) -> int:
-        pairs = zip(exact, unordered, strict=True)
-        return len({frozenset((keys | {name: free.get(name, keys.get(name))}).items()) for keys, free in pairs})
+        """Count the node states that differ if the order of the attribute ``name`` is disregarded; "" is none."""
+        distinct = set()
+        for exact_keys, unordered_keys in zip(exact, unordered, strict=True):
+            keys = exact_keys | {name: unordered_keys.get(name, exact_keys.get(name))}
+            distinct.add(frozenset(keys.items()))
+        return len(distinct)
 
     counts = {name: count(name) for name in sorted(kinds)}
     name = min(counts, key=counts.__getitem__, default="")
@@ -52,15 +59,16 @@ def order_recording_attribute(nodes: NodeTransitions) -> str:
 def _without_order(value: Any, depth: int) -> Hashable:
     """Return a key of ``value`` without the order of its dictionaries and lists, and without empty default entries."""
     if depth and isinstance(value, dict):
-        is_filled = isinstance(value, defaultdict)
-        items = ((key, item) for key, item in value.items() if not (is_filled and _is_empty(item)))
+        has_defaults = isinstance(value, defaultdict)
+        items = ((key, item) for key, item in value.items() if not (has_defaults and _is_empty(item)))
         return frozenset((key_of(key), _without_order(item, depth - 1)) for key, item in items)
     if depth and isinstance(value, list | deque):
         return frozenset(Counter(map(key_of, value)).items())
-    if depth and is_node_module(type(value).__module__) and (held := getattr(value, "__dict__", None)):
-        return _without_order(held, depth - 1)
+    if depth and is_node_module(type(value).__module__) and (attributes := getattr(value, "__dict__", None)):
+        return _without_order(attributes, depth - 1)
     return key_of(value)  # type: ignore[no-any-return]
 
 
 def _is_empty(item: Any) -> bool:
+    """Return whether ``item`` is 0 or an empty collection, as a ``defaultdict`` creates them on a mere lookup."""
     return isinstance(item, int | set | list | dict) and not item

@@ -10,7 +10,7 @@ tried with the nodes that are down in it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import combinations
 from typing import Final
 
@@ -36,7 +36,7 @@ def find_lost_broadcast(
     rules = search.rules
     undecided = ""
     messages = rules.nodes.messages
-    for crashed in (nodes for size in range(1, crashes + 1) for nodes in combinations(range(rules.count), size)):
+    for crashed in _sets_of_nodes(rules.count, crashes):
         clients = rules.clients.with_monitor(rules.clients.monitor.after_crash_stop(crashed))
         rescue = RescueSearch(rules.over(rules.nodes, clients), stopped=crashed)
         rescue.end_s = end_s
@@ -45,6 +45,7 @@ def find_lost_broadcast(
                 continue
             if rules.nodes.has_watches and _down_in(rules, state) != crashed:
                 continue
+            # The worst case: all messages of the crashed nodes that are still in flight are lost.
             surviving = [number for number in rules.in_flight(state) if messages[number].sender not in crashed]
             if rescue.is_hopeless(state.nodes, state.clients, surviving):
                 steps, state = _crash_and_drain(rules, search.path_to(state), state, crashed)
@@ -55,7 +56,14 @@ def find_lost_broadcast(
     return None, undecided
 
 
+def _sets_of_nodes(count: int, size_max: int) -> Iterator[tuple[int, ...]]:
+    """Yield each set of 1 to ``size_max`` out of ``count`` nodes, smallest first."""
+    for size in range(1, size_max + 1):
+        yield from combinations(range(count), size)
+
+
 def _down_in(rules: Rules, state: GlobalState) -> tuple[int, ...]:
+    """Return the nodes that are down in ``state``, in ascending order."""
     return tuple(node for node, number in enumerate(state.nodes) if not rules.nodes.states[number].is_up)
 
 
@@ -64,11 +72,21 @@ def _crash_and_drain(
 ) -> tuple[list[Step], GlobalState]:
     """Extend the execution ``steps``, which ends in ``state``, by the crashes and by the survivors' messages."""
     down = set(crashed)
-    steps = [*steps, *(Step(StepKind.CRASH, node) for node in sorted(down.difference(_down_in(rules, state))))]
+    still_running = sorted(down.difference(_down_in(rules, state)))
+    steps = steps + [Step(StepKind.CRASH, node) for node in still_running]
     for _ in range(DRAIN_STEPS_MAX):
-        arrivals = (step for step in rules.steps(state) if step.kind == StepKind.MESSAGE and step.node not in down)
-        if (step := next((one for one in arrivals if rules.nodes.messages[one.what].sender not in down), None)) is None:
+        step = _delivery_among_survivors(rules, state, down)
+        if step is None:
             break
         steps.append(step)
         state = rules.after(state, step)
     return steps, state
+
+
+def _delivery_among_survivors(rules: Rules, state: GlobalState, down: set[int]) -> Step | None:
+    """Return the first enabled delivery of a message whose sender and receiver are both not ``down``."""
+    for step in rules.steps(state):
+        is_received = step.kind == StepKind.MESSAGE and step.node not in down
+        if is_received and rules.nodes.messages[step.what].sender not in down:
+            return step
+    return None

@@ -45,13 +45,12 @@ def always_retries(search: Search) -> bool:
     rules = search.rules
     clients = rules.clients
     states = rules.nodes.states
-    return all(
-        rules.rescue.retries(nodes, client_state)
-        for nodes, client_state in search.crash_free_keys()
-        if not clients.can_ask(client_state)
-        and all(states[number].is_up for number in nodes)
-        and clients.unmet(client_state)
-    )
+    for nodes, client_state in search.crash_free_keys():
+        if clients.can_ask(client_state) or not all(states[number].is_up for number in nodes):
+            continue  # a request or a restart is still possible
+        if clients.unmet(client_state) and not rules.rescue.retries(nodes, client_state):
+            return False
+    return True
 
 
 def early_messages(search: ExactlyOnceSearch) -> frozenset[Delivery]:
@@ -79,6 +78,7 @@ def messages_ahead(nodes: NodeTransitions, matters: Callable[[int, Outcome], boo
         predecessors[outcome.state].add(state)
         if event.kind == "message" and matters(state, outcome):
             effective[state] |= 1 << event.what
+    # Pass the messages of each state back to its predecessors, until nothing changes.
     changed = dict.fromkeys(sorted(effective))
     while changed:
         state, _ = changed.popitem()  # latest state first: most of its successors are done by then
@@ -99,13 +99,18 @@ def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
         for state, event, outcome in nodes.callbacks_run()
         if event.kind == "message" and not outcome.visible.replies
     }
+    # Remove the deliveries whose node state or message no remaining delivery produces, until none is removed.
     size = -1
     while size != len(cyclic):
         size = len(cyclic)
         states = {outcome.state for outcome in cyclic.values()}
         sent = {message for outcome in cyclic.values() for message in outcome.sent}
-        cyclic = {key: outcome for key, outcome in cyclic.items() if key[0] in states and key[1] in sent}
-    return {key[:2] for key, outcome in cyclic.items() if outcome.sent}
+        cyclic = {
+            (state, message, draws): outcome
+            for (state, message, draws), outcome in cyclic.items()
+            if state in states and message in sent
+        }
+    return {(state, message) for (state, message, _), outcome in cyclic.items() if outcome.sent}
 
 
 def waiting_requests(rules: Rules) -> Iterator[str]:
@@ -118,14 +123,21 @@ def waiting_requests(rules: Rules) -> Iterator[str]:
     def loses_message(outcome: Outcome) -> bool:
         return rules.travelling(outcome.sent) != outcome.sent
 
-    queue = [] if any(map(loses_message, rules.first_starts())) else [rules.first()]
+    if any(map(loses_message, rules.first_starts())):
+        return
+    queue = [rules.first()]
     seen = set(queue)
     for state in queue:
         is_quiet = rules.is_at_rest(state) and (may_circulate or not rules.in_flight(state))
         waiting = rules.clients.unmet(state.clients) if is_quiet and not rules.prunes(state) else ""
-        yield waiting if waiting and not rules.rescue.retries(state.nodes, state.clients) else ""
+        if waiting and rules.rescue.retries(state.nodes, state.clients):
+            waiting = ""  # timers alone lead to a reply
+        yield waiting
         for step in rules.steps(state):
-            if not loses_message(rules.outcome(state, step)) and (after := rules.after(state, step)) not in seen:
+            if loses_message(rules.outcome(state, step)):
+                continue
+            after = rules.after(state, step)
+            if after not in seen:
                 seen.add(after)
                 queue.append(after)
 
@@ -136,13 +148,21 @@ def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None
     cyclic = cyclic_deliveries(rules.nodes)
     # Rounds may go on for ever without any message, and a cycle of renumbered calls is none of the transitions.
     may_hide_cycles = rules.rounds is not None or rules.steering.renumbers_calls
-    for state in search.visited() if cyclic or may_hide_cycles else ():
-        if not rules.is_at_rest(state) or not (violation := rules.clients.at_end(state.clients)):
+    if not cyclic and not may_hide_cycles:
+        return None
+    messages = rules.nodes.messages
+    for state in search.visited():
+        if not rules.is_at_rest(state):
+            continue
+        violation = rules.clients.at_end(state.clients)
+        if not violation:
             continue
         in_flight = rules.in_flight(state)
-        circulates = any((state.nodes[rules.nodes.messages[number].to], number) in cyclic for number in in_flight)
         if may_hide_cycles:
             circulates = not rules.is_transient(state.nodes)
+        else:
+            deliveries = ((state.nodes[messages[number].to], number) for number in in_flight)
+            circulates = not cyclic.isdisjoint(deliveries)
         if circulates and rules.rescue.is_hopeless(state.nodes, state.clients, in_flight):
             if rules.nodes.reads_clock:
                 rules.nodes.approximations.add(Cause.UNDECIDED, CIRCULATES_UNTIL_LATER)

@@ -36,7 +36,10 @@ class DuplicatingSearch(Search):
         self._defers_timers = options.get("is_large", False)
 
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
-        """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
+        """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second.
+
+        It follows :meth:`Search._expand`, but first adds the eager responses to each state, and consumes no message.
+        """
         keys = self._keys
         masks = self._masks
         parents = self._parents
@@ -46,14 +49,14 @@ class DuplicatingSearch(Search):
         inbox = self._inbox
         nodes_only = self._nodes_only
         asks = self._asks
-        visible = self._client_changes
+        client_changes = self._client_changes
         enqueue = self._enqueue
         everyone = self._everyone
         position = self._position
         commutes = self._commutes
         prunes = self._prunes
         touched_by = self._touched
-        obsolete = self._obsolete is not None
+        sets_aside = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
             position += 1
@@ -64,69 +67,77 @@ class DuplicatingSearch(Search):
                 continue  # subsumed by a state that was found later
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
-            last = 0
-            before = 0
+            # Partial-order reduction: find the node that took the last step, and whether the clients saw that step.
+            last_node = 0
+            parent_mask = 0
             was_visible = False
             visits = everyone
-            responded = 0
-            is_closed = False
+            responded = 0  # the bit set of the nodes that have added an eager response
+            has_all_responses = False
             if commutes and (parent := parents[index]) >= 0:
                 changed = key ^ keys[parent]
-                before = masks[parent]
+                parent_mask = masks[parent]
                 was_visible = changed > nodes_only
-                last = ((changed & nodes_only if was_visible else changed).bit_length() - 1) // NODE_BITS
+                if was_visible:
+                    changed &= nodes_only
+                last_node = (changed.bit_length() - 1) // NODE_BITS
                 # The parent had all eager responses, so only the nodes that its step has touched can have new ones.
-                touched, visits = touched_by.get((last, mask ^ before)) or self._touched_by(last, mask ^ before)
+                difference = mask ^ parent_mask
+                touched, visits = touched_by.get((last_node, difference)) or self._touched_by(last_node, difference)
                 for node, shift in touched:
                     state = states.get(key >> shift & NODE_MASK)
                     if state is None or mask & inbox[node] | state.known != state.known:
-                        break
+                        break  # The effect of a message is not classified yet.
                     if (echoing := mask & state.echoing) and mask | state.echoes.get(echoing, -1) != mask:
-                        break
+                        break  # A response is not in flight, or not cached.
                 else:
-                    is_closed = True
-            if not is_closed:
+                    has_all_responses = True
+            if not has_all_responses:
                 mask, responded = self._with_responses(key, mask)
                 if responded and not self._grow(key, mask, index):
                     continue
-            if obsolete and seen[key].__class__ is not int and self._put_aside(key, mask, index):
+            if sets_aside and seen[key].__class__ is not int and self._put_aside(key, mask, index):
                 continue
-            spends = self._has_free_moves or mask & self._spendable
-            quiet = True
-            for node, shift in everyone if was_visible or responded or spends else visits:
+            may_spend = self._has_free_moves or mask & self._spendable
+            is_quiet = True
+            if was_visible or responded or may_spend:
+                visits = everyone
+            for node, shift in visits:
                 state = states[key >> shift & NODE_MASK]
-                left = mask & state.moving
-                if left:
-                    quiet = False
-                    if node < last and not responded >> node & 1:
+                deliverable = mask & state.moving
+                if deliverable:
+                    is_quiet = False
+                    if node < last_node and not responded >> node & 1:
                         # Not if the node has just responded eagerly: after its next step it might not have done so.
-                        left &= ~(before & ~state.visible) if was_visible else ~before
-                if left:
-                    moves, costly = state.moves.get(left) or self._moves(state.number, state, left)
+                        deliverable &= ~(parent_mask & ~state.visible) if was_visible else ~parent_mask
+                if deliverable:
+                    moves, costly = state.moves.get(deliverable) or self._moves(state.number, state, deliverable)
                     for added, sent, outcomes, _ in moves:
-                        now = mask | sent if sent else mask  # sharing the integer saves memory
-                        after = key + added
+                        next_mask = mask | sent if sent else mask  # sharing the integer saves memory
+                        next_key = key + added
                         if outcomes:
-                            change = visible.get((key >> top, outcomes))
+                            change = client_changes.get((key >> top, outcomes))
                             if change is None:
                                 change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
                                     break
-                            after += change
-                        if enqueue(after, now, index):
+                            next_key += change
+                        if enqueue(next_key, next_mask, index):
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)
-                if spends:
+                if may_spend:
                     if state.has_deferred_timers and mask & self._timers:
                         self._add_timer_moves(state)
                     if state.others:
                         self._apply_budgeted(key, mask, index, node, state.others)
             asking = asks.get(key >> top)
-            for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
-                quiet = False
-                self._ask(key + asked, mask, index, node, request)
-            if quiet and self._checks_end and self.failure is None and self._is_quiet(key, mask):
+            if asking is None:
+                asking = self._asks_of(key >> top)
+            for node, request, key_change in asking:
+                is_quiet = False
+                self._ask(key + key_change, mask, index, node, request)
+            if is_quiet and self._checks_end and self.failure is None and self._is_quiet(key, mask):
                 self.failure = self._deadlock(index)
         self._position = position
 
@@ -136,10 +147,9 @@ class DuplicatingSearch(Search):
         The first are those with a new state or a new message, and the second those that may have a delivery to try.
         """
         touched = self._receivers(difference) | {last}
-        visits = self._touched[last, difference] = (
-            tuple(one for one in self._everyone if one[0] in touched),
-            tuple(one for one in self._everyone if one[0] in touched or one[0] > last),
-        )
+        may_respond = tuple((node, shift) for node, shift in self._everyone if node in touched)
+        may_move = tuple((node, shift) for node, shift in self._everyone if node in touched or node > last)
+        visits = self._touched[last, difference] = may_respond, may_move
         return visits
 
     def _with_responses(self, key: int, mask: int) -> tuple[int, int]:
@@ -152,7 +162,7 @@ class DuplicatingSearch(Search):
         ]
         before = -1
         responded = 0
-        while mask != before:
+        while mask != before:  # A response may cause further responses.
             before = mask
             for state in node_states:
                 if mask & inbox[state.node] & ~state.known:
@@ -171,6 +181,7 @@ class DuplicatingSearch(Search):
         return not self._with_responses(key, mask)[1]
 
     def _is_quiet(self, key: int, mask: int) -> bool:
+        """Return whether no message in flight can move a node. Eager responses are in ``mask`` already."""
         return not any(mask & self._states[key >> shift & NODE_MASK].moving for _, shift in self._everyone)
 
     def _learn(self, state: NodeMoves, mask: int) -> None:
@@ -203,11 +214,11 @@ class DuplicatingSearch(Search):
         ``echoing`` is a bit set of messages that leave the node's state unchanged.
         """
         sent = 0
-        rest = echoing
+        remaining = echoing
         echoes = state.echoes
-        while rest:
-            bit = rest & -rest
-            rest ^= bit
+        while remaining:
+            bit = remaining & -remaining
+            remaining ^= bit
             sent |= echoes[bit]
         echoes[echoing] = sent
         return sent
@@ -219,36 +230,40 @@ class DuplicatingSearch(Search):
         """
         old_mask = self._masks[index]
         known_masks = self._seen[key]
-        if isinstance(known_masks, set):
+        if isinstance(known_masks, set):  # too many for tests of subsumption
             if mask in known_masks:
                 return False
             known_masks.add(mask)
-            self._original_masks[index], self._masks[index] = old_mask, mask
-            return True
-        others = [other for other in known_masks if other != old_mask] if isinstance(known_masks, list) else []
-        if any(mask | other == other for other in others):
-            self._seen[key] = others if len(others) > 1 else others[0]
-            return False
-        others = [*(other for other in others if mask | other != mask), mask]
-        self._seen[key] = others if len(others) > 1 else mask
-        self._original_masks[index], self._masks[index] = old_mask, mask
+        else:
+            others = [other for other in known_masks if other != old_mask] if isinstance(known_masks, list) else []
+            if any(mask | other == other for other in others):
+                self._seen[key] = others if len(others) > 1 else others[0]
+                return False
+            not_subsumed = [other for other in others if mask | other != mask]
+            self._seen[key] = [*not_subsumed, mask] if not_subsumed else mask
+        self._original_masks[index] = old_mask
+        self._masks[index] = mask
         return True
 
     # paths
 
     def _found_as(self, index: int) -> tuple[int, int]:
+        """Return the key of the state ``index``, and its mask before the eager responses."""
         return self._keys[index], self._original_masks.get(index, self._masks[index])
 
     def _echoes(self, index: int) -> list[Step]:
+        """Return the deliveries that have added the eager responses to the state ``index``, in a possible order."""
         steps: list[Step] = []
-        (key, mask), wanted = self._found_as(index), self._masks[index]
+        key, mask = self._found_as(index)
+        wanted = self._masks[index]
         while mask != wanted:
             for node in range(self.rules.count):
                 state = self._states[key >> node * NODE_BITS & NODE_MASK]
                 for position in bits(mask & state.echoing):
                     message = position - self._head
                     for draws, outcome in self._outcome(state.number, Event("message", message)).branches():
-                        if mask | (sent := self._sent(outcome)) != mask:
+                        sent = self._sent(outcome)
+                        if sent & ~mask:
                             mask |= sent
                             steps.append(Step(StepKind.MESSAGE, node, message, draws=draws))
         return steps

@@ -20,8 +20,8 @@ from gostore.explore.search.subsumption_search import Failure, Search
 CLIENT_BITS: Final = 40
 """The number of bits that the client state occupies in the key of a global state."""
 
-FastMove = tuple[int, int, Any, FreeMove]
-"""A precomputed move: the change of the encoded state, the bits sent, the observable outcomes, and the full move."""
+FastMove = tuple[int, int, int, tuple[Outcome, ...], int]
+"""The change of the whole encoded state by a move, followed by the fields of its :data:`FreeMove`."""
 
 
 class ExactlyOnceSearch(Search):
@@ -41,6 +41,7 @@ class ExactlyOnceSearch(Search):
         """The first counterexample with an unanswered request. The search continues, as it may find a worse violation.
         """
         self._found: list[int] = []
+        """The states by index, each as one integer: the mask above the key."""
         self._known: set[int] = set()
         self._distinct: set[int] = set()
         self._counted = 0
@@ -51,7 +52,8 @@ class ExactlyOnceSearch(Search):
 
     @property
     def distinct_states(self) -> int:
-        key_bits = (1 << self._top + CLIENT_BITS) - 1
+        """The number of distinct keys. They are collected only on demand, which keeps the inner loop short."""
+        key_bits = (1 << (self._top + CLIENT_BITS)) - 1
         self._distinct.update(state & key_bits for state in self._found[self._counted :])
         self._counted = len(self._found)
         return len(self._distinct)
@@ -77,20 +79,24 @@ class ExactlyOnceSearch(Search):
     def path_to(self, state: GlobalState) -> list[Step]:
         """Return the steps from the initial state to a state that the search has found."""
         key, mask = self._numbers_of(state)
-        return self.path_at(self._found.index(mask << self._top + CLIENT_BITS | key))
+        encoded = (mask << (self._top + CLIENT_BITS)) | key
+        return self.path_at(self._found.index(encoded))
 
     def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
+        """Return whether the delivery needs no step. A message in ``consumed`` needs one that removes it."""
         return super()._is_useless(number, message, outcome) and (number, message) not in self.consumed
 
     def _numbers_at(self, index: int) -> tuple[int, int]:
+        """Split the state ``index`` into its key and its mask."""
         width = self._top + CLIENT_BITS
         state = self._found[index]
-        return state & (1 << width) - 1, state >> width
+        return state & ((1 << width) - 1), state >> width
 
     def _enqueue(self, key: int, mask: int, index: int) -> bool:
+        """Queue a successor of the state ``index`` unless it is known. Return whether it violates the invariant."""
         if self._reduce is not None and index >= 0:
             key, mask, _ = self._reduce(key, mask)
-        state = mask << self._top + CLIENT_BITS | key
+        state = (mask << (self._top + CLIENT_BITS)) | key
         if state in self._known:
             return False
         self._known.add(state)
@@ -100,7 +106,10 @@ class ExactlyOnceSearch(Search):
         return self._passed is not None and self._violates_invariant(key)
 
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
-        """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second."""
+        """Expand the states queued in ``waiting``. This innermost loop takes over a million steps per second.
+
+        It follows :meth:`Search._expand`, but a delivery is usually one addition, and :meth:`_enqueue` is written out.
+        """
         found = self._found
         parents = self._parents
         known = self._known
@@ -111,7 +120,7 @@ class ExactlyOnceSearch(Search):
         nodes_only = self._nodes_only
         passed = self._passed
         asks = self._asks
-        visible = self._client_changes
+        client_changes = self._client_changes
         reduce = self._reduce
         everyone = self._everyone
         position = self._position
@@ -129,70 +138,87 @@ class ExactlyOnceSearch(Search):
             mask = current >> width
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
-            last = 0
-            before = 0
+            # Partial-order reduction: find the node that took the last step, and whether the clients saw that step.
+            last_node = 0
+            parent_mask = 0
             was_visible = False
             visits = everyone
             if commutes and (parent := parents[index]) >= 0:
                 came_from = found[parent]
-                changed = key ^ came_from & key_bits
-                before = came_from >> width
+                changed = key ^ (came_from & key_bits)
+                parent_mask = came_from >> width
                 was_visible = changed > nodes_only
-                last = ((changed & nodes_only if was_visible else changed).bit_length() - 1) // NODE_BITS
-                if last > 0 and not (was_visible or self._has_free_moves or mask & self._spendable):
-                    visits = self._visits[last].get(mask & ~before) or self._visits_after(last, mask & ~before)
-            quiet = True
+                if was_visible:
+                    changed &= nodes_only
+                last_node = (changed.bit_length() - 1) // NODE_BITS
+                if last_node > 0 and not (was_visible or self._has_free_moves or mask & self._spendable):
+                    fresh = mask & ~parent_mask
+                    visits = self._visits[last_node].get(fresh) or self._visits_after(last_node, fresh)
+            is_quiet = True
             for node, shift in visits:
                 number = key >> shift & NODE_MASK
                 state = states.get(number) or self._prepare_state(number, node)
-                left = mask & inbox[node] & ~state.useless
-                if left and node < last:
-                    left &= ~(before & ~state.visible) if was_visible else ~before
-                if left:
-                    fast_moves = quick[number].get(left)
+                deliverable = mask & inbox[node] & ~state.useless
+                if deliverable and node < last_node:
+                    # Skip what the parent could deliver too. Two steps that clients observe do not commute.
+                    deliverable &= ~(parent_mask & ~state.visible) if was_visible else ~parent_mask
+                if deliverable:
+                    fast_moves = quick[number].get(deliverable)
                     if fast_moves is None:
-                        fast_moves = quick[number][left] = self._fast_moves(self._moves(number, state, left)[0])
-                    for delta, sent, outcomes, move in fast_moves:
-                        quiet = False
-                        if mask & sent or move[3] & self._copied:
-                            now = mask ^ (self._last_copy(mask, move[3]) if move[3] & self._copied else move[3])
-                            after = ((self._put(now, sent) if now & sent else now | sent) << width | key) + move[0]
+                        fast_moves = quick[number][deliverable] = self._fast_moves(
+                            self._moves(number, state, deliverable)[0]
+                        )
+                    for delta, added, sent, outcomes, gone in fast_moves:
+                        is_quiet = False
+                        if mask & sent or gone & self._copied:  # With copies of a message, ``delta`` may be wrong.
+                            next_mask = mask ^ (self._last_copy(mask, gone) if gone & self._copied else gone)
+                            next_mask = self._put(next_mask, sent) if next_mask & sent else next_mask | sent
+                            successor = ((next_mask << width) | key) + added
                         else:
-                            after = current + delta
+                            successor = current + delta
                         if outcomes:
-                            change = visible.get((key >> top, outcomes))
+                            change = client_changes.get((key >> top, outcomes))
                             if change is None:
                                 change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
                                     break
-                            after += change
+                            successor += change
                         if kept_bits is not None:
-                            after &= kept_bits(after & nodes_only)
+                            successor &= kept_bits(successor & nodes_only)
                         elif reduce is not None:
-                            after, now, _ = reduce(after & key_bits, after >> width)
-                            after |= now << width
-                        if after in known:
+                            successor, next_mask, _ = reduce(successor & key_bits, successor >> width)
+                            successor |= next_mask << width
+                        if successor in known:
                             continue
-                        known.add(after)
+                        known.add(successor)
                         waiting.append(len(parents))
-                        found.append(after)
+                        found.append(successor)
                         parents.append(index)
-                        if passed is not None and after & nodes_only not in passed and self._violates_invariant(after):
+                        if (
+                            passed is not None
+                            and successor & nodes_only not in passed
+                            and self._violates_invariant(successor)
+                        ):
                             break
                     if has_faults:
-                        self._apply_budgeted(key, mask, index, node, state.moves[left][1])
+                        self._apply_budgeted(key, mask, index, node, state.moves[deliverable][1])
                 if state.others and (state.has_free_move or mask & self._spendable):
                     self._apply_budgeted(key, mask, index, node, state.others)
             asking = asks.get(key >> top)
-            for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
-                quiet = False
-                self._ask(key + asked, mask, index, node, request)
-            if quiet and self._checks_end and self.waits is None and self._is_quiet(key, mask):
+            if asking is None:
+                asking = self._asks_of(key >> top)
+            for node, request, key_change in asking:
+                is_quiet = False
+                self._ask(key + key_change, mask, index, node, request)
+            if is_quiet and self._checks_end and self.waits is None and self._is_quiet(key, mask):
                 self.waits = self._deadlock(index)
                 if self._stops_at_deadlock:
                     self.failure = self.failure or self.waits
         self._position = position
 
     def _fast_moves(self, moves: list[FreeMove]) -> list[FastMove]:
+        """Put in front of each move the one number that it adds to a whole state."""
         width = self._top + CLIENT_BITS
-        return [(move[0] + (move[1] - move[3] << width), move[1], move[2], move) for move in moves]
+        return [
+            (added + ((sent - gone) << width), added, sent, outcomes, gone) for added, sent, outcomes, gone in moves
+        ]

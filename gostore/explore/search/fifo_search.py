@@ -39,7 +39,11 @@ class FifoSearch(ReferenceSearch):
         super().__init__(*args, **options)
         self._is_general = self._representatives is not None or self.rules.steering.prune is not None
 
-    def _expand(self, current: GlobalState) -> None:
+    def _expand(self, current: GlobalState) -> None:  # noqa: PLR0912 - calls are slow
+        """Queue the successors of ``current``, or record its violation. This is a measured hot path.
+
+        The channel from node ``s`` to node ``r`` has the index ``s * count + r``.
+        """
         rules = self.rules
         states = self.rules.nodes.states
         nodes, clients, queues, left, node_timers, _ = current
@@ -48,34 +52,40 @@ class FifoSearch(ReferenceSearch):
         count = rules.count
         known = self._from
         came_from = self._from[current]
-        before, last = (current, 0) if came_from is None else (came_from[0], came_from[1].node)
-        quiet = True
+        before = current
+        last_node = 0
+        if came_from is not None:
+            before = came_from[0]
+            last_node = came_from[1].node
+        is_quiet = True
         for node, number in enumerate(nodes):
             deliveries = self._deliveries[number]
             for channel in range(node, count * count, count):
                 if not (queue := queues[channel]):
                     continue
-                quiet = False
-                step, state, sent, is_general = deliveries.get(queue[0]) or self._delivery(node, number, queue[0])
+                is_quiet = False
+                step, next_state, sent, is_general = deliveries.get(queue[0]) or self._delivery(node, number, queue[0])
                 if is_general:
                     self._take(current, step)
-                elif node >= last or not before.messages[channel]:
+                elif node >= last_node or not before.messages[channel]:  # otherwise the reduction skips it
                     in_flight = list(queues)
-                    after = list(nodes)
-                    in_flight[channel], after[node] = queue[1:], state
+                    next_nodes = list(nodes)
+                    in_flight[channel] = queue[1:]
+                    next_nodes[node] = next_state
                     for target, messages in sent:
                         in_flight[target] += messages
-                    fields = tuple(after), clients, tuple(in_flight), left, node_timers, None
+                    fields = tuple(next_nodes), clients, tuple(in_flight), left, node_timers, None
                     successor = _new_state(GlobalState, fields)
                     if successor not in known:
                         self._enqueue(successor, (current, step))
                 if self.failure is not None:
                     return None
-            for step in rules.expiries(current, node) if states[number].timers else ():
-                self._take(current, step)
+            if states[number].timers:
+                for step in rules.expiries(current, node):
+                    self._take(current, step)
         for client in rules.clients.can_ask(clients):
             self._take(current, Step(StepKind.REQUEST, rules.clients.next_request(clients, client).node, client))
-        if quiet and self.failure is None and rules.is_stuck(current):
+        if is_quiet and self.failure is None and rules.is_stuck(current):
             self.failure = Failure(rules.clients.at_end(clients), "waits", self.path_to(current))
         return None
 
@@ -89,11 +99,13 @@ class FifoSearch(ReferenceSearch):
                     self.failure = Failure(str(error), error.kind, [*self.path_to(state), branch])
 
     def _delivery(self, node: int, number: int, message: int) -> _Delivery:
+        """Return and cache the delivery of ``message`` to ``node`` in its state ``number``."""
         rules = self.rules
         outcome = rules.nodes.after(number, Event("message", message))
         sent: dict[int, tuple[int, ...]] = defaultdict(tuple)
-        for one in rules.travelling(outcome.sent):
-            sent[node * rules.count + rules.nodes.messages[one].to] += (one,)
+        for response in rules.travelling(outcome.sent):
+            channel = node * rules.count + rules.nodes.messages[response].to
+            sent[channel] += (response,)
         is_general = is_externally_visible(outcome) or bool(outcome.others)
         delivery = Step(StepKind.MESSAGE, node, message), outcome.state, tuple(sent.items()), is_general
         self._deliveries[number][message] = delivery

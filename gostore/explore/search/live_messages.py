@@ -34,7 +34,9 @@ class LiveMessageSearch(ExactlyOnceSearch):
     def __init__(self, rules: Rules, checker: StateChecker) -> None:
         nodes = rules.nodes
         self._effective = messages_ahead(nodes, lambda state, outcome: not outcome.is_idle_in(state))
+        """Maps a node state to the bit set of the messages that have any effect in it or in a later state."""
         self._moving = messages_ahead(nodes, _is_moving)
+        """The same for the messages that change the node's state, or that a client can observe."""
         self._responses: dict[int, int] = defaultdict(int)
         """Maps a message to the bit set of the messages that it causes in the states which it leaves unchanged."""
         for state, event, outcome in nodes.callbacks_run():
@@ -45,14 +47,19 @@ class LiveMessageSearch(ExactlyOnceSearch):
         self._copies: list[tuple[int, int]] = []
         """The number of each further copy of a message, and that of its original."""
         super().__init__(rules, checker=checker)
-        self._representative, self._reduce = self._reduce, self._without_dead_messages
+        self._representative = self._reduce
+        """The reduction by symmetry, if there is one. It is applied after the dead messages are dropped."""
+        self._reduce = self._without_dead_messages
         if self._representative is None:
             self._kept_bits = self._kept
         self.stop_at_deadlock()
 
     def _without_dead_messages(self, key: int, mask: int) -> tuple[int, int, Renaming]:
-        mask &= self._kept(key & self._nodes_only) >> self._top + CLIENT_BITS
-        return (key, mask, ()) if self._representative is None else self._representative(key, mask)
+        """Drop the messages that are not live. Return the key and mask of the representative, and its renaming."""
+        mask &= self._kept(key & self._nodes_only) >> (self._top + CLIENT_BITS)
+        if self._representative is None:
+            return key, mask, ()
+        return self._representative(key, mask)
 
     def _live_bits(self, key: int) -> int:
         """Return the bits of a whole state that are not dropped, given its node states ``key``."""
@@ -62,13 +69,16 @@ class LiveMessageSearch(ExactlyOnceSearch):
             effective |= self._effective.get(state, 0)
         echoing = list(bits(effective & ~live))
         before = -1
-        while live != before:
+        while live != before:  # A message that can cause a live one is live too.
             before = live
             live |= sum(1 << message for message in echoing if self._responses[message] & live)
         live |= sum(1 << copy for copy, original in self._copies if live >> original & 1)
-        return (live + 1 << self._head + self._top + CLIENT_BITS) - 1
+        # The key and the budget lie below the messages, and are always kept.
+        offset = self._head + self._top + CLIENT_BITS
+        return (live << offset) | ((1 << offset) - 1)
 
     def _number_messages(self) -> None:
+        """Also note the new copies of messages. They are live with their originals, so the cache is outdated then."""
         nodes = self.rules.nodes
         for number in range(self._numbered, len(nodes.messages)):
             if nodes.messages[number].copy:
@@ -80,10 +90,14 @@ class LiveMessageSearch(ExactlyOnceSearch):
         return False  # a live message that arrives too early is gone
 
     def _deadlock(self, index: int) -> Failure | None:
+        """Return a failure without steps if a request waits for ever in the state ``index``."""
         state = self.state_at(index)
         violation = self.rules.clients.at_end(state.clients)
-        return Failure(violation, "waits", []) if violation and self.rules.is_stuck(state) else None
+        if violation and self.rules.is_stuck(state):
+            return Failure(violation, "waits", [])
+        return None
 
 
 def _is_moving(state: int, outcome: Outcome) -> bool:
+    """Return whether a callback changes the node state ``state``, or has an effect that is visible outside."""
     return outcome.state != state or is_externally_visible(outcome)

@@ -20,6 +20,10 @@ from gostore.explore.model.transitions import Event
 from gostore.explore.search.subsumption_search import is_externally_visible
 
 _ALL: Final = -1
+"""The bit set of all messages."""
+
+_NO_MESSAGE: Final = 0
+"""Stands in place of the bit of a message, for a step in which none arrives."""
 
 
 def is_duplicate_independent(rules: Rules) -> bool:
@@ -31,9 +35,14 @@ def is_duplicate_independent(rules: Rules) -> bool:
     for state, by_message in _certainly_sent(rules).items():
         if not nodes.states[state].is_up:
             continue
-        for bit, known in by_message.items():
-            for _, outcome in nodes.branches(state, Event("message", bit.bit_length() - 1)) if bit else ():
-                if outcome.state != state or is_externally_visible(outcome) or _bits_of(outcome.sent) & ~known:
+        for bit, already_sent in by_message.items():
+            if bit == _NO_MESSAGE:
+                continue
+            message = bit.bit_length() - 1
+            for _, outcome in nodes.branches(state, Event("message", message)):
+                if outcome.state != state or is_externally_visible(outcome):
+                    return False
+                if _bits_of(outcome.sent) & ~already_sent:
                     return False
                 if rules.budget.crashes and nodes.has_passing_save(outcome):
                     return False
@@ -46,12 +55,7 @@ def may_act_twice(rules: Rules) -> bool:
     If not, duplicates have not produced states without bound, such as ever higher counts. Unlike
     :func:`is_duplicate_independent`, this is only a hint for dividing the work, and applies to an unfinished search.
     """
-    changes: dict[int, list[tuple[int, int]]] = defaultdict(list)
-    states = rules.nodes.states
-    for state, event, outcome in rules.nodes.callbacks_run():
-        if event.kind in ("message", "request") and outcome.state != state:
-            acts = event.kind == "message" and states[outcome.state].object_id != states[state].object_id
-            changes[state].append((outcome.state, 1 << event.what if acts else 0))
+    changes = _state_changes(rules)
     acted: dict[int, int] = defaultdict(int)
     """Maps a node state to the bit set of the messages that have changed a state on some way to it."""
     waiting = sorted(changes)
@@ -70,41 +74,67 @@ def may_act_twice(rules: Rules) -> bool:
     return False
 
 
+def _state_changes(rules: Rules) -> dict[int, list[tuple[int, int]]]:
+    """Map each node state to its changes by a message or a request, as (next state, bit of the message).
+
+    The bit is :data:`_NO_MESSAGE` unless a message has changed the node's object.
+    """
+    changes: dict[int, list[tuple[int, int]]] = defaultdict(list)
+    states = rules.nodes.states
+    for state, event, outcome in rules.nodes.callbacks_run():
+        if event.kind in ("message", "request") and outcome.state != state:
+            acts = event.kind == "message" and states[outcome.state].object_id != states[state].object_id
+            bit = 1 << event.what if acts else _NO_MESSAGE
+            changes[state].append((outcome.state, bit))
+    return changes
+
+
+def _transitions_by_state(rules: Rules) -> dict[int, list[tuple[int, int, int]]]:
+    """Map each node state to its transitions, as (next state, bit of the arriving message, bits of the sent ones).
+
+    A callback that a crash interrupts is a transition too.
+    """
+    transitions: dict[int, list[tuple[int, int, int]]] = defaultdict(list)
+    for state, event, outcome in rules.nodes.callbacks_run():
+        arrived = 1 << event.what if event.kind == "message" else _NO_MESSAGE
+        interrupted = [outcome.cuts[number - 1] for number in rules.crash_points(outcome)]
+        for variant in (outcome, *interrupted):
+            transitions[state].append((variant.state, arrived, _bits_of(variant.sent)))
+    return transitions
+
+
 def _certainly_sent(rules: Rules) -> dict[int, dict[int, int]]:
     """Map each node state, and each message that may have arrived before it, to the messages certainly sent by then.
 
-    Messages are bits, and the key 0 stands for no message.
+    Messages are bits. The entry for :data:`_NO_MESSAGE` holds for all paths to the state. This is a data-flow analysis:
+    it intersects the sets of all paths until nothing changes.
     """
-    nodes = rules.nodes
-    after: dict[int, list[tuple[int, int, int]]] = defaultdict(list)
-    for state, event, outcome in nodes.callbacks_run():
-        arrived = 1 << event.what if event.kind == "message" else 0
-        for variant in (outcome, *(outcome.cuts[number - 1] for number in rules.crash_points(outcome))):
-            after[state].append((variant.state, arrived, _bits_of(variant.sent)))
+    transitions = _transitions_by_state(rules)
     first = rules.first()
     cut_starts = [rules.after(first, step).nodes[step.node] for step in rules.start_cuts(())]
-    sent: dict[int, dict[int, int]] = {state: {0: 0} for state in (*first.nodes, *cut_starts)}
+    sent: dict[int, dict[int, int]] = {state: {_NO_MESSAGE: 0} for state in (*first.nodes, *cut_starts)}
     waiting = sorted(sent)
     is_waiting = set(sent)
     while waiting:
         state = heapq.heappop(waiting)  # earliest state first: most of its predecessors are done by then
         is_waiting.remove(state)
         before = sent[state]
-        for following, arrived, sends in after[state]:
+        for following, arrived, sends in transitions[state]:
             by_message = sent.setdefault(following, {})
-            grown = False
-            for message, known in [*before.items(), (arrived, before[0])]:
+            has_changed = False
+            for message, known in [*before.items(), (arrived, before[_NO_MESSAGE])]:
                 certain = by_message.get(message, _ALL) & (known | sends)
                 if by_message.get(message) != certain:
                     by_message[message] = certain
-                    grown = True
-            if grown and following not in is_waiting:
+                    has_changed = True
+            if has_changed and following not in is_waiting:
                 heapq.heappush(waiting, following)
                 is_waiting.add(following)
     return sent
 
 
 def _bits_of(messages: tuple[int, ...]) -> int:
+    """Return the bit set of the message numbers ``messages``."""
     mask = 0
     for message in messages:
         mask |= 1 << message

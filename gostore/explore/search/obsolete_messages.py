@@ -47,7 +47,9 @@ class _Knowledge:
     number: int
     may_crash: bool
     assumed: int = 0
+    """The claims on which the search relies in this state."""
     tested: int = 0
+    """The assumed claims that a review has tested in this state."""
     refuted: int = 0
     """The claims that fail in this state or in a later one."""
     live: int = 0
@@ -70,6 +72,10 @@ class _Knowledge:
     predecessors: list[_Knowledge] = field(default_factory=list)
     events: int = -1
     """The number of messages, requests and other moves whose transitions are among the ``successors``."""
+
+
+_NodeClaim = tuple[_Knowledge, int, int]
+"""A claim about one node state: (its knowledge, the message, the witness or a constant in its place)."""
 
 
 class _Layer(dict[int, _Knowledge]):
@@ -99,6 +105,7 @@ class ObsoleteMessages:
         self._shifts = range(0, rules.count * NODE_BITS, NODE_BITS)
         self._layers = {kinds: _Layer(bool(kinds & crash)) for kinds in (0, timer, crash, timer | crash)}
         self._claims: list[tuple[int, int]] = []
+        """Each claim as (message, witness), at the position of its bit."""
         self._claim_bits: dict[tuple[int, int], int] = {}
         self._replies: dict[int, int] = defaultdict(int)
         """Maps a message to its replies in all node states in which it is claimed to cause nothing else."""
@@ -119,21 +126,28 @@ class ObsoleteMessages:
         given_up = 0
         ignored = 0
         for shift in self._shifts:
-            nodes.append(node := layer[key >> shift & NODE_MASK])
+            node = layer[key >> shift & NODE_MASK]
+            nodes.append(node)
             live |= node.live
             given_up |= node.given_up
             ignored |= node.ignored
-        needed = mask & ((live | given_up) + 1 << head) - 1
+        # A cover needs the whole budget of ``mask``, and those of its messages that cannot be assumed obsolete.
+        budget_bits = (1 << head) - 1
+        needed = mask & (((live | given_up) << head) | budget_bits)
         for other in others:
             if needed | other == other and other != mask and (is_eligible is None or is_eligible(key, other)):
-                missing = (mask & ~other) >> head & ~ignored
+                missing = ((mask & ~other) >> head) & ~ignored
                 lasting = other >> head if self._stays_in_flight else 0
                 if not missing or self._assume_obsolete(nodes, missing, lasting, live):
                     return True
         return False
 
     def _assume_obsolete(self, nodes: list[_Knowledge], missing: int, lasting: int, live: int) -> bool:
-        """Assume that the messages ``missing`` are obsolete while ``lasting`` stay in flight, if that is plausible."""
+        """Assume that the messages ``missing`` are obsolete while ``lasting`` stay in flight.
+
+        Return False, and assume nothing, if one of them has no unrefuted claim. ``nodes`` has the knowledge of each
+        node's state, and ``live`` is the union of their live messages.
+        """
         transitions = self._rules.nodes
         needed = []
         while missing:
@@ -142,7 +156,8 @@ class ObsoleteMessages:
             node = nodes[transitions.messages[message].to]
             if node.witnesses.get(message, 0) & lasting:
                 continue
-            if not (claims := self._claims_for(nodes, node, transitions.original(message), lasting, live)):
+            claims = self._claims_for(nodes, node, transitions.original(message), lasting, live)
+            if not claims:
                 node.given_up |= 1 << message
                 return False
             needed += claims
@@ -156,16 +171,20 @@ class ObsoleteMessages:
 
     def _claims_for(
         self, nodes: list[_Knowledge], node: _Knowledge, message: int, lasting: int, live: int
-    ) -> list[tuple[_Knowledge, int, int]]:
-        """Return unrefuted claims by which a message to ``node`` is obsolete; or none."""
+    ) -> list[_NodeClaim]:
+        """Return unrefuted claims by which a message to ``node`` is obsolete, or an empty list.
+
+        The claims are tried in this order: it is ignored, it has a witness, or its replies are ignored.
+        """
         sent = self._replies_in(node, message)
         if sent is None or live >> message & 1:
             return []
         if not sent and not self._is_refuted(node, message, _IGNORED):
             return [(node, message, _IGNORED)]
-        for witness in bits(lasting & self._causes_of(node, sent)) if sent and lasting else ():
-            if not self._is_refuted(node, message, witness):
-                return [(node, message, witness)]
+        if sent and lasting:
+            for witness in bits(lasting & self._causes_of(node, sent)):
+                if not self._is_refuted(node, message, witness):
+                    return [(node, message, witness)]
         replies = (self._replies[message] | sent) & ~lasting
         if replies & live:
             return []
@@ -181,11 +200,12 @@ class ObsoleteMessages:
         """Return the messages that the search has seen to cause exactly the replies ``sent`` in a node state."""
         echoing = self._states[node.number].echoing >> self._head
         for message in bits(echoing ^ node.classified):
-            self._replies_in(node, message)
+            self._replies_in(node, message)  # enters the message into ``causes``
         node.classified = echoing
         return node.causes[sent]
 
     def _is_refuted(self, node: _Knowledge, message: int, witness: int) -> bool:
+        """Return whether the claim (``message``, ``witness``) is known to fail in a node state or in a later one."""
         return bool(node.refuted & self._claim_bits.get((message, witness), 0))
 
     def _holds(self, node: _Knowledge, message: int, witness: int) -> bool:
@@ -195,7 +215,10 @@ class ObsoleteMessages:
             return False
         if not sent or witness == _ONLY_REPLIES:
             return True
-        return witness != _IGNORED and not sent & ~(self._replies_in(node, witness) or 0)
+        if witness == _IGNORED:
+            return False
+        sent_by_witness = self._replies_in(node, witness) or 0
+        return not sent & ~sent_by_witness
 
     def _replies_in(self, node: _Knowledge, message: int) -> int | None:
         """Return the messages that ``message`` causes in a node state, or None if it has any other effect there."""
@@ -206,10 +229,11 @@ class ObsoleteMessages:
         return node.replies[message]
 
     def _only_replies(self, node: _Knowledge, message: int) -> int | None:
+        """Compute the result of :meth:`_replies_in` from all branches of the callback."""
         transitions = self._rules.nodes
-        sent = 0
         if not transitions.states[node.number].is_up:
             return 0
+        sent = 0
         for _, outcome in transitions.branches(node.number, Event("message", message)):
             if outcome.state != node.number or is_externally_visible(outcome) or (outcome.cuts and node.may_crash):
                 return None
@@ -218,6 +242,7 @@ class ObsoleteMessages:
         return sent
 
     def _bit_of(self, message: int, witness: int) -> int:
+        """Return the bit of the claim (``message``, ``witness``) in sets of claims. A new claim gets the next one."""
         bit = self._claim_bits.get((message, witness))
         if bit is None:
             bit = self._claim_bits[message, witness] = 1 << len(self._claims)
@@ -229,7 +254,7 @@ class ObsoleteMessages:
     def review(self) -> set[int]:
         """Test all assumed claims; return the node states whose global states may have lost their cover."""
         doubted: set[int] = set()
-        replies = dict(self._replies)
+        replies_before = dict(self._replies)
         for kinds, layer in self._layers.items():
             changed = self._add_transitions(layer, kinds) if layer else []
             _pass_on_assumptions(layer.values())
@@ -237,8 +262,9 @@ class ObsoleteMessages:
                 if node.assumed & ~node.tested and node.number in self._states:
                     changed += self._test(node)
             doubted.update(node.number for node in _pass_back_refutations(changed))
+        # A claim that a message only causes replies has relied on the replies that were known when it was assumed.
         for message, sent in self._replies.items():
-            if sent != replies.get(message, 0) and (bit := self._claim_bits.get((message, _ONLY_REPLIES))):
+            if sent != replies_before.get(message, 0) and (bit := self._claim_bits.get((message, _ONLY_REPLIES))):
                 nodes = chain.from_iterable(layer.values() for layer in self._layers.values())
                 doubted.update(node.number for node in nodes if node.assumed & bit)
         return doubted
@@ -253,7 +279,7 @@ class ObsoleteMessages:
         for number, state in self._states.items():
             node = layer[number]
             events = len(state.each) + len(state.asked) + len(state.others)
-            if node.events == events:
+            if node.events == events:  # no new transition
                 continue
             node.events = events
             for bit, moves in state.each.items():
@@ -262,7 +288,8 @@ class ObsoleteMessages:
             changed.append(node)
             for move in chain(state.others, *state.each.values(), *state.asked.values()):
                 successor = layer[state.successor(move)]
-                if not move.cost & self._kinds & ~kinds and successor not in node.successors:
+                lacks_budget = move.cost & self._kinds & ~kinds
+                if not lacks_budget and successor not in node.successors:
                     node.successors.add(successor)
                     successor.predecessors.append(node)
                     changed.append(successor)
@@ -301,8 +328,10 @@ def _pass_back_refutations(changed: list[_Knowledge]) -> Iterator[_Knowledge]:
     waiting = dict.fromkeys(changed)
     while waiting:
         node, _ = waiting.popitem()
-        if node.assumed & node.refuted != node.withdrawn:
-            node.withdrawn = node.assumed & node.refuted
+        failed_claims = node.assumed & node.refuted
+        if failed_claims != node.withdrawn:
+            node.withdrawn = failed_claims
+            # These two caches may rest on a claim that has failed.
             node.ignored = 0
             node.witnesses = {}
             yield node

@@ -17,6 +17,7 @@ from gostore.explore.symmetry.representatives import CACHED_MAX, NodeSorter, Tab
 from gostore.explore.symmetry.swap import Renaming
 
 Packed = tuple[int, int]
+"""The key and the mask of a global state."""
 
 
 class _SumOverBits:
@@ -27,12 +28,14 @@ class _SumOverBits:
         self._tables: list[Table[int]] = []
 
     def of(self, mask: int) -> int:
-        size = mask.bit_length() + 7 >> 3
-        while len(self._tables) < size:
+        """Return the sum of the terms of the bits that are set in ``mask``."""
+        size_bytes = (mask.bit_length() + 7) >> 3
+        while len(self._tables) < size_bytes:
             self._tables.append(self._table(8 * len(self._tables)))
-        return sum(map(getitem, self._tables, mask.to_bytes(size, "little")))
+        return sum(map(getitem, self._tables, mask.to_bytes(size_bytes, "little")))
 
     def _table(self, offset: int) -> Table[int]:
+        """Return the table that maps each value of the byte at the bit position ``offset`` to its sum."""
         return Table(lambda byte: sum(self._terms[offset + position] for position in bits(byte)))
 
 
@@ -46,9 +49,13 @@ class _Renamer:
     masks: _SumOverBits
 
     def __call__(self, packed: Packed) -> Packed:
-        (key, mask), shifts, states = packed, self.shifts, self.states
-        key = sum([states[key >> shift & NODE_MASK] for shift in shifts], self.client_states[key >> shifts.stop])
-        return key, self.masks.of(mask)
+        """Return the key and the mask of the renamed state."""
+        key, mask = packed
+        shifts = self.shifts
+        states = self.states
+        node_fields = [states[key >> shift & NODE_MASK] for shift in shifts]
+        client_field = self.client_states[key >> shifts.stop]
+        return sum(node_fields, client_field), self.masks.of(mask)
 
 
 _KeyFacts = tuple[int, tuple[Renaming, int, _SumOverBits] | None]
@@ -80,41 +87,51 @@ class PackedRepresentatives:
     def of(self, key: int, mask: int) -> tuple[int, int, Renaming]:
         """Return the key and the mask of the representative, and the renaming that leads to it."""
         colours, sorting = self._keys.get(key) or self._analyse(key)
-        if sorting is not None:
+        if sorting is not None:  # The key alone decides the renaming.
             renaming, key, masks = sorting
             return key, masks.of(mask) if renaming else mask, renaming
         (key, mask), renaming = self._sorter.representative((key, mask), colours + self._mask_colours.of(mask))
         return key, mask, renaming
 
     def _analyse(self, key: int) -> _KeyFacts:
+        """Compute and cache the :data:`_KeyFacts` of ``key``."""
         states = self._state_colours
         colours = sum([states[key >> shift & NODE_MASK] for shift in self._shifts])
         colours += self._sorter.colours["clients", key >> self._top]
         sorting = None
-        if (found := self._sorter.sorting_without_ties(colours)) is not None:
+        found = self._sorter.sorting_without_ties(colours)
+        if found is not None:
             renaming, rename = found
-            sorting = renaming, rename((key, 0))[0], rename.masks
+            renamed_key, _ = rename((key, 0))
+            sorting = renaming, renamed_key, rename.masks
         if len(self._keys) >= CACHED_MAX:
             self._keys.clear()
         facts = self._keys[key] = colours, sorting
         return facts
 
     def _bit_colours(self, bit: int) -> int:
+        """Return what the position ``bit`` of a mask adds to the colours of the nodes."""
         if bit >= self._head:
             return self._sorter.colours["message", bit - self._head]
-        return self._sorter.colours["node", self._timer_owners[bit]] if bit in self._timer_owners else 0
+        if bit in self._timer_owners:
+            return self._sorter.colours["node", self._timer_owners[bit]]
+        return 0  # a budget that all nodes share
 
     def _renamer(self, renaming: Renaming) -> _Renamer:
+        """Return the tables that apply ``renaming``. Each entry is computed on its first use."""
+
         def state_field(number: int) -> int:
             image = renamed_part(("state", number), renaming)
-            return image << self._nodes.states[image].node * NODE_BITS
+            return image << (self._nodes.states[image].node * NODE_BITS)
 
         def mask_bit(bit: int) -> int:
             if bit >= self._head:
                 bit = renamed_part(("message", bit - self._head), renaming) + self._head
                 self._on_new_message()
             elif (node := self._timer_owners.get(bit)) is not None:
-                bit += self._timer_bits[renamed_part(("node", node), renaming)][0] - self._timer_bits[node][0]
+                # The bit keeps its place within the field, which becomes that of the renamed node.
+                image = renamed_part(("node", node), renaming)
+                bit += self._timer_bits[image][0] - self._timer_bits[node][0]
             return 1 << bit
 
         client_states: Table[int] = Table(lambda number: renamed_part(("clients", number), renaming) << self._top)

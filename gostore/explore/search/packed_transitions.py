@@ -2,6 +2,16 @@
 
 The *key* packs the state numbers of the nodes and the clients into bit fields, so a step is an addition. The *mask* has
 one bit for each timer expiry, crash and duplicate that the budget still allows, and one for each message in flight.
+
+From the highest bits to the lowest::
+
+    key:   clients | last node | ... | node 1 | node 0
+    mask:  messages | timers of each node | duplicates | crashes | timers
+
+A budget field is a unary number: with two of three crashes left, it is ``011``. A mask that includes all bits of
+another therefore has at least its messages and at least its budget, which makes subsumption one test of two integers.
+
+``bits & -bits`` is the lowest set bit of ``bits``. The loops over bit sets use it, because a generator would be slower.
 """
 
 from __future__ import annotations
@@ -94,17 +104,19 @@ class PackedTransitions:
     def __init__(self, rules: Rules) -> None:
         self.rules = rules
         self._again = rules.network is Network.GROWING
+        """Whether a message stays in flight after its delivery."""
         self._sizes = (*rules.budget, *(rules.steering.timers or ()))
         """The widths of the budget fields of a mask: timers, crashes, duplicates, and each node's own timers."""
         self._head = sum(self._sizes)
         """The number of budget bits at the low end of a mask. The message bits follow them."""
         ends = accumulate(self._sizes)
-        parts = [(1 << size) - 1 << end - size for size, end in zip(self._sizes, ends, strict=True)]
+        parts = [((1 << size) - 1) << (end - size) for size, end in zip(self._sizes, ends, strict=True)]
         self._timers, self._crashes, self._doubles, *self._node_timers = parts
         self._budget_bits = self._timers | self._crashes | self._doubles
         self._lowest = sum(part & -part for part in parts)
         """The lowest bit of each budget field, which is set while any of that budget remains."""
-        self._second_crash = self._crashes & (self._crashes & -self._crashes) << 1
+        first_crash = self._crashes & -self._crashes
+        self._second_crash = self._crashes & (first_crash << 1)
         """The bit that is set while at least two crashes remain."""
         self._spendable = 0
         """The budget bits that the timers and crashes of the node states seen so far can use."""
@@ -113,110 +125,141 @@ class PackedTransitions:
         self._defers_timers = False
         """Whether the search adds the moves of timers itself when it needs them. Most states have no budget left."""
         self._top = NODE_BITS * rules.count
+        """The offset of the client state in a key."""
         self._inbox = [0] * rules.count
-        self._numbered = self._copied = 0
+        """For each node, the mask bits of the messages that are addressed to it, without their further copies."""
+        self._numbered = 0
+        """The number of messages that ``_inbox`` and ``_copied`` account for."""
+        self._copied = 0
+        """The mask bits of the messages that have further copies."""
         self._states: dict[int, NodeMoves] = {}
+        """Maps the number of a node state to its moves."""
         self._asks: dict[int, list[Ask]] = {}
+        """Maps a client state to the requests that the clients can send in it."""
 
     # a global state as a key and a mask
 
     def _numbers_of(self, current: GlobalState) -> tuple[int, int]:
+        """Encode a global state as its key and its mask."""
         key = current.clients << self._top
         for node, state in enumerate(current.nodes):
-            key |= state << node * NODE_BITS
+            key |= state << (node * NODE_BITS)
         mask = int(current.messages) << self._head
         offset = 0
         for size, left in zip(self._sizes, (*current.left, *current.node_timers), strict=True):
-            mask |= (1 << left) - 1 << offset
+            unary = (1 << left) - 1
+            mask |= unary << offset
             offset += size
         self._number_messages()
         return key, mask
 
     def _decode(self, key: int, mask: int) -> GlobalState:
-        left = Budget(*((mask & part).bit_count() for part in (self._timers, self._crashes, self._doubles)))
+        """Return the global state that ``key`` and ``mask`` encode."""
+        timers = (mask & self._timers).bit_count()
+        crashes = (mask & self._crashes).bit_count()
+        doubles = (mask & self._doubles).bit_count()
         node_timers = tuple((mask & part).bit_count() for part in self._node_timers)
-        return GlobalState(self._nodes_in(key), key >> self._top, mask >> self._head, left, node_timers)
+        clients = key >> self._top
+        messages = mask >> self._head
+        return GlobalState(self._nodes_in(key), clients, messages, Budget(timers, crashes, doubles), node_timers)
 
     def _nodes_in(self, key: int) -> tuple[int, ...]:
         return nodes_in(key, self.rules.count)
 
     def _number_messages(self) -> None:
+        """Enter the messages that the transitions have created since the last call into ``_inbox`` and ``_copied``."""
         messages = self.rules.nodes.messages
         for number in range(self._numbered, len(messages)):
             if messages[number].copy:
-                self._copied |= 1 << self.rules.nodes.original(number) + self._head
+                self._copied |= 1 << (self.rules.nodes.original(number) + self._head)
             else:
-                self._inbox[messages[number].to] |= 1 << number + self._head
+                self._inbox[messages[number].to] |= 1 << (number + self._head)
         self._numbered = len(messages)
 
     # the moves in a node state
 
     def _outcome(self, number: int, event: Event) -> Outcome:
+        """Return the outcome of ``event`` in the node state ``number``, and register the messages that are new."""
         outcome = self.rules.nodes.after(number, event)
         if self._numbered < len(self.rules.nodes.messages):
             self._number_messages()
         return outcome
 
     def _branches(self, number: int, event: Event) -> tuple[Outcome, ...]:
+        """Return one outcome of ``event`` in the node state ``number`` for each way in which its draws can fall."""
         outcome = self._outcome(number, event)
         return outcome, *outcome.others
 
     def _event_moves(self, number: int, node: int, event: Event, cost: int = 0) -> list[SearchMove]:
         """Return the moves of a timer, request or restart: for each branch, the plain one and its crash variants."""
-        return [
-            move
-            for outcome in self._branches(number, event)
-            for move in (self._move(number, node, outcome, 0, cost), *self._cuts(number, node, outcome, 0, cost))
-        ]
+        moves: list[SearchMove] = []
+        for outcome in self._branches(number, event):
+            moves.append(self._move(number, node, outcome, 0, cost))
+            moves += self._cuts(number, node, outcome, 0, cost)
+        return moves
 
     def _prepare_state(self, number: int, node: int) -> NodeMoves:
+        """Create and cache the entry of a new node state, with its moves for timers, crashes and restarts.
+
+        The moves for messages and requests are added later, when one of these arrives.
+        """
         state = self._states[number] = NodeMoves(node, number=number)
         node_state = self.rules.nodes.states[number]
         if not node_state.is_up:
-            state.useless = state.known = -1
+            state.useless = state.known = -1  # all messages
             state.is_down = state.has_free_move = self._has_free_moves = True
             state.others = self._event_moves(number, node, Event("start"))
             return state
-        if (
-            self._defers_timers
-            and node_state.timers
-            and not any(node_state.is_instant(n) for n, _ in node_state.timers)
-        ):
+        may_defer = self._defers_timers and node_state.timers
+        # A timer of 0 s needs no budget, so its move cannot wait for a state that has some.
+        if may_defer and not any(node_state.is_instant(name) for name, _ in node_state.timers):
             state.has_deferred_timers = True
             self._spendable |= self._timers
         else:
             self._add_timer_moves(state)
-        for outcome in self._branches(number, Event("start")) if self._crashes else ():
-            state.others.append(self._move(number, node, outcome, 0, self._crashes)._replace(ends=True))
-        if self._second_crash and self.rules.may_cut_restart(number):
-            crash = self._move(number, node, Outcome(self.rules.nodes.crash(number), ()), 0, self._crashes)
-            state.others.append(crash._replace(ends=True, needs=self._second_crash))
+        if self._crashes:
+            self._add_crash_moves(state)
         for move in state.others:
             self._spendable |= move.cost & self._budget_bits
         return state
 
+    def _add_crash_moves(self, state: NodeMoves) -> None:
+        """Add the moves in which a running node crashes between two callbacks."""
+        number = state.number
+        for outcome in self._branches(number, Event("start")):
+            restart = self._move(number, state.node, outcome, 0, self._crashes)
+            state.others.append(restart._replace(ends=True))
+        # Staying down is a move of its own only if a second crash can interrupt the restart.
+        if self._second_crash and self.rules.may_cut_restart(number):
+            down = Outcome(self.rules.nodes.crash(number), ())
+            crash = self._move(number, state.node, down, 0, self._crashes)
+            state.others.append(crash._replace(ends=True, needs=self._second_crash))
+
     def _add_timer_moves(self, state: NodeMoves) -> None:
+        """Add the moves of the timers that can expire next in a node state. Only those of 0 s are free."""
         node_state = self.rules.nodes.states[state.number]
         state.has_deferred_timers = False
         own_timers = self._node_timers[state.node] if self._node_timers else self._timers
-        for name in [node_state.timers[index][0] for index in node_state.due()]:
-            if is_free := node_state.is_instant(name):
+        due_names = [node_state.timers[index][0] for index in node_state.due()]
+        for name in due_names:
+            is_free = node_state.is_instant(name)
+            if is_free:
                 state.has_free_move = self._has_free_moves = True
             if is_free or own_timers:
                 cost = 0 if is_free else self._timers | own_timers
                 state.others += self._event_moves(state.number, state.node, Event("timer", name), cost)
 
-    def _moves(self, number: int, state: NodeMoves, left: int) -> tuple[list[FreeMove], list[SearchMove]]:
-        """Return and cache a node state's transitions for delivering each message in the bit set ``left``.
+    def _moves(self, number: int, state: NodeMoves, deliverable: int) -> tuple[list[FreeMove], list[SearchMove]]:
+        """Return and cache a node state's transitions for delivering each message in the bit set ``deliverable``.
 
         The result is two lists: the plain deliveries, and the variants that use up an allowed crash or duplicate.
         """
         moves: list[FreeMove] = []
         costly: list[SearchMove] = []
-        rest = left
-        while rest:
-            bit = rest & -rest
-            rest ^= bit
+        remaining = deliverable
+        while remaining:
+            bit = remaining & -remaining
+            remaining ^= bit
             message_moves = state.each.get(bit)
             if message_moves is None:
                 message_moves = state.each[bit] = self._arriving(number, state, bit)
@@ -225,7 +268,7 @@ class PackedTransitions:
                     costly.append(move)
                 else:
                     moves.append(move[:4])
-        state.moves[left] = moves, costly
+        state.moves[deliverable] = moves, costly
         return moves, costly
 
     def _arriving(self, number: int, state: NodeMoves, bit: int) -> list[SearchMove]:
@@ -245,9 +288,11 @@ class PackedTransitions:
             moves.append(self._move(number, state.node, outcome, bit, 0))
             moves += self._cuts(number, state.node, outcome, 0 if self._again else bit)
         if self._doubles:
-            moves = [
-                variant for base in moves for variant in (base, base._replace(gone=0, cost=base.cost | self._doubles))
-            ]
+            with_duplicates: list[SearchMove] = []
+            for move in moves:
+                duplicate = move._replace(gone=0, cost=move.cost | self._doubles)  # the message stays in flight
+                with_duplicates += [move, duplicate]
+            return with_duplicates
         return moves
 
     def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
@@ -255,21 +300,26 @@ class PackedTransitions:
         return outcome.is_idle_in(number) and not (self._crashes and self.rules.nodes.has_passing_save(outcome))
 
     def _move(self, number: int, node: int, outcome: Outcome, gone: int, cost: int) -> SearchMove:
+        """Return the move from the node state ``number`` that has ``outcome``; see :class:`SearchMove` for the rest."""
         outcomes = (outcome,) if is_externally_visible(outcome) else ()
-        return SearchMove(outcome.state - number << node * NODE_BITS, self._sent(outcome), outcomes, gone, cost)
+        added = (outcome.state - number) << (node * NODE_BITS)
+        return SearchMove(added, self._sent(outcome), outcomes, gone, cost)
 
     def _cuts(self, number: int, node: int, outcome: Outcome, gone: int, cost: int = 0) -> list[SearchMove]:
         """Return the transitions in which a node crashes at one of the saves of the callback with this ``outcome``.
 
         ``cost`` holds the bits of the fault budget (timers, crashes, duplicates) that the interrupted step itself uses.
         """
+        if not outcome.cuts:
+            return []
         moves = []
-        for code in self.rules.cuts(outcome, self.rules.budget.crashes) if outcome.cuts else ():
+        for code in self.rules.cuts(outcome, self.rules.budget.crashes):
             cut = outcome.cuts[abs(code) - 1]
-            then = self._outcome(cut.state, Event("start")) if code > 0 else Outcome(cut.state, ())
-            added = then.state - number << node * NODE_BITS
+            restarts = code > 0  # as in Step.cut
+            then = self._outcome(cut.state, Event("start")) if restarts else Outcome(cut.state, ())
+            added = (then.state - number) << (node * NODE_BITS)
             sent = self._sent(Outcome(then.state, cut.sent + then.sent))
-            needs = 0 if code > 0 or self.rules.has_random_restart(cut.state) else self._second_crash
+            needs = 0 if restarts or self.rules.has_random_restart(cut.state) else self._second_crash
             moves.append(SearchMove(added, sent, (cut, then), gone, self._crashes | cost, True, needs))
         return moves
 
@@ -280,7 +330,8 @@ class PackedTransitions:
         for client in clients.can_ask(client_state):
             request = clients.request(client_state, client)
             node = clients.asks[client][request % REQUESTS_MAX].node
-            asks.append((node, request, clients.asked(client_state, client) - client_state << self._top))
+            key_change = (clients.asked(client_state, client) - client_state) << self._top
+            asks.append((node, request, key_change))
         return asks
 
     def _request_moves(self, state: NodeMoves, request: int) -> list[SearchMove]:
@@ -290,9 +341,14 @@ class PackedTransitions:
         return moves
 
     def _sent(self, outcome: Outcome) -> int:
+        """Return the mask bits of the messages that ``outcome`` puts in flight."""
         sent = 0
         for message in self.rules.travelling(outcome.sent):
-            sent = self._put(sent, 1 << message + self._head) if not self._again else sent | 1 << message + self._head
+            bit = 1 << (message + self._head)
+            if self._again:
+                sent |= bit
+            else:
+                sent = self._put(sent, bit)
         return sent
 
     def _put(self, mask: int, sent: int) -> int:
@@ -304,7 +360,8 @@ class PackedTransitions:
             bit = sent & -sent
             sent ^= bit
             while mask & bit:
-                bit = 1 << self.rules.nodes.another(bit.bit_length() - 1 - self._head) + self._head
+                message = bit.bit_length() - 1 - self._head
+                bit = 1 << (self.rules.nodes.another(message) + self._head)
                 self._number_messages()
             mask |= bit
         return mask
@@ -314,9 +371,12 @@ class PackedTransitions:
 
         Delivering that copy first makes states with the same messages compare equal.
         """
-        while mask & (after := 1 << self.rules.nodes.another(bit.bit_length() - 1 - self._head) + self._head):
-            bit = after
-        return bit
+        while True:
+            message = bit.bit_length() - 1 - self._head
+            next_copy = 1 << (self.rules.nodes.another(message) + self._head)
+            if not mask & next_copy:
+                return bit
+            bit = next_copy
 
 
 def nodes_in(key: int, count: int) -> tuple[int, ...]:

@@ -51,8 +51,14 @@ class ProgressOrder:
         return buckets.pop(min(buckets)) if buckets else []
 
     def _first_rank(self, index: int, shift: int) -> int:
-        parent = self._keys[max(self._parents[index], 0)] >> shift & NODE_MASK
-        rank = self._ranks[self._keys[index] >> shift & NODE_MASK] = self._ranks.get(parent, 0) + 1
+        """Rank a new node state one above the same node's state in the parent, and return that rank.
+
+        The node state is the one at the offset ``shift`` in the key of the state ``index``.
+        """
+        parent = max(self._parents[index], 0)  # an initial state has the parent -1
+        previous_state = self._keys[parent] >> shift & NODE_MASK
+        new_state = self._keys[index] >> shift & NODE_MASK
+        rank = self._ranks[new_state] = self._ranks.get(previous_state, 0) + 1
         return rank
 
     def update(self) -> None:
@@ -60,7 +66,7 @@ class ProgressOrder:
         successors = {number: sorted(set(_successors(state))) for number, state in self._states.items()}
         ranks: dict[int, int] = {}
         done = set()
-        for number in reversed(_postorder(successors)):
+        for number in reversed(_postorder(successors)):  # a topological order, apart from cycles
             rank = ranks.setdefault(number, 1)
             done.add(number)
             for successor in successors.get(number, ()):
@@ -82,12 +88,14 @@ def _postorder(successors: Mapping[int, Iterable[int]]) -> list[int]:
     """Return the vertices of a graph in the order in which a depth-first search finishes them."""
     finished = []
     seen = set[int]()
-    stack = [(-1, iter(successors))]
+    stack = [(-1, iter(successors))]  # an artificial root, whose children are all vertices
     while stack:
-        vertex = next((one for one in stack[-1][1] if one not in seen), None)
+        current, children = stack[-1]
+        vertex = next((child for child in children if child not in seen), None)
         if vertex is None:
-            finished.append(stack.pop()[0])
+            stack.pop()
+            finished.append(current)
         else:
             seen.add(vertex)
             stack.append((vertex, iter(successors.get(vertex, ()))))
-    return finished[:-1]
+    return finished[:-1]  # without the root

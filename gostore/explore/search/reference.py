@@ -24,6 +24,18 @@ Origin = tuple[GlobalState, Step, *tuple[Step, ...]]
 """The predecessor of a state, and the steps from there: one, or all those of a synchronous round."""
 
 
+def _needs_loss_steps(rules: Rules, *, is_demanded: bool) -> bool:
+    """Return whether each message in flight needs a step that loses it. The caller or an invariant may demand that."""
+    if rules.steering.has_lossy_queues:
+        # The rules lose a message when it is the first of its queue. Only a predicate can see an earlier loss.
+        return bool(is_demanded or rules.steering.prune_with_messages)
+    if not rules.network.is_lossy:
+        return False
+    is_visible = rules.steering.prune_with_messages or (rules.timing and rules.timing.max_delay_s)
+    # Rules without duplicates are those of the search for deadlocks, which assumes that nothing is lost.
+    return bool(is_demanded or (is_visible and rules.budget.doubles))
+
+
 class ReferenceSearch:
     """An unoptimized search with the same interface as :class:`~gostore.explore.search.subsumption_search.Search`.
 
@@ -43,14 +55,8 @@ class ReferenceSearch:
         self.failure: Failure | None = None
         self.complete = False
         self.checker = checker or StateChecker(rules)
-        is_visible = rules.steering.prune_with_messages or (rules.timing and rules.timing.max_delay_s)
-        # Rules without duplicates are those of the search for deadlocks, which assumes that nothing is lost.
-        needs_losses = has_losses or self.checker.of_messages or (is_visible and rules.budget.doubles)
-        self._loses_any = rules.network.is_lossy and bool(needs_losses)
+        self._loses_any = _needs_loss_steps(rules, is_demanded=has_losses or bool(self.checker.of_messages))
         """Whether each message in flight has a step that loses it."""
-        if rules.steering.has_lossy_queues:
-            # The rules lose a message when it is the first of its queue. Only a predicate can see an earlier loss.
-            self._loses_any = bool(has_losses or self.checker.of_messages or rules.steering.prune_with_messages)
         self.has_losses = self._loses_any or rules.steering.has_lossy_queues
         self._loses_when_pruned = has_losses and rules.steering.prune is not None
         """Whether pruned states lose messages too, because the search for cycles continues from them."""
@@ -58,8 +64,10 @@ class ReferenceSearch:
         self._representatives = None if symmetry is None else Representatives(symmetry)
         self._below = below
         self._from: dict[GlobalState, Origin | None] = {}
+        """Maps each known state to its origin, or to None if it is an initial state."""
         self._found: list[GlobalState] = []
         self._levels: list[list[GlobalState]] = [[] for _ in range(sum(rules.budget) + 1)]
+        """One queue for each total of timers, crashes and duplicates that the states in it have used."""
         self.level = self._position = 0
         self._openings = rules.openings()
         self._opening: tuple[Step, ...] = ()
@@ -97,7 +105,7 @@ class ReferenceSearch:
                 self._search(waiting[self._position])
                 self._position += 1
             elif self.level < len(self._levels) - 1:
-                self.level = self.level + 1
+                self.level += 1
                 self._position = 0
             else:
                 self.complete = True
@@ -128,34 +136,42 @@ class ReferenceSearch:
             self._enqueue(state, None)
 
     def _search(self, state: GlobalState) -> None:
+        """Expand ``state``, unless its successors would be too deep for a shorter counterexample."""
         if self._below is None or self._depth_of(state) + 1 < self._below:
             self._expand(state)
 
     def _expand(self, state: GlobalState) -> None:
-        quiet = True
+        """Queue the successors of ``state``. Record a violation in one of its steps, or a deadlock in it."""
+        is_quiet = True
         for step in self._steps(state):
             try:
                 after = self.rules.after(state, step)
             except ViolationFound as error:
                 self.failure = Failure(str(error), error.kind, [*self.path_to(state), step])
                 return
-            quiet = quiet and (after == state or step.kind != StepKind.MESSAGE)
-            self._enqueue(self._representatives.of(after)[0] if self._representatives else after, (state, step))
+            if is_quiet and after != state and step.kind == StepKind.MESSAGE:
+                is_quiet = False
+            if self._representatives:
+                after, _ = self._representatives.of(after)
+            self._enqueue(after, (state, step))
             if self.failure is not None:
                 return
-        if quiet and not self.has_losses and self.rules.is_stuck(state):
+        if is_quiet and not self.has_losses and self.rules.is_stuck(state):
             self.failure = Failure(self.rules.clients.at_end(state.clients), "waits", self.path_to(state))
 
     def _steps(self, state: GlobalState) -> Iterator[Step]:
-        """Yield the enabled steps."""
+        """Yield the enabled steps of the rules, and then the losses if they need steps."""
         rules = self.rules
         yield from rules.steps(state)
         if self._loses_any and (self._loses_when_pruned or not rules.prunes(state)):
             for number, copies in Counter(rules.in_flight(state)).items():
-                for ahead in range(copies if rules.steering.has_lossy_queues else 1):
+                # Equal messages are interchangeable, unless they have different places in a queue.
+                choices = copies if rules.steering.has_lossy_queues else 1
+                for ahead in range(choices):
                     yield Step(StepKind.LOSE, rules.nodes.messages[number].to, number, equal_ahead=ahead)
 
     def _enqueue(self, state: GlobalState, came_from: Origin | None) -> None:
+        """Queue ``state`` unless it is known, and check the invariants in it."""
         if state in self._from:
             return
         self._from[state] = came_from
@@ -178,6 +194,7 @@ class ReferenceSearch:
         return self._opened.get(state, ()), trail[::-1]
 
     def _depth_of(self, state: GlobalState) -> int:
+        """Return the number of steps on the path to the known state ``state``."""
         opening, trail = self._trail(state)
         return len(opening) + sum(len(origin) - 1 for origin in trail)
 
@@ -189,5 +206,6 @@ class ReferenceSearch:
             steps += taken
             if self._representatives is not None:  # which rounds do not have
                 after = self.rules.after(before, taken[0])
-                steps = renamed_steps(self.rules, steps, self._representatives.of(after)[1])
+                _, renaming = self._representatives.of(after)
+                steps = renamed_steps(self.rules, steps, renaming)
         return steps

@@ -39,21 +39,22 @@ class RoundSearch(ReferenceSearch):
         super().__init__(*args, **options)
 
     def _steps(self, state: GlobalState) -> Iterator[Step]:
+        """Yield only the steps between rounds. :meth:`_expand` takes the round itself."""
         return iter(()) if self.rules.prunes(state) else self.rules.steps_outside_rounds(state)
 
     def _expand(self, state: GlobalState) -> None:
+        """Queue the states after each step between rounds, and after each possible course of the next round."""
         super()._expand(state)
         rules = self.rules
         assert rules.rounds is not None
-        if (
-            self.failure
-            or rules.prunes(state)
-            or not rules.rounds.is_needed(state.nodes, has_messages=any(state.messages))
-        ):
+        if self.failure or rules.prunes(state):
+            return
+        if not rules.rounds.is_needed(state.nodes, has_messages=any(state.messages)):
             return
         turns = []
         for node, number in enumerate(state.nodes):
-            inbox = tuple(chain(*state.messages[node :: rules.count]))
+            incoming_queues = state.messages[node :: rules.count]
+            inbox = tuple(chain(*incoming_queues))
             turns.append(self._turn_results(number, inbox, may_crash=state.left.crashes > 0))
         for results in product(*turns):
             self._take_round(state, results)
@@ -61,6 +62,7 @@ class RoundSearch(ReferenceSearch):
                 return
 
     def _take_round(self, before: GlobalState, results: tuple[TurnResult, ...]) -> None:
+        """Queue the state after a round with one of the ``results`` for each node, if the budget allows its crashes."""
         crashes_left = before.left.crashes - sum(result.has_crashed for result in results)
         if crashes_left < 0:
             return
@@ -101,10 +103,11 @@ class RoundSearch(ReferenceSearch):
         assert self.failure is not None, "a round has the effects of its steps"
 
     def _turn_results(self, state: int, inbox: tuple[int, ...], *, may_crash: bool) -> list[TurnResult]:
+        """Return and cache all results of a turn in which a node in ``state`` handles ``inbox`` and ends the round."""
         key = state, inbox, may_crash
         if key not in self._turns:
             results = [TurnResult(state, ((),) * self.rules.count)]
-            for message in (*inbox, None):
+            for message in (*inbox, None):  # None stands for the end of the round
                 # Results that differ only in their steps have the same future, so the first stands for all.
                 distinct: dict[TurnResult, TurnResult] = {}
                 for result in results:
@@ -126,10 +129,11 @@ class RoundSearch(ReferenceSearch):
             step = Step(StepKind.ROUND if message is None else StepKind.MESSAGE, state.node, message)
             for draws, outcome in self.rules.nodes.branches(turn.state, Event(step.kind, message)):
                 yield self._extended(turn, step._replace(draws=draws), outcome)
-                for cut in self.rules.cuts(outcome, int(may_crash)):
+                for cut in self.rules.cuts(outcome, int(may_crash)):  # the crashes during a save
                     yield self._extended(turn, step._replace(draws=draws, cut=cut), outcome.cuts[abs(cut) - 1])
 
     def _extended(self, turn: TurnResult, step: Step, outcome: Outcome) -> TurnResult:
+        """Return ``turn`` with one more ``step``, whose callback has ``outcome``."""
         queues = list(turn.queues)
         for message in self.rules.travelling(outcome.sent):
             queues[self.rules.nodes.messages[message].to] += (message,)

@@ -54,5 +54,6 @@ def unpacked_searches(rules: Rules, checker: StateChecker) -> list[ReferenceSear
 
 def safety_search(rules: Rules, *, checker: StateChecker, **options: Any) -> Search | ReferenceSearch:
     """Return the fastest search that reaches every state that ``checker`` and the clients can tell apart."""
-    search = Search if can_pack(rules) and not checker.of_messages else unpacked_search
-    return search(rules, checker=checker, **options)
+    if can_pack(rules) and not checker.of_messages:
+        return Search(rules, checker=checker, **options)
+    return unpacked_search(rules, checker=checker, **options)

@@ -55,16 +55,21 @@ class StateChecker:
         """The invariants if they read the messages in flight. A search must then evaluate them in every state."""
         self.of_states = self.of_messages or (invariants if rules.is_symbolic else None)
         """The invariants if they depend on more than the node states: on the messages, or on a zone."""
-        invariants = None if self.of_states else invariants or None
+        if self.of_states or not invariants:
+            invariants = None  # This class evaluates only those that depend on the node states alone.
         self._rules = rules
         self._invariants = invariants
         functions = (invariants and invariants.violation, rules.steering.prune)
-        self._invariances = [InvarianceCheck(symmetry, one) for one in functions if one] if symmetry else []
+        self._invariances: list[InvarianceCheck] = []
+        if symmetry:
+            self._invariances = [InvarianceCheck(symmetry, function) for function in functions if function]
         self.is_needed = bool(invariants or self._invariances)
         """Whether :meth:`violation` has anything to check."""
         self._split = rules.count // 2 * NODE_BITS
+        """The offset in a key at which the second half of the nodes begins."""
         self._low_bits = (1 << self._split) - 1
         self._low: dict[int, dict[str, Any]] = {}
+        """Maps the low half of a key to the objects of these nodes, by name. ``_high`` does so for the other half."""
         self._high: dict[int, dict[str, Any]] = {}
 
     def without_invariant(self) -> StateChecker:
@@ -101,6 +106,7 @@ class StateChecker:
         return violation
 
     def _violation_uncached(self, invariants: Invariants, key: int) -> str:
+        """Evaluate the ``invariants`` on the node states in ``key``, and cache both halves of their argument."""
         rules = self._rules
         numbers = nodes_in(key, rules.count)
         # A node has no lasting view before its first use, while it is down, or if its state includes global variables.
@@ -119,7 +125,11 @@ class StateChecker:
 
 def violation_in(rules: Rules, invariants: Invariants, state: GlobalState) -> str:
     """Evaluate the ``invariants`` on a global state; return the violation, or ""."""
-    return next(filter(None, rules.results(state, *invariant_test(rules, invariants, state))), "")
+    cache_key, test = invariant_test(rules, invariants, state)
+    for violation in rules.results(state, cache_key, test):
+        if violation:
+            return violation
+    return ""
 
 
 def invariant_test(rules: Rules, invariants: Invariants, state: GlobalState) -> tuple[Hashable, Callable[[], str]]:
@@ -129,7 +139,8 @@ def invariant_test(rules: Rules, invariants: Invariants, state: GlobalState) -> 
         messages = rules.messages_in(state) if invariants.reads_messages else None
         return violation_of_nodes(rules, invariants, state.nodes, messages)
 
-    return (invariants, state.nodes, invariants.reads_messages and state.messages), test
+    messages_read = state.messages if invariants.reads_messages else False
+    return (invariants, state.nodes, messages_read), test
 
 
 def is_reached_in(rules: Rules, predicate: Predicate, state: GlobalState) -> bool:
@@ -145,7 +156,9 @@ def violation_of_nodes(
     rules: Rules, invariants: Invariants, nodes: Sequence[int], messages: Sequence[MessageInFlight] | None = None
 ) -> str:
     """Evaluate the ``invariants`` on the states of the nodes; return the violation, or ""."""
-    return "" if not invariants or rules.is_transient(nodes) else invariants.violation(rules.objects(nodes), messages)
+    if not invariants or rules.is_transient(nodes):
+        return ""
+    return invariants.violation(rules.objects(nodes), messages)
 
 
 def guilty_nodes(rules: Rules, invariants: Invariants, state: GlobalState) -> list[str]:

@@ -8,6 +8,10 @@ including those that become subsumed while they are queued.
 
 States are searched in the order of the budget spent: first those without timers and crashes, then those with one, and
 so on. For equal totals, a timer and a crash come before two timers, because that combination finds more violations.
+
+A state is known by its *index*, the order in which it was found. There is one queue of indexes, a *level*, for each
+amount of budget spent. Only the parent of each state is stored; the steps of a counterexample are found again with the
+rules. Shifts and tests of bits are written out in the inner loops, because a call would cost more than they do.
 """
 
 from __future__ import annotations
@@ -106,7 +110,10 @@ class Search(PackedTransitions):
     ) -> None:
         super().__init__(rules)
         self._below = below
-        self._depth = self._edge = 1
+        self._depth = 1
+        """With ``below``, the number of steps to the successors of the state that is being expanded."""
+        self._edge = 1
+        """With ``below``, the queue position at which the states of the present depth end."""
         self._ends = False
         """Whether only one step remains before the depth limit. Its successors are checked but not expanded."""
         self.failure: Failure | None = None
@@ -115,6 +122,7 @@ class Search(PackedTransitions):
         self._passed = self.checker.passed if self.checker.is_needed else None
         self._nodes_recur |= any(rules.clients.asks)
         self._nodes_only = (1 << self._top) - 1
+        """The bits of a key that hold the node states."""
         symmetry = self.checker.symmetry
         self._reduce: Callable[[int, int], tuple[int, int, Renaming]] | None = None
         """Maps a key and a mask to those of the state that stands for them, and to the renaming of the nodes."""
@@ -122,6 +130,7 @@ class Search(PackedTransitions):
             self._reduce = PackedRepresentatives(symmetry, self._head, self._node_timers, self._number_messages).of
         self._prunes = rules.steering.prune is not None
         self._commutes = symmetry is None and not self._prunes
+        """Whether the partial-order reduction applies."""
         self._checks_end = rules.checks_end
         self._everyone: Visits = tuple((node, node * NODE_BITS) for node in range(rules.count))
         self._visits: list[dict[int, Visits]] = [{} for _ in range(rules.count)]
@@ -132,18 +141,14 @@ class Search(PackedTransitions):
         """Maps (client state, node, observable outcomes) to the change of the key by a step with a crash."""
         self._keys: list[int] = []
         self._masks: list[int] = []
-        self._parents = array("i")
+        self._parents = array("i")  # by index, like the two lists; -1 for an initial state
         self._seen: dict[Any, Any] = {}
         """Maps each key to its masks that are not subsumed: a single mask, a list, or a set if there are many."""
-        self._used = _in_order(rules.budget)
-        """Maps the remaining budget, as mask bits, to (rank in the search order, total amount used)."""
-        self._levels = [array("i") for _ in self._used]
-        self._queue_for = {
-            left: self._levels[rank if below is None else 0].append for left, (rank, _) in self._used.items()
-        }
-        """Maps the remaining budget to the function that queues the index of a state."""
-        self._level = self._position = 0
-        self._review_at = OBSOLETE_FROM / (10 if is_large else 1) if may_reduce and symmetry is None else math.inf
+        self._create_queues()
+        self._review_at = math.inf
+        """The number of states at which the assumptions about obsolete messages are reviewed next."""
+        if may_reduce and symmetry is None:
+            self._review_at = OBSOLETE_FROM / (10 if is_large else 1)
         self._set_aside = array("i")
         """The states that were not expanded because another one covers them, apart from obsolete messages."""
         self._skips_refusals = is_large and not rules.clients.monitor.checks_end
@@ -154,7 +159,23 @@ class Search(PackedTransitions):
         """Maps the index of a state without a parent to the cut starts that lead to it."""
         self._enqueue_first()
 
+    def _create_queues(self) -> None:
+        """Create one empty queue for each amount of budget that a state can have spent."""
+        self._used = _in_order(self.rules.budget)
+        """Maps the remaining budget, as mask bits, to (rank in the search order, total amount used)."""
+        self._levels = [array("i") for _ in self._used]
+        # A search for the shortest counterexample has a single queue, so that it is strictly breadth-first.
+        self._queue_for = {
+            left: self._levels[rank if self._below is None else 0].append for left, (rank, _) in self._used.items()
+        }
+        """Maps the remaining budget to the function that queues the index of a state."""
+        self._level = 0
+        """The rank of the queue that is being expanded."""
+        self._position = 0
+        """The position of the next state in that queue."""
+
     def _enqueue_first(self) -> None:
+        """Queue the initial state, or record the violation that occurs while the nodes start."""
         try:
             first = self.rules.first()
         except ViolationFound as error:
@@ -175,7 +196,8 @@ class Search(PackedTransitions):
     @property
     def queued(self) -> int:
         """The number of states that are still to be expanded."""
-        return sum(map(len, self._levels[self._level :])) - self._position + len(self._order or ())
+        in_levels = sum(map(len, self._levels[self._level :])) - self._position
+        return in_levels + len(self._order or ())
 
     @property
     def level(self) -> int:
@@ -186,7 +208,8 @@ class Search(PackedTransitions):
         """Yield each combination of node states and client state that the search has reached without a crash."""
         crashes = self._crashes
         numbers = map(self._numbers_at, range(self.states))
-        for key in dict.fromkeys(key for key, mask in numbers if mask & crashes == crashes):
+        distinct_keys = dict.fromkeys(key for key, mask in numbers if mask & crashes == crashes)
+        for key in distinct_keys:
             yield self._nodes_in(key), key >> self._top
 
     def _is_too_far(self, position: int, index: int) -> bool:
@@ -196,16 +219,19 @@ class Search(PackedTransitions):
         """
         assert self._below is not None
         if position > self._edge:
-            self._depth, self._edge = self._depth + 1, len(self._levels[0])
-        left = (self._masks[index] & self._budget_bits).bit_count()
+            self._depth += 1
+            self._edge = len(self._levels[0])
         self._ends = self._depth + 1 == self._below
-        return self._depth + max(left, 1) > self._below
+        # The counterexample must use the whole budget, so the budget that is left estimates its remaining steps.
+        budget_left = (self._masks[index] & self._budget_bits).bit_count()
+        return self._depth + max(budget_left, 1) > self._below
 
     def state_at(self, index: int) -> GlobalState:
         """Return the state that the search has found as number ``index``, counted from 0."""
         return self._decode(*self._numbers_at(index))
 
     def _numbers_at(self, index: int) -> tuple[int, int]:
+        """Return the key and the mask of the state ``index``."""
         return self._keys[index], self._masks[index]
 
     # the search
@@ -224,28 +250,35 @@ class Search(PackedTransitions):
             elif self._position < len(waiting):
                 self._expand(waiting, math.ceil(min(end, self._review_at)))
             elif self._order:
-                waiting[:], self._position = array("i", self._order.pop_earliest()), 0
+                waiting[:] = array("i", self._order.pop_earliest())
+                self._position = 0
             elif self._obsolete is not None and self._review():
-                continue
+                continue  # A level ends only after a review that doubts no state.
             elif self._level < len(self._levels) - 1:
                 self._next_level()
             else:
                 self.complete = True
 
     def _next_level(self) -> None:
+        """Free the queue of the finished level, and go on to the states that have spent the next amount of budget."""
         del self._levels[self._level][:]
-        self._level = self._level + 1
+        self._level += 1
         self._position = 0
         self._redirect_queues()
 
     def _redirect_queues(self) -> None:
-        """Send the new states of this level to its queue, and those of earlier levels, which a review may release."""
+        """Let the queue that is being expanded receive the new states of this level and of all earlier ones.
+
+        A review may release states of levels that are finished. With a progress order, its queue takes over.
+        """
         queue = waiting = self._levels[self._level]
         if self._order is not None:
             queue = self._order.arrivals
             queue.extend(waiting[self._position :])
             del waiting[self._position :]
-        self._queue_for.update({left: queue.append for left, (rank, _) in self._used.items() if rank <= self._level})
+        for left, (rank, _) in self._used.items():
+            if rank <= self._level:
+                self._queue_for[left] = queue.append
 
     def _reorder(self) -> None:
         """Order the queue by the progress of the nodes, if keys have several masks that may subsume each other."""
@@ -263,7 +296,8 @@ class Search(PackedTransitions):
             timer = self._timers & self._lowest
             crash = self._crashes & self._lowest
             self._obsolete = ObsoleteMessages(self.rules, self._states, self._head, timer, crash)
-        if not (doubted := self._obsolete.review()):
+        doubted = self._obsolete.review()
+        if not doubted:
             return False
         self._number_messages()
         indexes = self._set_aside
@@ -277,14 +311,20 @@ class Search(PackedTransitions):
         return True
 
     def _is_covered(self, key: int, mask: int) -> bool:
+        """Return whether another known state with ``key`` covers ``mask``, apart from obsolete messages."""
         assert self._obsolete is not None
         others = self._seen[key]
         if others.__class__ is set:
             return self._obsolete.is_covered(key, mask, islice(others, COVERS_MAX), self._is_real)
-        return self._obsolete.is_covered(key, mask, (others,) if others.__class__ is int else others)
+        if others.__class__ is int:
+            others = (others,)
+        return self._obsolete.is_covered(key, mask, others)
 
     def _is_real(self, key: int, mask: int) -> bool:
-        """Return whether a state whose ``mask`` is in a set of ``_seen`` is expanded as it stands."""
+        """Return whether a state whose ``mask`` is in a set of ``_seen`` is expanded as it stands.
+
+        Only such a state may cover another. Here all are, but a subclass may replace a mask by a larger one.
+        """
         return True
 
     def _put_aside(self, key: int, mask: int, index: int) -> bool:
@@ -313,7 +353,8 @@ class Search(PackedTransitions):
     def _expand(self, waiting: MutableSequence[int], end: int) -> None:  # noqa: PLR0912, PLR0915 - calls are slow
         """Expand the states queued in ``waiting`` until ``end`` states are known or a violation is found.
 
-        This is the innermost loop, which takes more than a million steps per second.
+        This is the innermost loop, which takes more than a million steps per second. It is a measured hot path, so it
+        copies attributes to locals, and calls no function where a cache has the answer.
         """
         keys = self._keys
         masks = self._masks
@@ -322,23 +363,23 @@ class Search(PackedTransitions):
         states = self._states
         top = self._top
         inbox = self._inbox
-        again = self._again
+        stays_in_flight = self._again
         nodes_only = self._nodes_only
         asks = self._asks
-        visible = self._client_changes
+        client_changes = self._client_changes
         enqueue = self._enqueue
         everyone = self._everyone
         position = self._position
-        shortest = self._below is not None
+        seeks_shortest = self._below is not None
         commutes = self._commutes
         prunes = self._prunes
-        obsolete = self._obsolete is not None
+        sets_aside = self._obsolete is not None
         while position < len(waiting) and len(keys) < end and self.failure is None:
             index = waiting[position]
             position += 1
             key = keys[index]
             mask = masks[index]
-            if not shortest:
+            if not seeks_shortest:
                 known_masks = seen[key]
                 if known_masks != mask if known_masks.__class__ is int else mask not in known_masks:
                     continue  # subsumed by a state that was found later
@@ -346,68 +387,75 @@ class Search(PackedTransitions):
                 continue
             if prunes and self.rules.is_pruned(self._nodes_in(key)):
                 continue
-            if obsolete and known_masks.__class__ is not int and self._put_aside(key, mask, index):
+            if sets_aside and known_masks.__class__ is not int and self._put_aside(key, mask, index):
                 continue
-            last = 0
-            before = 0
+            # Partial-order reduction: find the node that took the last step, and whether the clients saw that step.
+            last_node = 0
+            parent_mask = 0
             was_visible = False
             visits = everyone
-            spends = self._has_free_moves or mask & self._spendable
+            may_spend = self._has_free_moves or mask & self._spendable
             if commutes and (parent := parents[index]) >= 0:
                 changed = key ^ keys[parent]
-                before = masks[parent]
+                parent_mask = masks[parent]
                 was_visible = changed > nodes_only
-                last = ((changed & nodes_only if was_visible else changed).bit_length() - 1) // NODE_BITS
-                if last > 0 and not was_visible and not spends:
-                    visits = self._visits[last].get(mask & ~before) or self._visits_after(last, mask & ~before)
-            quiet = True
+                if was_visible:
+                    changed &= nodes_only
+                last_node = (changed.bit_length() - 1) // NODE_BITS
+                if last_node > 0 and not was_visible and not may_spend:
+                    fresh = mask & ~parent_mask
+                    visits = self._visits[last_node].get(fresh) or self._visits_after(last_node, fresh)
+            is_quiet = True
             for node, shift in visits:
                 number = key >> shift & NODE_MASK
                 state = states.get(number) or self._prepare_state(number, node)
-                left = mask & inbox[node] & ~state.useless
-                if left and node < last:
-                    left &= ~(before & ~state.visible) if was_visible else ~before
-                if left:
-                    moves, costly = state.moves.get(left) or self._moves(number, state, left)
+                deliverable = mask & inbox[node] & ~state.useless
+                if deliverable and node < last_node:
+                    # Skip what the parent could deliver too. Two steps that clients observe do not commute.
+                    deliverable &= ~(parent_mask & ~state.visible) if was_visible else ~parent_mask
+                if deliverable:
+                    moves, costly = state.moves.get(deliverable) or self._moves(number, state, deliverable)
                     for added, sent, outcomes, gone in moves:
-                        quiet = False
-                        if again:
-                            now = mask | sent
+                        is_quiet = False
+                        if stays_in_flight:
+                            next_mask = mask | sent
                         else:
-                            now = mask ^ (self._last_copy(mask, gone) if gone & self._copied else gone)
+                            next_mask = mask ^ (self._last_copy(mask, gone) if gone & self._copied else gone)
                             if sent:
-                                now = self._put(now, sent) if now & sent else now | sent
-                        after = key + added
+                                next_mask = self._put(next_mask, sent) if next_mask & sent else next_mask | sent
+                        next_key = key + added
                         if outcomes:
-                            change = visible.get((key >> top, outcomes))
+                            change = client_changes.get((key >> top, outcomes))
                             if change is None:
                                 change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
                                     break
-                            after += change
-                        if enqueue(after, now, index):
+                            next_key += change
+                        if enqueue(next_key, next_mask, index):
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)
                 if state.others and (state.has_free_move or mask & self._spendable):
                     self._apply_budgeted(key, mask, index, node, state.others)
             asking = asks.get(key >> top)
-            for node, request, asked in self._asks_of(key >> top) if asking is None else asking:
-                quiet = False
-                self._ask(key + asked, mask, index, node, request)
-            if quiet and self._checks_end and self.failure is None and self._is_quiet(key, mask):
+            if asking is None:
+                asking = self._asks_of(key >> top)
+            for node, request, key_change in asking:
+                is_quiet = False
+                self._ask(key + key_change, mask, index, node, request)
+            if is_quiet and self._checks_end and self.failure is None and self._is_quiet(key, mask):
                 self.failure = self._deadlock(index)
         self._position = position
 
     def _visits_after(self, last: int, fresh: int) -> Visits:
         """Return and cache the nodes that may have a delivery to try after the node ``last`` has sent ``fresh``."""
         receivers = self._receivers(fresh)
-        visits = self._visits[last][fresh] = tuple(
-            one for one in self._everyone if one[0] >= last or one[0] in receivers
-        )
+        visits = tuple((node, shift) for node, shift in self._everyone if node >= last or node in receivers)
+        self._visits[last][fresh] = visits
         return visits
 
     def _receivers(self, mask: int) -> set[int]:
+        """Return the nodes to which the messages in ``mask`` are addressed."""
         return {self.rules.nodes.messages[number].to for number in bits(mask >> self._head)}
 
     def _is_quiet(self, key: int, mask: int) -> bool:
@@ -421,7 +469,11 @@ class Search(PackedTransitions):
         """Return a counterexample if a request waits for ever in the state ``index``, where messages have no effect."""
         rules = self.rules
         key, mask = self._numbers_at(index)
-        if mask & self._crashes != self._crashes or not (violation := rules.clients.at_end(key >> self._top)):
+        has_crashed = mask & self._crashes != self._crashes
+        if has_crashed:
+            return None
+        violation = rules.clients.at_end(key >> self._top)
+        if not violation:
             return None
         state = self.state_at(index)
         # The ignored messages arrive now, because a timer could give them an effect.
@@ -432,12 +484,16 @@ class Search(PackedTransitions):
         arrivals = [Step(StepKind.MESSAGE, rules.nodes.messages[number].to, number) for number in ignored]
         return Failure(violation, "waits", self.path_at(index) + arrivals)
 
-    def _enqueue(self, key: int, mask: int, index: int) -> bool:
-        """Queue a global state unless it is known or subsumed. Return whether it violates the invariant."""
+    def _enqueue(self, key: int, mask: int, index: int) -> bool:  # noqa: PLR0912 - calls are slow
+        """Queue a successor of the state ``index`` unless it is known or subsumed.
+
+        Return whether it violates the invariant. ``index`` is -1 for an initial state. ``a | b == b`` tests whether the
+        mask ``b`` subsumes the mask ``a``.
+        """
         if self._reduce is not None and index >= 0:
             key, mask, _ = self._reduce(key, mask)
         if self._ends and (self._passed is None or key & self._nodes_only in self._passed):
-            return False
+            return False  # At the depth limit, a state matters only if it may violate the invariant.
         known_masks = self._seen.get(key)
         if known_masks is None:
             self._seen[key] = mask
@@ -453,12 +509,19 @@ class Search(PackedTransitions):
             for other in known_masks:
                 if mask | other == other:
                     return False
-            masks = [*[other for other in known_masks if mask | other != mask], mask]
-            self._seen[key] = mask if len(masks) == 1 else masks if len(masks) <= COVERS_MAX else set(masks)
+            masks = [other for other in known_masks if mask | other != mask]
+            masks.append(mask)
+            if len(masks) == 1:
+                self._seen[key] = mask
+            elif len(masks) <= COVERS_MAX:
+                self._seen[key] = masks
+            else:
+                self._seen[key] = set(masks)
         self._queue_for[mask & self._budget_bits](len(self._keys))
         self._keys.append(key)
         self._masks.append(mask)
         self._parents.append(index)
+        # The invariant reads only the node states, so it has been checked if the key was known.
         return known_masks is None and self._passed is not None and self._violates_invariant(key)
 
     def _apply_budgeted(self, key: int, mask: int, index: int, node: int, moves: list[SearchMove]) -> None:
@@ -468,17 +531,22 @@ class Search(PackedTransitions):
         starting a node that is down, and for a timer of 0 s.
         """
         for added, sent, outcomes, gone, cost, ends, needs in moves:
-            left = mask & cost
-            last = self._lowest & cost
-            if left & last != last or needs & ~mask or self.failure is not None:
+            budget = mask & cost
+            lowest_bits = self._lowest & cost
+            if budget & lowest_bits != lowest_bits or needs & ~mask or self.failure is not None:
                 continue
             if gone & self._copied:
                 gone = self._last_copy(mask, gone)
-            now = mask ^ gone ^ left | (left ^ last) >> 1
-            now = now | sent if self._again or not now & sent else self._put(now, sent)
+            # The fields are unary, so a shift subtracts one from each. Their lowest bits must not enter a neighbour.
+            reduced_budget = (budget ^ lowest_bits) >> 1
+            next_mask = (mask ^ gone ^ budget) | reduced_budget
+            if self._again or not next_mask & sent:
+                next_mask |= sent
+            else:
+                next_mask = self._put(next_mask, sent)
             change = self._update_clients(key, node, outcomes, ends, index) if outcomes or ends else 0
             if change is not None:
-                self._enqueue(key + added + change, now, index)
+                self._enqueue(key + added + change, next_mask, index)
 
     def _ask(self, key: int, mask: int, index: int, node: int, request: int) -> None:
         """Queue the successors of the state ``index`` in which ``node`` receives ``request``.
@@ -489,23 +557,29 @@ class Search(PackedTransitions):
         moves = state.asked.get(request) or self._request_moves(state, request)
         if not moves or self.failure is not None:
             return
+        # The first move uses no budget. The others are further branches and crash variants.
         added, sent, outcomes, _, _, _, _ = moves[0]
         change = self._update_clients(key, node, outcomes, False, index) if outcomes else 0
         if change is not None and (added or sent or not self._is_needless(index, key + change, request)):
-            now = mask | sent if self._again or not mask & sent else self._put(mask, sent)
-            self._enqueue(key + added + change, now, index)
+            next_mask = mask | sent if self._again or not mask & sent else self._put(mask, sent)
+            self._enqueue(key + added + change, next_mask, index)
         if len(moves) > 1:
             self._apply_budgeted(key, mask, index, node, moves[1:])
 
     def _is_needless(self, index: int, key: int, request: int) -> bool:
-        """Return whether ``key`` may be left out, since it differs from the state ``index`` only by a last request."""
+        """Return whether the successor ``key`` of the state ``index`` may be left out.
+
+        The caller has seen that ``request`` changes no node and sends nothing. If it was its client's last request, has
+        been answered and has not changed the monitor, then the state ``index`` has all executions of that successor.
+        """
         if not self._skips_refusals:
             return False
         clients = self.rules.clients
         client = request // REQUESTS_MAX
         before = clients.states[self._numbers_at(index)[0] >> self._top]
         after = clients.states[key >> self._top]
-        progress = (*before.at[:client], 2 * len(clients.asks[client]), *before.at[client + 1 :])
+        finished = 2 * len(clients.asks[client])  # see ClientState.at
+        progress = (*before.at[:client], finished, *before.at[client + 1 :])
         return after == (progress, before.lost, before.known)
 
     # violations
@@ -513,25 +587,31 @@ class Search(PackedTransitions):
     def _update_clients(self, key: int, node: int, outcomes: tuple[Outcome, ...], ends: bool, index: int) -> int | None:
         """Apply a step's replies, deliveries and crash to the clients; return the change to the encoded state.
 
-        If the step causes a violation, record the counterexample and return None.
+        If the step causes a violation, record the counterexample and return None. ``outcomes`` and ``ends`` are
+        those of a :class:`SearchMove`: the crash comes after the first of two outcomes, and otherwise before.
         """
         clients = self.rules.clients
-        first = key >> self._top
-        change = self._ended.get((first, node, outcomes)) if ends else self._client_changes.get((first, outcomes))
+        old_state = key >> self._top
+        if ends:
+            change = self._ended.get((old_state, node, outcomes))
+        else:
+            change = self._client_changes.get((old_state, outcomes))
         if change is not None:
             return change
-        client_state = clients.ended(first, node) if ends and len(outcomes) < 2 else first
+        client_state = clients.ended(old_state, node) if ends and len(outcomes) < 2 else old_state
         for position, outcome in enumerate(outcomes):
             successor = clients.after_effects(client_state, node, outcome.visible)
             if outcome.failed is not None or isinstance(successor, Rejection):
-                self._fail("", "broken", index)
+                self._fail_in_next_step(index)
                 return None
-            client_state = clients.ended(successor, node) if ends and position == 0 and len(outcomes) > 1 else successor
-        change = client_state - first << self._top
+            client_state = successor
+            if ends and position == 0 and len(outcomes) > 1:
+                client_state = clients.ended(client_state, node)
+        change = (client_state - old_state) << self._top
         if ends:
-            self._ended[first, node, outcomes] = change
+            self._ended[old_state, node, outcomes] = change
         else:
-            self._client_changes[first, outcomes] = change
+            self._client_changes[old_state, outcomes] = change
         return change
 
     def _violates_invariant(self, key: int) -> bool:
@@ -539,32 +619,35 @@ class Search(PackedTransitions):
         if key > self._nodes_only:  # otherwise the set of passed states shares the integer, which saves memory
             key &= self._nodes_only
         checker = self.checker
-        if key in checker.passed or not (violation := checker.violation(key, recurs=self._nodes_recur)):
+        if key in checker.passed:
             return False
-        self._fail(violation, "always", self.states - 1)
+        violation = checker.violation(key, recurs=self._nodes_recur)
+        if not violation:
+            return False
+        self.failure = Failure(violation, "always", self.path_at(self.states - 1))
         return True
 
-    def _fail(self, what: str, kind: str, index: int) -> None:
+    def _fail_in_next_step(self, index: int) -> None:
+        """Record the counterexample that leads to the state ``index``, and then takes a step with a violation."""
         steps = self.path_at(index)
-        if kind == "broken":
-            step, error = self._last(self.state_at(index))
-            steps.append(step)
-            what = str(error)
-            kind = error.kind
-        self.failure = Failure(what, kind, steps)
+        step, error = self._violating_step(self.state_at(index))
+        steps.append(step)
+        self.failure = Failure(str(error), error.kind, steps)
 
     def path_at(self, index: int) -> list[Step]:
         """Return the steps from the initial state to the state ``index``."""
-        parents: list[int] = []
+        ancestors: list[int] = []
         while index >= 0:
-            parents.append(index)
+            ancestors.append(index)
             index = self._parents[index]
-        steps = list(self._opened.get(parents[-1], ()))
-        for parent, child in pairwise(parents[::-1]):
+        ancestors.reverse()
+        steps = list(self._opened.get(ancestors[0], ()))
+        for parent, child in pairwise(ancestors):
             step, renaming = self._step_between(parent, child)
             steps += [*self._echoes(parent), step]
+            # With symmetry, the child has other node names than its parent, so the path so far is renamed too.
             steps = renamed_steps(self.rules, steps, renaming)
-        return steps + self._echoes(parents[0])
+        return steps + self._echoes(ancestors[-1])
 
     def _echoes(self, index: int) -> list[Step]:
         """Return the deliveries that were merged into the global state ``index`` because they only cause more messages.
@@ -596,7 +679,7 @@ class Search(PackedTransitions):
                 return step, renaming
         raise AssertionError("the search and its rules differ")
 
-    def _last(self, state: GlobalState) -> tuple[Step, ViolationFound]:
+    def _violating_step(self, state: GlobalState) -> tuple[Step, ViolationFound]:
         """Return the first step from the global ``state`` that causes a violation, together with its error."""
         for step in self.rules.steps(state):
             try:
@@ -607,13 +690,16 @@ class Search(PackedTransitions):
 
 
 def _in_order(budget: Budget) -> dict[int, tuple[int, int]]:
-    usages = list(product(*(range(most + 1) for most in budget)))
+    """Map each possible remainder of ``budget``, as mask bits, to (rank in the search order, total amount used)."""
+    usages = list(product(*(range(allowed + 1) for allowed in budget)))
     usages.sort(key=lambda used: (sum(used), max(used)))
     ranks = {}
     for rank, used in enumerate(usages):
-        left = offset = 0
-        for most, spent in zip(budget, used, strict=True):
-            left |= (1 << most - spent) - 1 << offset
-            offset += most
-        ranks[left] = rank, sum(used)
+        remainder = 0
+        offset = 0
+        for allowed, spent in zip(budget, used, strict=True):
+            unary = (1 << (allowed - spent)) - 1
+            remainder |= unary << offset
+            offset += allowed
+        ranks[remainder] = rank, sum(used)
     return ranks

@@ -29,6 +29,7 @@ class TimedSearch(ReferenceSearch):
         """The states that no other one subsumes, by what they must have in common with one that does."""
         self._distinct: set[tuple[tuple[int, ...], int]] = set()
         self._expired: set[tuple[int, Hashable]] = set()
+        """The timers, as (node, name), that have expired in some execution."""
         self._refused: set[tuple[int, Hashable]] = set()
         """The timers that were due in a state without a budget for them."""
         self._cut_off: dict[tuple[int, Hashable], None] = {}
@@ -42,20 +43,27 @@ class TimedSearch(ReferenceSearch):
         return len(self._distinct)
 
     def _enqueue(self, state: GlobalState, came_from: Origin | None) -> None:
-        if came_from is not None and came_from[1].kind == StepKind.TIMER:
-            self._expired.add((came_from[1].node, came_from[1].what))
+        """Queue ``state`` unless a known one subsumes it, and forget the known ones that it subsumes."""
+        if came_from is not None:
+            step = came_from[1]
+            if step.kind == StepKind.TIMER:
+                self._expired.add((step.node, step.what))
         rivals = self._rivals(state)
-        if not any(self._subsumes(rival, state) for rival in rivals):
-            rivals[:] = [*(rival for rival in rivals if not self._subsumes(state, rival)), state]
-            self._distinct.add(state[:2])
-            super()._enqueue(state, came_from)
+        if any(self._subsumes(rival, state) for rival in rivals):
+            return
+        rivals[:] = [rival for rival in rivals if not self._subsumes(state, rival)]
+        rivals.append(state)
+        self._distinct.add((state.nodes, state.clients))
+        super()._enqueue(state, came_from)
 
     def _rivals(self, state: GlobalState) -> list[GlobalState]:
+        """Return the list in ``_maximal`` of the states that may subsume ``state``, or be subsumed by it."""
         # A further message can only add executions, unless it must arrive or an invariant can see it.
         may_have_more = self.rules.network.is_lossy and not self.rules.checks_end and not self.has_losses
         return self._maximal[state.nodes, state.clients, None if may_have_more else state.messages]
 
     def _subsumes(self, one: GlobalState, other: GlobalState) -> bool:
+        """Return whether ``one`` has all the messages, the budget and the times of its rival ``other``."""
         assert self.rules.timing is not None
         return (
             (one.messages == other.messages or not other.messages & ~one.messages)
@@ -64,26 +72,32 @@ class TimedSearch(ReferenceSearch):
         )
 
     def _search(self, state: GlobalState) -> None:
+        """Expand ``state`` unless it is subsumed by now, and note the timers for which it has no budget."""
         if self._below is None and state not in self._rivals(state):
             return  # subsumed by a state that was found later
-        for node, number in enumerate(() if self.rules.prunes(state) else state.nodes):
-            if self.rules.nodes.states[number].timers and not self.rules.has_timer_budget(state, node):
-                self._note_stop(state, node)
+        if not self.rules.prunes(state):
+            for node, number in enumerate(state.nodes):
+                if self.rules.nodes.states[number].timers and not self.rules.has_timer_budget(state, node):
+                    self._note_stop(state, node)
         super()._search(state)
 
     def _note_stop(self, state: GlobalState, node: int) -> None:
         """Note the timers that are pending when ``node`` has used up its budget, and when time stops for that."""
-        states = [self.rules.nodes.states[number] for number in state.nodes]
+        node_states = [self.rules.nodes.states[number] for number in state.nodes]
+        exhausted = node_states[node]
         timing = self.rules.timing
-        for index in states[node].due():
-            if states[node].is_instant(states[node].timers[index][0]):
+        for index in exhausted.due():
+            name = exhausted.timers[index][0]
+            if exhausted.is_instant(name):  # needs no budget
                 continue
             if not isinstance(timing, ContinuousTime):
                 self.covered_s = 0.0
             elif timing.is_due(self.rules, state, node, index):
                 self.covered_s = min(self.covered_s, state.time.earliest_s(deadline_of(node, index)))
-                self._refused.add((node, states[node].timers[index][0]))
-        self._cut_off |= {(one.node, name): None for one in states for name, _ in one.timers}
+                self._refused.add((node, name))
+        for node_state in node_states:
+            for pending, _ in node_state.timers:
+                self._cut_off[node_state.node, pending] = None
 
     def describe_stopped_time(self, *, compares: bool) -> str:
         """Describe a duration of the protocol that the budget of a complete search has kept from passing, or return "".
@@ -98,9 +112,12 @@ class TimedSearch(ReferenceSearch):
             if compared_s > seconds and self._outlasts_budget(compared_s):
                 subject = f"the {describe_seconds(compared_s)}{place} may never pass"
         cause = f"time stops when the budget of {plural(budget, 'timeout')} is used up"
-        return subject and f"{subject}, because {cause}; allow more timers, or shorten that duration"
+        if not subject:
+            return ""
+        return f"{subject}, because {cause}; allow more timers, or shorten that duration"
 
     def _outlasts_budget(self, seconds: float) -> bool:
+        """Return whether ``seconds`` may not have passed on a slow clock by the time that the budget is used up."""
         timing = self.rules.timing
         drift = timing.zones.drift if isinstance(timing, ContinuousTime) else 0
         return seconds >= self.covered_s * (1 - drift)
@@ -115,9 +132,13 @@ class TimedSearch(ReferenceSearch):
         for _, _, outcome in nodes.callbacks_run():
             for name, seconds in outcome.timers_set:
                 durations[nodes.states[outcome.state].node, name].add(longest(seconds))
-        elapsed = {(timer[0], seconds) for timer in self._expired for seconds in durations[timer]}
-        for node, name in self._cut_off if self.covered_s < math.inf else ():
-            if (node, name) in self._expired or any((node, one) in elapsed for one in durations[node, name]):
+        elapsed = {(node, seconds) for node, name in self._expired for seconds in durations[node, name]}
+        if self.covered_s == math.inf:  # the budget has never stopped time
+            return
+        for node, name in self._cut_off:
+            if (node, name) in self._expired:
+                continue
+            if any((node, duration) in elapsed for duration in durations[node, name]):
                 continue
             seconds = max(durations[node, name], default=math.inf)
             if (node, name) in self._refused or self._outlasts_budget(seconds):

@@ -66,7 +66,8 @@ def states_saved(searches: Sequence[_AnySearch], winner: _AnySearch, max_states:
 
     The small size of such a search says little about that of a breadth-first search for the shortest counterexample.
     """
-    is_early = max_states >= SMALL_LIMIT and winner in searches[1:] and searches[0].states < FIRST_STATES
+    second_has_won = winner in searches[1:]
+    is_early = max_states >= SMALL_LIMIT and second_has_won and searches[0].states < FIRST_STATES
     return FIRST_STATES if is_early else 0
 
 
@@ -82,6 +83,7 @@ class Race:
         self._size = size
         self._head_start = head_start
         self._acts_twice = False
+        """Whether a duplicate may change a node's state, so that the two searches cannot be compared."""
         self._callbacks = 0
         """The number of callbacks that had run when the transitions were examined last."""
 
@@ -89,16 +91,22 @@ class Race:
         """Return the number of states that ``search`` may visit before ``other`` continues."""
         if not self._is_behind(search, other):
             return self._size
-        return max(1, self._size // max(BEHIND_FACTOR, other.distinct_states // search.distinct_states))
+        factor = max(BEHIND_FACTOR, other.distinct_states // search.distinct_states)
+        return max(1, self._size // factor)
 
     def _is_behind(self, search: _AnySearch, other: _AnySearch) -> bool:
+        """Return whether ``other`` is the search with unlimited duplicates, and is likely to finish first."""
         if self._acts_twice or other.rules.network is not Network.GROWING:
             return False
         if isinstance(search, ExactlyOnceSearch) and search.rules.checks_end and search.states < EXACT_STATES:
             return False
+        # This compares the global states per distinct state of the two searches, without a division.
         needs_more_states = search.states * other.distinct_states > other.states * search.distinct_states
         if other.states == 1 or not (needs_more_states or other.states < self._head_start):
             return False
-        if (callbacks := search.rules.nodes.callbacks) > 1.5 * self._callbacks:
-            self._callbacks, self._acts_twice = callbacks, may_act_twice(search.rules)
+        # The test reads all transitions, so it is repeated only after their number has grown by half.
+        callbacks = search.rules.nodes.callbacks
+        if callbacks > 1.5 * self._callbacks:
+            self._acts_twice = may_act_twice(search.rules)
+            self._callbacks = callbacks
         return not self._acts_twice

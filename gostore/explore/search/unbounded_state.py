@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator, Sized
 from types import ModuleType
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from gostore.explore.model.global_state import Rules, ViolationFound
 from gostore.explore.model.step import StepKind
@@ -30,6 +30,17 @@ DEPTH: Final = 3
 """The number of levels of nested objects whose attributes are inspected."""
 
 
+class _Size(NamedTuple):
+    """The size of an attribute, as a number and in words."""
+
+    amount: float
+    text: str
+
+
+_Sizes = dict[tuple[str, str], _Size]
+"""Maps (name of a node, dotted path of an attribute) to the size of that attribute."""
+
+
 def growing_attribute(rules: Rules) -> str:
     """Describe the attribute that grows most in a long random execution, or return "" if nothing grows.
 
@@ -37,8 +48,8 @@ def growing_attribute(rules: Rules) -> str:
     """
     rng = random.Random(1)
     state = rules.first()
-    middle: dict[tuple[str, str], float] = {}
-    messages = 0
+    middle: _Sizes = {}
+    messages_at_middle = 0
     for number in range(STEPS):
         steps = list(rules.steps(state))
         if not steps:
@@ -50,30 +61,38 @@ def growing_attribute(rules: Rules) -> str:
         except ViolationFound:
             break
         if number == STEPS // 2:
-            middle = {key: size for key, (size, _) in _sizes(rules.objects(state.nodes)).items()}
-            messages = len(rules.nodes.messages)
-    candidates = [
-        (
-            size / max(middle[key], 1.0),
-            f"the attribute `{key[1]}` keeps growing: on {key[0]} it reached {size_text} after {STEPS} steps",
-        )
-        for key, (size, size_text) in _sizes(rules.objects(state.nodes)).items()
-        if key in middle and size >= SIZE and size > FACTOR * middle[key]
-    ]
-    if not candidates and messages and len(rules.nodes.messages) - messages >= SIZE:
+            middle = _sizes(rules.objects(state.nodes))
+            messages_at_middle = len(rules.nodes.messages)
+    if growth := _describe_fastest_growth(middle, _sizes(rules.objects(state.nodes))):
+        return growth
+    if messages_at_middle and len(rules.nodes.messages) - messages_at_middle >= SIZE:
         latest = text_of(unpack(rules.nodes.messages[-1].data))
         return f"no attribute grows, but the class keeps sending new messages, such as {latest}"
-    return max(candidates, default=(0.0, ""), key=lambda one: one[0])[1]
+    return ""
 
 
-def _sizes(objects: dict[str, Any]) -> dict[tuple[str, str], tuple[float, str]]:
-    """Return the size of each measurable attribute, as a number and as text, keyed by (node, attribute)."""
-    return {
-        (name, attribute): size
-        for name, node_object in objects.items()
-        for attribute, value in _attributes(type(node_object).__name__, node_object, 0)
-        if (size := _size(value)) is not None
-    }
+def _describe_fastest_growth(middle: _Sizes, final: _Sizes) -> str:
+    """Describe the attribute that has grown by the largest factor since the ``middle`` of the run, or return ""."""
+    factors: dict[tuple[str, str], float] = {}
+    for key, size in final.items():
+        if key in middle and size.amount >= SIZE and size.amount > FACTOR * middle[key].amount:
+            factors[key] = size.amount / max(middle[key].amount, 1.0)
+    if not factors:
+        return ""
+    node, attribute = max(factors, key=factors.__getitem__)
+    reached = final[node, attribute].text
+    return f"the attribute `{attribute}` keeps growing: on {node} it reached {reached} after {STEPS} steps"
+
+
+def _sizes(objects: dict[str, Any]) -> _Sizes:
+    """Return the size of each measurable attribute of the nodes' ``objects``."""
+    sizes: _Sizes = {}
+    for name, node_object in objects.items():
+        for attribute, value in _attributes(type(node_object).__name__, node_object, 0):
+            size = _size(value)
+            if size is not None:
+                sizes[name, attribute] = size
+    return sizes
 
 
 def _attributes(path: str, holder: Any, depth: int) -> Iterator[tuple[str, Any]]:
@@ -84,19 +103,23 @@ def _attributes(path: str, holder: Any, depth: int) -> Iterator[tuple[str, Any]]
             yield from _attributes(f"{path}.{name}", value, depth + 1)
 
 
-def _size(value: Any) -> tuple[float, str] | None:
+def _size(value: Any) -> _Size | None:
+    """Return the magnitude of a number, or the length of a text or collection; None for other values."""
     if isinstance(value, int | float) and not isinstance(value, bool):
-        return abs(float(value)), f"{value:,}"
+        return _Size(abs(float(value)), f"{value:,}")
     if isinstance(value, str | bytes):
-        return float(len(value)), f"{len(value):,} characters"
+        return _Size(float(len(value)), f"{len(value):,} characters")
     if isinstance(value, Sized):
         entries = _entries(value, 0)
-        return float(entries), f"{entries:,} entries"
+        return _Size(float(entries), f"{entries:,} entries")
     return None
 
 
 def _entries(value: Any, depth: int) -> int:
     """Count the items in a Python collection, including those of nested collections."""
     if depth < 4 and isinstance(value, dict | list | tuple | set | frozenset):
-        return sum(1 + _entries(item, depth + 1) for item in (value.values() if isinstance(value, dict) else value))
-    return len(value) if isinstance(value, Sized) and not isinstance(value, str | bytes) else 0
+        items = value.values() if isinstance(value, dict) else value
+        return sum(1 + _entries(item, depth + 1) for item in items)
+    if isinstance(value, Sized) and not isinstance(value, str | bytes):
+        return len(value)
+    return 0
