@@ -44,15 +44,14 @@ def confirm(config: Setup, findings: Findings) -> Findings:
     """
     if findings.counterexample is None:
         return findings
-    (rules, failure), findings = findings.counterexample, replace(findings, counterexample=None, covered=None)
+    rules, failure = findings.counterexample
+    findings = replace(findings, counterexample=None, covered=None)
     if failure.kind == "failed" and not failure.steps:
         raise PolicyError(failure.what)
     if needs_stopped_clocks(config, rules, failure):
         return findings.with_approximation(Cause.CLOCK, NEEDS_STOPPED_CLOCKS)
     trace = _trace_of(config, rules, failure)
-    kind = _KINDS.get(failure.kind) or (
-        FailureKind.DEADLOCK if rules.clients.monitor.checks_requests else FailureKind.MISSING_DELIVERY
-    )
+    kind = _kind_of(rules, failure)
     text = _replayed_violation(trace) if config.start is None else _repeated_violation(trace, rules, failure)
     if not text:
         return findings.with_approximation(Cause.NOT_REPRODUCED, _describe_mismatch(failure.what, trace))
@@ -76,7 +75,15 @@ def confirm_witness(config: Setup, findings: Findings, rules: Rules, failure: Fa
     return replace(findings, witness=Witness(f"Reached: {claim}.", trace))
 
 
+def _kind_of(rules: Rules, failure: Failure) -> FailureKind:
+    if failure.kind in _KINDS:
+        return _KINDS[failure.kind]
+    # The execution has ended while a request or a broadcast value was still outstanding.
+    return FailureKind.DEADLOCK if rules.clients.monitor.checks_requests else FailureKind.MISSING_DELIVERY
+
+
 def _trace_of(config: Setup, rules: Rules, failure: Failure) -> Trace:
+    """Return the trace that the user sees for ``failure``: its replay token, and its steps in words."""
     token = Token.of(config, rules, failure.steps, str(failure.what), failure.kind)
     steps = tuple(describe_steps(rules, failure.steps))
     first_draws = describe_first_draws(rules, failure.steps)
@@ -95,6 +102,7 @@ def _replayed_violation(trace: Trace) -> str:
 
 
 def _is_replayed(trace: Trace) -> bool:
+    """Return whether a simulation can reproduce the steps of ``trace``."""
     try:
         return trace.replayed.reproduced
     except BadRequest:
@@ -116,6 +124,7 @@ def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
             return False
         if failure.kind == "always":
             return bool(violation_in(walk.rules, config.invariants, walk.state))
+        # One state cannot show that something never happens, so it is enough that all steps were possible.
         return failure.kind in ("waits", "eventually")
 
     if failure.steps and not config.settled(is_repeated):
@@ -127,6 +136,7 @@ def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
 
 
 def _violated_property(config: Setup, kind: FailureKind, failure: Failure) -> str:
+    """Return the name of the property that ``failure`` violates."""
     spec = config.spec
     if kind is FailureKind.LIVENESS and len(spec.goals) == 1:
         return name_of(spec.goals[0])
@@ -136,6 +146,7 @@ def _violated_property(config: Setup, kind: FailureKind, failure: Failure) -> st
 
 
 def _describe_mismatch(claim: str, trace: Trace) -> str:
+    """Return the text for a finding ``claim`` of the search that the replay of ``trace`` does not confirm."""
     first_line = claim.partition("\n")[0]
     steps = plural(len(trace.steps), "step")
     return f"the search found an execution of {steps} that a replay does not reproduce ({first_line})"

@@ -75,10 +75,18 @@ class Token:
         classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
         answers = BRANCHING if rules.nodes.answers.kind == SAMPLING else rules.nodes.answers.kind
         return cls(
-            len(config.names), config.channels, rules.network, answers, config.asks,
-            config.check if isinstance(config.check, str) else None, encode_steps(rules, steps), what, kind, classes,
-            TokenProperties.of(config.spec),
-        )  # fmt: skip
+            nodes=len(config.names),
+            channels=config.channels,
+            network=rules.network,
+            answers=answers,
+            asks=config.asks,
+            check=config.check if isinstance(config.check, str) else None,  # a token contains no code
+            steps=encode_steps(rules, steps),
+            what=what,
+            kind=kind,
+            classes=classes,
+            properties=TokenProperties.of(config.spec),
+        )
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -86,12 +94,17 @@ class Token:
         return tuple(self.classes) if self.properties.graph is None else Topology.from_wire(self.properties.graph)
 
     def predicates_in(self, spec: Specification) -> tuple[Predicate, ...]:
-        """Return the predicate of ``spec`` that this token violates or reaches, or all of its kind for another name."""
+        """Return the predicate of ``spec`` that this token violates or reaches.
+
+        If none has the name that the token stores, return all predicates of that kind.
+        """
         if self.kind == "sometimes":
-            given = functions_in(spec.sometimes)
-            return tuple(one for one in given if name_of(one) == self.properties.sometimes) or given
+            candidates = functions_in(spec.sometimes)
+            named = tuple(predicate for predicate in candidates if name_of(predicate) == self.properties.sometimes)
+            return named or candidates
         goals = spec.goals
-        return tuple(one for one in goals if name_of(one) == getattr(self.properties, argument_of(one))) or goals
+        named = tuple(goal for goal in goals if name_of(goal) == getattr(self.properties, argument_of(goal)))
+        return named or goals
 
     def specification(self, given: Specification) -> Specification:
         """Return the specification stored in this replay token, with the classes and user code from ``given``.
@@ -101,9 +114,12 @@ class Token:
         """
         names = self.names
         ask = {
-            client[0].client: [request_entry(one.client, names[one.node], one.kind, one.args, names) for one in client]
-            for client in self.asks
-            if client
+            requests[0].client: [
+                request_entry(request.client, names[request.node], request.kind, request.args, names)
+                for request in requests
+            ]
+            for requests in self.asks
+            if requests
         }
         spec = self.properties.completed(given, self.check).replace(nodes=self.names, channels=self.channels, ask=ask)
         missing = self.properties.missing(spec)
@@ -112,11 +128,13 @@ class Token:
             missing.setdefault("always", "an invariant")
         elif self.kind in ("check", "waits") and spec.check is None:
             missing.setdefault("check", "a user-defined model or check of deliveries")
-        if missing.keys() & {"initial", *_ARGUMENTS_OF.get(self.kind, ())}:
+        required = {"initial", *_ARGUMENTS_OF.get(self.kind, ())}
+        if missing.keys() & required:
             raise BadRequest(f"this token contains no code, and its search had {describe_missing(missing)}")
         return spec
 
     def __str__(self) -> str:
+        """Encode the token as text, which :meth:`parse` decodes."""
         asks = [
             [[ask.client, ask.node, ask.kind, embed_packed(pack(ask.args))] for ask in client] for client in self.asks
         ]
@@ -137,15 +155,10 @@ class Token:
         try:
             data = replay_token.data_of(text, PREFIX, 16 * TOKEN_SIZE_BYTES_MAX)
             wire = msgpack.unpackb(data, ext_hook=msgpack.ExtType, strict_map_key=False)
-            nodes, channels, network, answers, asks, check, steps, what, kind, classes, *more = wire
-            requests = tuple(
-                tuple(PlannedRequest(a, b, c, tuple(unpack_embedded(args))) for a, b, c, args in client)
-                for client in asks
-            )
-            parsed_steps: tuple[Any, ...] = tuple(
-                (str(step), int(node), at, int(cut), *map(int, draws)) for step, node, at, cut, *draws in steps
-            )
-            properties = TokenProperties.from_wire(dict(*more))
+            nodes, channels, network, answers, asks, check, steps, what, kind, classes, *optional = wire
+            requests = tuple(_parse_requests(client) for client in asks)
+            parsed_steps = _parse_steps(steps)
+            properties = TokenProperties.from_wire(dict(*optional))
             if properties.graph is not None and Topology.from_wire(properties.graph) != tuple(classes):
                 raise ValueError("its graph has other nodes")
             if not all(0 <= ask.node < len(classes) for client in requests for ask in client):
@@ -158,6 +171,16 @@ class Token:
             raise BadRequest(f"the token {text[:24]}... is damaged ({error}): copy the whole token again") from None
 
 
+def _parse_requests(wire: Iterable[Any]) -> tuple[PlannedRequest, ...]:
+    """Decode the requests of one client."""
+    return tuple(PlannedRequest(client, node, kind, tuple(unpack_embedded(args))) for client, node, kind, args in wire)
+
+
+def _parse_steps(wire: Iterable[Any]) -> tuple[Any, ...]:
+    """Decode the steps as :data:`TokenStep` tuples. A damaged field raises ``ValueError`` or ``TypeError``."""
+    return tuple((str(kind), int(node), what, int(cut), *map(int, draws)) for kind, node, what, cut, *draws in wire)
+
+
 def hash_of(program: Runnable) -> str:
     """Return a short hash of the source code of a class, including the definitions that it uses."""
     return hashlib.sha256(program.source.source.encode()).hexdigest()[:16]
@@ -166,6 +189,8 @@ def hash_of(program: Runnable) -> str:
 def budget_of(steps: Iterable[TokenStep | Step]) -> Budget:
     """Return the budget of timers, crashes and duplicates that is sufficient for these steps."""
     steps = list(steps)
+    # Both forms of a step begin with (kind, node, what, cut).
     kinds = [step[0] for step in steps]
-    crashes = sum(kind in (StepKind.CRASH, StepKind.RESTART) for kind in kinds) + sum(bool(step[3]) for step in steps)
-    return Budget(kinds.count("timer"), crashes, kinds.count("double"))
+    crashes_between_steps = sum(kind in (StepKind.CRASH, StepKind.RESTART) for kind in kinds)
+    crashes_during_saves = sum(bool(step[3]) for step in steps)
+    return Budget(kinds.count("timer"), crashes_between_steps + crashes_during_saves, kinds.count("double"))

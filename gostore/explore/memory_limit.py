@@ -99,7 +99,8 @@ class MemoryLimit:
     def _measure_machine(self, taken: int) -> None:
         available = BROWSER_BYTES - _used_bytes() if IN_TAB else free_bytes()
         room = max(resource_limits.MEMORY_BYTES_MAX, taken)  # a hash table doubles at once
-        self._measured_bytes, self._is_machine_short = taken, available // 2 < room
+        self._measured_bytes = taken
+        self._is_machine_short = available // 2 < room
         if self._max_bytes is None and taken > available:
             self._reason = f"{_shown(taken)}, half of the available memory; a larger max_memory allows more"
         elif available < SPARE_BYTES + taken // 4:

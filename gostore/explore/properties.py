@@ -164,7 +164,8 @@ class WatchedPredicate:
     """A user's predicate that notes whether it has ever returned anything but None, as an invariant rarely does."""
 
     def __init__(self, argument: str, predicate: Predicate) -> None:
-        self.__name__, self.subject = name_of(predicate), subject_of(argument, predicate)
+        self.__name__ = name_of(predicate)
+        self.subject = subject_of(argument, predicate)
         self.given_as = argument
         self.__wrapped__ = self._predicate = predicate
         self._is_always_none = True

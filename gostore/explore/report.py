@@ -60,11 +60,9 @@ def build_result(
     violation = parts[-1].violation
     record = Approximations(() if violation else (entry for part in parts for entry in part.approximations))
     searches = [part for part in parts if part.witness is None]
-    stops = [part.stopped for part in parts if part.approximations and not violation]
-    candidates = [remedy for part in parts if part.approximations for remedy in part.remedies]
-    if _is_too_large(parts):
-        candidates.append(RANDOM_MODE)
-    remedies = tuple(valid_remedies(spec, options, candidates)) if options and record.text() else ()
+    remedies: tuple[Remedy, ...] = ()
+    if options and record.text():
+        remedies = tuple(valid_remedies(spec, options, _suggested_remedies(parts)))
     reason = "; ".join([record.text(), *(str(remedy) for remedy in remedies if "mode" not in remedy.changes)])
     report = _Report(spec, budget, parts, record)
     caveats = [_describe_ignored_attributes(spec), describe_broken(spec.broken_assumptions)]
@@ -87,7 +85,7 @@ def build_result(
         trace=violation.trace if violation else None,
         witnesses=tuple(part.witness for part in parts if part.witness is not None),
         never="" if violation else parts[0].unanswered,
-        stopped=stops[-1] if stops and (all(stops) or stops[-1] == INTERRUPTED) else "",
+        stopped="" if violation else _stopping_limit(parts),
         vacuous=record.text(Cause.VACUOUS),
         unidentified=next((part.unidentified for part in parts if part.unidentified), ""),
         _setup=config,
@@ -95,7 +93,26 @@ def build_result(
     )
 
 
+def _suggested_remedies(parts: Sequence[Findings]) -> list[Remedy]:
+    """Return the remedies of the inconclusive searches, which are not validated yet."""
+    remedies = [remedy for part in parts if part.approximations for remedy in part.remedies]
+    if _is_too_large(parts):
+        remedies.append(RANDOM_MODE)
+    return remedies
+
+
+def _stopping_limit(parts: Sequence[Findings]) -> str:
+    """Return the last limit if a limit has stopped every inconclusive search, or else an interrupt, or else ""."""
+    stops = [part.stopped for part in parts if part.approximations]
+    if not stops:
+        return ""
+    if all(stops) or stops[-1] == INTERRUPTED:
+        return stops[-1]
+    return ""
+
+
 def _is_too_large(parts: Sequence[Findings]) -> bool:
+    """Return whether a limit has stopped an exhaustive search. Only the other modes have "mode" among their bounds."""
     return any(part.stopped not in ("", INTERRUPTED) and "mode" not in part.bounds for part in parts)
 
 
@@ -125,12 +142,15 @@ class _Report:
     def display(self, remedies: Sequence[Remedy], caveats: Sequence[str]) -> str:
         """Return the three lines of a verdict without a violation."""
         gaps = self._record.text()
-        changes = [f"Pass {one.arguments} {one.purpose}." for one in remedies if "mode" not in one.changes]
-        advice = [*changes, *self._advice(remedies)] or [_REMOVE_CAUSE if gaps else _NO_REMEDY_NEEDED]
+        changes = [f"Pass {remedy.arguments} {remedy.purpose}." for remedy in remedies if "mode" not in remedy.changes]
+        advice = [*changes, *self._advice(remedies)]
+        if not advice:
+            advice = [_REMOVE_CAUSE if gaps else _NO_REMEDY_NEEDED]
         assumptions = [f"{self._scope()}.", *caveats, *self._remarks()]
         return displayed_verdict([self._verdict(gaps), *self._evidence()], assumptions, advice)
 
     def _verdict(self, reason: str, scope: str = "") -> str:
+        """Return the first line without a violation: inconclusive if there is a ``reason``, and otherwise "holds"."""
         universal = _universal_subjects(self._spec)
         reachable = describe_properties(self._spec, "sometimes")
         if reason:
@@ -151,10 +171,13 @@ class _Report:
 
     def _advice(self, remedies: Sequence[Remedy]) -> list[str]:
         """Return the sentences that suggest another mode, or a smaller search."""
-        sentences = [f"{one.purpose.capitalize()}, try {one.arguments}." for one in remedies if "mode" in one.changes]
+        sentences = [
+            f"{remedy.purpose.capitalize()}, try {remedy.arguments}." for remedy in remedies if "mode" in remedy.changes
+        ]
         return [*sentences, SMALLER_ADVICE] if _is_too_large(self._parts) else sentences
 
     def _violated(self, violation: Violation) -> str:
+        """Return the first line of a verdict with a violation."""
         kind, name, text = violation[:3]
         if kind is FailureKind.UNREACHABLE:
             subject = describe_property("sometimes", name)
@@ -170,15 +193,19 @@ class _Report:
         return verdict_line(VIOLATED, subjects.get(kind) or describe_check(self._spec), text)
 
     def _size(self, *, is_exhaustive: bool) -> str:
+        """Return the sentence that counts the states of the searches."""
         size = plural(self.states, "global state")
         if distinct := max(part.distinct_states for part in self._parts):
             size += f" ({distinct:,} without messages in flight)"
         return f"The search was exhaustive: {size}." if is_exhaustive else f"The search ended after {size}."
 
     def _scope(self) -> str:
-        bounds = describe_bounds(self._spec, self._budget, uses_timers=any(one.uses_timers for one in self._parts))
+        """Return the bounds of the search and its model of the network, in words."""
+        uses_timers = any(part.uses_timers for part in self._parts)
+        bounds = describe_bounds(self._spec, self._budget, uses_timers=uses_timers)
         if self._spec.channels == SYNCHRONOUS:
-            return f"{bounds}; synchronous rounds{', and crashed nodes stay down' * bool(self._budget.crashes)}"
+            crashes = ", and crashed nodes stay down" if self._budget.crashes else ""
+            return f"{bounds}; synchronous rounds{crashes}"
         if self._spec.channels == LOSSY_FIFO:
             return f"{bounds}; messages may be lost, but arrive in order"
         return bounds if self._network is None else f"{bounds}; {_NETWORKS[self._network]}"
@@ -187,10 +214,12 @@ class _Report:
         """Return the record of the evaluated properties, the bounds, the counts and the approximations."""
         parts = self._parts
         violation = self._parts[-1].violation
-        names = [*([violation.name] if violation else []), *(name for part in parts for name in part.properties)]
+        names = [violation.name] if violation else []
+        for part in parts:
+            names.extend(part.properties)
         bounds = bounds_of(self._spec, self._budget)
         seen: dict[str, int] = {}
-        for part in reversed(parts):
+        for part in reversed(parts):  # so that the entries of the first search take precedence
             bounds |= part.bounds
             seen |= part.seen
         if self._network is not None:
@@ -210,7 +239,7 @@ def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -
         by_node = ", ".join(f"{most} at {name}" for name, most in (spec.timers_by_node or {}).items() if most)
         bounds.append(plural(budget.timers, "timeout") + (f" ({by_node})" if by_node else ""))
     if budget.crashes:
-        bounds.append(f"{budget.crashes} crash{'es' * (budget.crashes > 1)}")
+        bounds.append(f"{budget.crashes} crashes" if budget.crashes > 1 else "1 crash")
     if budget.crashes and not spec.restarts and spec.channels != SYNCHRONOUS:
         bounds.append("no restarts")
     bounds += [f"the Byzantine node {node} ({how})" for node, how in spec.byzantine_behaviours.items()]
@@ -252,6 +281,7 @@ def bounds_of(spec: Specification, budget: Budget) -> dict[str, Any]:
 
 
 def _describe_ignored_attributes(spec: Specification) -> str:
+    """Return a caveat if the graph has attributes of a network, which the search ignores; otherwise ""."""
     topology = topology_in(spec.names)
     if topology is None or not (ignored := topology.network_attributes()):
         return ""
@@ -259,6 +289,7 @@ def _describe_ignored_attributes(spec: Specification) -> str:
 
 
 def _requests_in(spec: Specification) -> int:
+    """Return the number of requests of all clients."""
     return sum(map(len, (spec.ask or {}).values()))
 
 

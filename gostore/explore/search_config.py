@@ -81,8 +81,13 @@ class Setup:
 
     def __post_init__(self) -> None:
         classes = table_of(self.programs)
-        asks = [[ask._replace(args=tuple(copy_value(list(ask.args), classes))) for ask in own] for own in self.asks]
+
+        def with_copied_arguments(ask: PlannedRequest) -> PlannedRequest:
+            return ask._replace(args=tuple(copy_value(list(ask.args), classes)))
+
+        asks = [[with_copied_arguments(ask) for ask in requests] for requests in self.asks]
         ids = self.parts.ids if self.is_local else PossibleIds()
+        # The dataclass is frozen, so its derived fields cannot be assigned directly.
         object.__setattr__(self, "_id_uses", PropertyIdUses(ids, self.parts.id_orders, self.observed.approximations))
         object.__setattr__(self, "classes", classes)
         object.__setattr__(self, "asks", tuple(map(tuple, asks)))
@@ -110,6 +115,7 @@ class Setup:
         return self._invariants[has_ids]
 
     def _watched_check(self) -> Check | None:
+        """Return the ``check`` of the specification, with the user's functions in it :meth:`watched`."""
         check = self.check
         if isinstance(check, CustomModel) and NAMES in self.parts.shared:
             return check.wrapped_in(self.watched)
@@ -148,6 +154,7 @@ class Setup:
 
     @property
     def _can_be_symbolic(self) -> bool:
+        """Whether clock readings can be symbolic: local classes read their clocks, and time is continuous."""
         return self.is_local and self.parts.clock and self.spec.is_timed and not self.spec.has_ticks
 
     def rules(self, network: str, budget: Budget, answers: str = BRANCHING, *, all_times: bool = False) -> Rules:
@@ -172,22 +179,24 @@ class Setup:
         }
         if self.start is None:
             monitor = self._monitor(numbered)
-            before = InitialHistory(monitor.first)
+            initial_history = InitialHistory(monitor.first)
         else:
-            others = len(self.asks) * REQUESTS_MAX
-            monitor = self._monitor(numbered | earlier_requests(self.start, names, others, self.spec))
-            before = summarize_initial_history(monitor, self.start, names, others)
+            first_earlier_number = len(self.asks) * REQUESTS_MAX
+            monitor = self._monitor(numbered | earlier_requests(self.start, names, first_earlier_number, self.spec))
+            initial_history = summarize_initial_history(monitor, self.start, names, first_earlier_number)
         if self.peek is not None:
             requests[PEEK] = RequestNumber(PEEK, ("", 0)), self.peek, ()
-        transitions = SymbolicTransitions if all_times and self._can_be_symbolic else NodeTransitions
-        nodes = transitions(list(self.programs), names, requests, self.parts, answers, self.observed.approximations)
+        transitions_class = SymbolicTransitions if all_times and self._can_be_symbolic else NodeTransitions
+        nodes = transitions_class(
+            list(self.programs), names, requests, self.parts, answers, self.observed.approximations
+        )
         nodes.is_fifo = network == Network.FIFO
         nodes.check_oracle = partial(_check_oracle, self.spec)
         nodes.connect(topology_in(self.names), self.channels)
-        clients = Clients([list(asks) for asks in self.asks], monitor, before)
-        kind = AgreementRules if monitor.rejects_conflicts else Rules
+        clients = Clients([list(asks) for asks in self.asks], monitor, initial_history)
+        rules_class = AgreementRules if monitor.rejects_conflicts else Rules
         timing = timing_for(self.spec, nodes, self.observed.time_scales)
-        return kind(
+        return rules_class(
             nodes,
             clients,
             network,
@@ -204,6 +213,7 @@ class Setup:
         return rules.with_steering(renumbers_calls=True) if self.observed.calls_recur else rules
 
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
+        """Create the monitor of the property ``check`` for the requests ``asks``, which are keyed by number."""
         spec = self.spec
         names = list(self.names)
         check = self._watched_check()
@@ -219,15 +229,22 @@ class Setup:
             monitor = make_monitor(check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=observed)
         monitor.classes = self.classes
         monitor.byzantine = self.byzantine
-        for ask in asks.values() if monitor.checks_requests else ():
-            if names[ask.node] in monitor.byzantine and (spec.kinds or {}).get(ask.kind, ask.kind) is not None:
+        if monitor.checks_requests:
+            self._reject_byzantine_replies(asks, monitor)
+            if not spec.deadlock:
+                monitor.checks_end = False
+        return monitor
+
+    def _reject_byzantine_replies(self, asks: Mapping[int, PlannedRequest], monitor: PropertyMonitor) -> None:
+        """Raise :class:`ConfigError` if ``monitor`` would have to check the reply of a Byzantine node."""
+        kinds = self.spec.kinds or {}
+        for ask in asks.values():
+            node = self.names[ask.node]
+            if node in monitor.byzantine and kinds.get(ask.kind, ask.kind) is not None:
                 raise ConfigError(
-                    f"ask: {names[ask.node]} is Byzantine, so its reply to {ask.kind!r} cannot be checked; send the "
+                    f"ask: {node} is Byzantine, so its reply to {ask.kind!r} cannot be checked; send the "
                     f"request to a correct node, or exclude it with kinds={{{ask.kind!r}: None}}"
                 )
-        if monitor.checks_requests and not spec.deadlock:
-            monitor.checks_end = False
-        return monitor
 
     def settled(self, work: Callable[[], T]) -> T:
         """Call ``work`` and return its result, restarting it whenever the protocol turns out to use untracked state.
@@ -272,6 +289,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
             "seeds instead: gs.simulate(gs.program(...)), or `gostore test`"
         )
     config = Setup(names, classes, requests, spec, start)
+    # Building the rules once raises the remaining errors of the configuration before any search begins.
     config.settled(lambda: config.rules("growing", Budget(), all_times=True))
     return config
 
@@ -283,9 +301,11 @@ def validate_combination(spec: Specification, start: SimProtocolCluster | None) 
             "symmetric= cannot be combined with start=: the nodes of a running simulation are in different states, so "
             "they are not interchangeable; leave out one of the two"
         )
-    timed = "max_delay_s" if spec.clock_drift is None else "clock_drift"
+    time_argument = "max_delay_s" if spec.clock_drift is None else "clock_drift"
     if spec.is_timed and spec.symmetric_groups:
-        raise ConfigError(f"{timed} cannot be combined with symmetric; leave out one of the two, or search twice")
+        raise ConfigError(
+            f"{time_argument} cannot be combined with symmetric; leave out one of the two, or search twice"
+        )
     if spec.has_ticks and (spec.goals or spec.max_delay_s is not None):
         other = argument_of(spec.goals[0]) if spec.goals else "max_delay_s"
         raise ConfigError(f"{other}= needs continuous time; leave out clock_resolution_s= and clock_ticks=")
@@ -299,7 +319,7 @@ def validate_combination(spec: Specification, start: SimProtocolCluster | None) 
             f"{LOSSY_FIFO} channels or on lossy ones with time; let prune read only the nodes"
         )
     if spec.channels == SYNCHRONOUS and (spec.symmetric_groups or spec.is_timed):
-        other = "symmetric" if spec.symmetric_groups else timed
+        other = "symmetric" if spec.symmetric_groups else time_argument
         raise ConfigError(
             f"channels={SYNCHRONOUS!r} cannot be combined with {other}: a round has a fixed order of senders, and no "
             f"duration; leave out {other}"

@@ -86,12 +86,7 @@ def with_second_opinion(
     """
     runs = config.simulations
     spec = config.spec
-    causes = {cause for cause, _ in findings.approximations}
-    further_runs = DRAWING_RUNS if Cause.RANDOMNESS in causes else 0
-    # The search's own record lacks a duration that the budget cuts off, which no run within that budget could pass.
-    is_unmodelled = config.observed.approximations.text(Cause.CLOCK) or findings.covered is None
-    if spec.is_timed and Cause.CLOCK in causes and is_unmodelled:
-        further_runs = FALLBACK_RUNS
+    further_runs = _further_runs(config, findings)
     is_large = findings.stopped and findings.states >= LARGE_STATES
     if not runs or findings.counterexample or limits.is_aborted:
         return findings
@@ -104,14 +99,26 @@ def with_second_opinion(
         uses_simulator = can_simulate(config) and not config.seeks_witness and not findings.approximations
         if uses_simulator:
             simulations.run_clusters(runs)
-        if (run := simulations.failed_cluster) is not None and simulations.is_within_bounds(run.timeouts):
-            further_runs = FALLBACK_RUNS
-        if run is not None or not uses_simulator or (goal is not None and findings.uses_timers):
+        failed_run = simulations.failed_cluster
+        if failed_run is not None and simulations.is_within_bounds(failed_run.timeouts):
+            further_runs = FALLBACK_RUNS  # to find the same failure in the model, where it has steps
+        may_run_for_ever = goal is not None and findings.uses_timers
+        if failed_run is not None or not uses_simulator or may_run_for_ever:
             simulations.run_model(runs, further_runs)
     findings = replace(findings, seen={**findings.seen, "simulations": simulations.count})
     if simulations.unevaluated:
         findings = findings.with_remark(f"Note: a simulation ended beyond the bounds with {simulations.unevaluated}.")
     return _with_failure(findings, simulations, has_default_timers=spec.has_default_timers)
+
+
+def _further_runs(config: Setup, findings: Findings) -> int:
+    """Return the number of runs within the bounds that make up for a clock reading or a draw that the search missed."""
+    causes = {cause for cause, _ in findings.approximations}
+    # The search's own record lacks a duration that the budget cuts off, which no run within that budget could pass.
+    is_unmodelled = config.observed.approximations.text(Cause.CLOCK) or findings.covered is None
+    if config.spec.is_timed and Cause.CLOCK in causes and is_unmodelled:
+        return FALLBACK_RUNS
+    return DRAWING_RUNS if Cause.RANDOMNESS in causes else 0
 
 
 def sampled_counterexample(config: Setup, limits: SearchLimits) -> Counterexample | None:
@@ -156,7 +163,11 @@ def _describe_seed(seed: object) -> str:
 
 
 def _with_failure(findings: Findings, simulations: _Simulations, *, has_default_timers: bool) -> Findings:
-    """Return ``findings`` with the failure of the ``simulations``, if there is one."""
+    """Return ``findings`` with the failure of the ``simulations``, if there is one.
+
+    A failure within the bounds is a violation. One beyond them makes the result inconclusive if the budget of timers
+    was only a default, and is merely a note if the user has chosen that budget.
+    """
     failed = simulations.failed
     run = simulations.failed_cluster
     findings = replace(findings, simulation=run.cluster if run else None)
@@ -173,12 +184,12 @@ def _with_failure(findings: Findings, simulations: _Simulations, *, has_default_
         claim = failed.failure.what
     else:
         return findings
-    needed = min(one.timeouts.total() for one in (failed, run) if one is not None)
+    timers_needed = min(attempt.timeouts.total() for attempt in (failed, run) if attempt is not None)
     text = f"{subject} fails beyond the bounds ({claim.splitlines()[0]})"
-    findings = replace(findings, seen={**findings.seen, "timeouts_of_failed_simulation": needed})
+    findings = replace(findings, seen={**findings.seen, "timeouts_of_failed_simulation": timers_needed})
     if not has_default_timers:
-        return findings.with_remark(f"Note: {text}; timers={needed} includes a failure.")
-    remedy = Remedy({"timers": needed}, "to include a failure")
+        return findings.with_remark(f"Note: {text}; timers={timers_needed} includes a failure.")
+    remedy = Remedy({"timers": timers_needed}, "to include a failure")
     return replace(findings, remedies=(remedy, *findings.remedies)).with_approximation(Cause.SIMULATION, text)
 
 
@@ -190,7 +201,7 @@ class _Simulations:
     """
 
     def __init__(self, searched: Setup, goal: Predicate | None, limits: SearchLimits, first_seed: int = 0) -> None:
-        own = replace(
+        unbounded = replace(
             searched,
             spec=searched.spec.replace(timers=TIMERS_MAX),
             parts=copy.deepcopy(searched.parts),
@@ -206,20 +217,23 @@ class _Simulations:
         """An error that has ended a simulation beyond the bounds, or ""."""
         self.failed: _FailedRun | None = None
         self.failed_cluster: ClusterRun | None = None
-        self._own = own
+        self._unbounded = unbounded
+        """A copy of the configuration whose runs leave the observations of the search unchanged."""
         self._searched = searched
         self._goal = goal
         self._limits = limits
         self._budget = Budget(searched.spec.timer_budget, searched.spec.crashes)
 
     def is_within_bounds(self, timeouts: Counter[str]) -> bool:
+        """Return whether the search's budget allows these timer expiries, in total and for each node."""
         by_node = self._searched.spec.timers_by_node
         return timeouts.total() <= self._budget.timers and (by_node is None or timeouts <= Counter(by_node))
 
     def run_clusters(self, runs: int) -> None:
+        """Run the seeds below ``runs`` in the simulator, until one of them fails within the bounds."""
         durations_s: set[float] = set()
         for seed in range(runs):
-            run = ClusterRun(self._own, self._goal, seed, durations_s)
+            run = ClusterRun(self._unbounded, self._goal, seed, durations_s)
             run.perform(self._limits.check_time)
             self.count = seed + 1
             if seed < self._first_seed:
@@ -233,32 +247,40 @@ class _Simulations:
                 self.failed_cluster = self.failed_cluster or run
 
     def _excuse(self, error: Exception, timeouts: Counter[str]) -> None:
-        """Note ``error`` or raise it. A property need only be defined, and a state be copyable, within the bounds."""
+        """Raise the ``error`` of a run within the bounds; only note that of a run with more ``timeouts``.
+
+        A property need only be defined, and a state be copyable, within the bounds.
+        """
         if self.is_within_bounds(timeouts):
             raise error
         self.unevaluated = f"{type(error).__name__}: {error}"
 
     def run_model(self, runs: int, further_runs: int) -> None:
-        self._own.settled(lambda: self._run_model(runs, further_runs))
+        """Make ``runs`` random runs of the model without a bound on timers, then ``further_runs`` with the bound."""
+        self._unbounded.settled(lambda: self._run_model(runs, further_runs))
 
     def _run_model(self, runs: int, further_runs: int) -> None:
-        network = Network.of(self._own.channels)
+        network = Network.of(self._unbounded.channels)
         bounded = self._budget._replace(doubles=DOUBLES * network.is_lossy)
-        rules = self._own.rules(network, bounded, EXACT)
+        rules = self._unbounded.rules(network, bounded, EXACT)
         # An unreachable state is a claim about the bounds alone.
         longer = rules if self._searched.seeks_witness else rules.again(network, bounded._replace(timers=TIMERS_MAX))
-        first = SeededRuns(longer)
-        further = SeededRuns(rules)
+        long_runs = SeededRuns(longer)
+        bounded_runs = SeededRuns(rules)
         steps = 0
         for seed in range(runs + further_runs):
-            if steps > (self.steps_max if seed < runs else FALLBACK_STEPS):
+            is_long = seed < runs
+            steps_max = self.steps_max if is_long else FALLBACK_STEPS
+            if steps > steps_max:
                 return
-            run = (first if seed < runs else further).next_run(Random(seed))
+            source = long_runs if is_long else bounded_runs
+            run = source.next_run(Random(seed))
             failure = self._failure_of(longer, run)
             found = None if failure is None else (longer, failure)
             with suppress(*_UNDEFINED):  # The search has met every such error that a continuation within bounds has.
                 found = found or self._endless_failure(longer, run)
-            self.count, steps = seed + 1, steps + len(run.steps)
+            self.count = seed + 1
+            steps += len(run.steps)
             if found is not None and seed >= self._first_seed and self._keep(seed, *found):
                 return
 
@@ -273,8 +295,12 @@ class _Simulations:
         root = model.state_of(run.state)
         name = subject_of(argument_of(self._goal), self._goal)
         if rules.timing is None:
-            cycles = CycleSearch(model, self._limits.check_time, shallow=True, fair_draws=self._own.spec.fair_draws)
-            return None if cycles.counterexample(root) is None else build_counterexample(cycles, run.steps, root, name)
+            cycles = CycleSearch(
+                model, self._limits.check_time, shallow=True, fair_draws=self._unbounded.spec.fair_draws
+            )
+            if cycles.counterexample(root) is None:
+                return None
+            return build_counterexample(cycles, run.steps, root, name)
         # Within the bounds, the search over zones knows better than a run of limited length.
         if not model.lacks_goal(root) or self.is_within_bounds(_timeouts_in(rules, run.steps)):
             return None
@@ -282,10 +308,12 @@ class _Simulations:
         return None if stall is None else (rules, Failure(stall.describe(name), "eventually", run.steps))
 
     def _failure_of(self, rules: Rules, run: SimulatedRun) -> Failure | None:
+        """Perform ``run``, and return its first violation, if it has one."""
+        steps_max = 2 * CALLBACKS_MAX if self._unbounded.spec.is_timed else CALLBACKS_MAX  # waits are steps too
         try:
-            for state in islice(run.states(), CALLBACKS_MAX * (1 + self._own.spec.is_timed)):  # waits are steps too
+            for state in islice(run.states(), steps_max):
                 self._limits.check_time()
-                if violation := violation_in(rules, self._own.invariants, state):
+                if violation := violation_in(rules, self._unbounded.invariants, state):
                     return Failure(violation, "always", run.steps)
             return self._failure_at_end(rules, run) if run.is_idle else None
         except ViolationFound as error:
@@ -295,6 +323,7 @@ class _Simulations:
         return None
 
     def _failure_at_end(self, rules: Rules, run: SimulatedRun) -> Failure | None:
+        """Return the failure of a run that has become idle without its goal, or in a deadlock."""
         if self._goal is not None and FairModel(rules, self._goal).stays_false(run.state.nodes):
             text = Stall(len(run.steps), 0).describe(subject_of(argument_of(self._goal), self._goal))
             return Failure(text, "eventually", run.steps)
@@ -307,10 +336,10 @@ class _Simulations:
         if self.failed is not None and not self.is_within_bounds(_timeouts_in(rules, failure.steps)):
             return False
         if failure.kind != "eventually":
-            failure = shrink_counterexample(rules, failure, self._own.invariants, SHORTENING_STEPS)
+            failure = shrink_counterexample(rules, failure, self._unbounded.invariants, SHORTENING_STEPS)
         timeouts = _timeouts_in(rules, failure.steps)
         is_within = self.is_within_bounds(timeouts)
-        if needs_stopped_clocks(self._own, rules, failure) or (self._searched.seeks_witness and not is_within):
+        if needs_stopped_clocks(self._unbounded, rules, failure) or (self._searched.seeks_witness and not is_within):
             return False
         self.failed = _FailedRun(seed, rules, failure, timeouts)
         return is_within

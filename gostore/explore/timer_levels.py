@@ -41,8 +41,10 @@ def with_more_timers(config: Setup, first: Findings, search: LevelSearch) -> tup
         higher = replace(config, spec=config.spec.with_default_timers(timers))
         found = search(higher, allowance)
         allowance -= found.states
-        if not found.size:
-            return (higher, replace(found, timers=timers)) if _has_suspicion(found) else _ended(config, findings)
+        if not found.size:  # only a complete search has a size
+            if _has_suspicion(found):
+                return higher, replace(found, timers=timers)
+            break
         if found.size == findings.size:
             return config, findings.with_remark(f"A budget of {timers} timeouts reaches no further state.")
         config = higher
@@ -56,5 +58,6 @@ def _has_suspicion(findings: Findings) -> bool:
 
 
 def _ended(config: Setup, findings: Findings) -> tuple[Setup, Findings]:
+    """Return the last complete level, with a remark that names its budget."""
     remark = f"Without timers=, the search went up to {config.spec.timer_budget} timeouts; pass more to go further."
     return config, findings.with_remark(remark)

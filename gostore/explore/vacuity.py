@@ -36,7 +36,8 @@ class SearchCoverage:
     def __init__(self, config: Setup, rules: Rules) -> None:
         self._config = config
         self._rules = rules
-        self._observed, self._monitor = config.observed, rules.clients.monitor
+        self._observed = config.observed
+        self._monitor = rules.clients.monitor
 
     def properties(self) -> tuple[str, ...]:
         """Return the names of the properties that were evaluated."""

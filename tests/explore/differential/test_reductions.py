@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from gostore.explore import run
+from gostore.explore import end_checks
 from gostore.explore.search import turns
 from gostore.explore.search.live_messages import LiveMessageSearch
 from tests.explore.differential.comparison import compare
@@ -52,7 +52,7 @@ def reduced_searches(monkeypatch):
         searches.append(LiveMessageSearch(*args))
         return searches[-1]
 
-    monkeypatch.setattr(run, "LiveMessageSearch", record)
+    monkeypatch.setattr(end_checks, "LiveMessageSearch", record)
     monkeypatch.setattr(turns, "SMALL_LIMIT", 0)
     monkeypatch.setattr(
         turns.Race, "turn_of", lambda _, search, other: 2_000 if search.rules.network == "growing" else 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import gostore as gs
-from gostore.explore import run
+from gostore.explore import end_checks
 from gostore.explore.model import continuation, rescue
 
 CHANNELS = ["lossy", "fifo"]
@@ -230,7 +230,7 @@ def test_a_possible_deadlock_with_ever_new_states_is_inconclusive(monkeypatch):
 def test_a_deadlock_search_that_is_cut_off_is_inconclusive(monkeypatch):
     complete = gs.explore(Relays, 4, crashes=1, max_states=50_000, **READ)
     assert complete
-    monkeypatch.setattr(run, "STUCK_STATES_MAX", 10)
+    monkeypatch.setattr(end_checks, "STUCK_STATES_MAX", 10)
     found = gs.explore(Relays, 4, crashes=1, max_states=complete.states + 1, **READ)
     assert found.outcome == "inconclusive"
     assert found.reason == "the deadlock check reached its limit of 10 states; raise max_states"
