@@ -2,6 +2,18 @@
 
 :class:`LocalCallbacks` is the only part of a search that runs the protocol's code. Its interface consists of state
 numbers and serializable values, so it can run in a separate process, as it does for lab submissions.
+
+Theory of operation
+-------------------
+Each incarnation of a node has one *live* object, in a :class:`NodeInstance`. A transition takes three steps:
+
+1. Restore the live object from a stored state. That is a serialized copy (a *frozen* state) or, if the object has a
+   suspended coroutine, a *recipe*: an earlier state and the input that has to be replayed in it.
+2. Run the callback. It runs again for each branch of its random draws, and as a *probe* with other orders of its sets.
+3. Compute the key of the resulting state. A known key gives the known number; a new one stores the state.
+
+A callback that uses state which the search does not track yet raises :class:`HiddenStateFound`, and the search starts
+again with that state.
 """
 
 from __future__ import annotations
@@ -29,7 +41,7 @@ from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRand
 from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
-from gostore.explore.model.running_line import LineFinder
+from gostore.explore.model.running_line import LineFinder, callback_boundary
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.protocol.call_messages import answered_call
 from gostore.protocol.class_loading import Runnable
@@ -111,8 +123,7 @@ class CallbackResult(NamedTuple):
 
 
 class Callbacks(Protocol):
-    """The interface through which a search runs the protocol's callbacks. :class:`LocalCallbacks` implements it
-    in-process.
+    """The interface through which a search runs the protocol's callbacks, here or in another process.
 
     If ``draws`` is empty, :meth:`start` and :meth:`run` return the results for all random draws.
     """
@@ -177,11 +188,13 @@ class LocalCallbacks:
         self._past_reads: Iterator[float] | None = None
         """The remaining clock readings of a simulated node whose inputs are being replayed."""
         self._named = 0
+        """The node's counter of unique IDs at the beginning of the running callback."""
         self._approximations: dict[Approximation, None] = {}
         """The approximations of the running callback."""
         self._states: list[tuple[NodeInstance, FrozenState | Recipe]] = []
         self._facts: list[StateFacts] = []
         self._with_sets: set[int] = set()
+        """The states that hold a set whose order the protocol's code may use."""
         self._numbers: dict[Any, int] = {}
         """Maps a key without call counters to the first state that has it."""
         self._renumbered: dict[tuple[int, tuple[tuple[str, int], ...]], int] = {}
@@ -191,14 +204,17 @@ class LocalCallbacks:
         self.open_calls = functools.cache(self._open_calls)
 
     def _open_calls(self, object_id: int) -> OpenCalls:
+        """Return the unfinished calls from and to the node in the stored state ``object_id``."""
         core = self.live(object_id).core
         tasks = core.tasks
         if tasks is None:
             return OpenCalls({}, (), is_compact=True)
         ranks = tasks.call_ranks()
+        # If every call that was ever made is still open, their numbers have no gaps.
         is_compact = len(ranks) == sum(tasks.counts.values())
         has_early_calls = core.layers is not None and core.layers.has_early_calls()
-        return OpenCalls(ranks, tasks.callers(), is_compact, has_early_calls or hasattr(type(core.app), RELAYS_CALLS))
+        keeps_messages = has_early_calls or hasattr(type(core.app), RELAYS_CALLS)
+        return OpenCalls(ranks, tasks.callers(), is_compact, keeps_messages)
 
     def _number_constants(self, instance: NodeInstance) -> int:
         """Return a number that identifies the values of a node's constant variables (globals and class attributes).
@@ -217,18 +233,20 @@ class LocalCallbacks:
         load = functools.partial(self._load, node, name, peers, life, saved, clock_s)
 
         def execute(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
+            """Load the class and start it. Return its actions, and a function that stores the resulting state."""
             printed: list[str] = []
             core = load(draws, printed.append)
             NEW_SETS.was_received |= has_set(core.parameters)
             notes = [*map(Note, printed)]
-            loading = len(self._answers.draws)
+            draws_while_loading = len(self._answers.draws)
             batches = self._batches(core, "start")
             batches[0] = [*notes, *batches[0]]
             drawn = tuple(self._answers.draws)
-            step = NodeInput("start", (), saved, life, clock_s, drawn[loading:])
+            step = NodeInput("start", (), saved, life, clock_s, drawn[draws_while_loading:])
             return batches, lambda: self._started(node, core, functools.partial(load, drawn), step, batches)
 
         def probed(draws: Draws, probe: OrderProbe) -> tuple[NodeInstance, Batches]:
+            """Start a new instance whose sets have the order of ``probe``."""
             instance = self._unstarted(node, functools.partial(load, draws))
             core = instance.core
             with instance.watched_by(probe):
@@ -237,8 +255,12 @@ class LocalCallbacks:
 
         NEW_SETS.was_created = NEW_SETS.was_received = False
         result = self._branches(node, draws, execute)
-        is_ordered = result.object_id >= 0 and self._orders_other_sets(self._states[result.object_id][0])
-        return self._with_order_dependence("start", result, probed) if is_ordered else result
+        if result.object_id < 0:
+            return result
+        started, _ = self._states[result.object_id]
+        if self._orders_other_sets(started):
+            return self._with_order_dependence("start", result, probed)
+        return result
 
     def _started(
         self, node: int, core: Core, load: Callable[[], Core], step: NodeInput, batches: Batches
@@ -252,15 +274,21 @@ class LocalCallbacks:
         # This state needs a recipe, which has to begin with the variables as they are before the start.
         instance = self._unstarted(node, load)
         before = self._freeze(instance)
-        return self._finish(instance, self._apply(instance, step, step.draws), (before, step))._replace(batches=batches)
+        repeated_batches = self._apply(instance, step, step.draws)
+        result = self._finish(instance, repeated_batches, (before, step))
+        return result._replace(batches=batches)  # The first run's actions include what was printed while loading.
 
     def _branches(
         self, node: int, draws: Draws, execute: Callable[[Probe | Draws], tuple[Batches, Callable[[], CallbackResult]]]
     ) -> CallbackResult:
-        """Return the result of a callback for ``draws``, or its distinct results for all draws if there are none."""
+        """Return the result of a callback for ``draws``, or its distinct results for all draws if there are none.
+
+        ``execute`` runs the callback once. It returns the actions, and a function that stores the resulting state.
+        """
         answers = self._answers
 
         def run(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
+            """Call ``execute``, and add the draws that the callback has made to its result."""
             batches, finish = execute(draws)
             if not answers.draws:
                 return batches, finish
@@ -268,8 +296,11 @@ class LocalCallbacks:
             text = ", ".join(answers.shown[:SHOWN_DRAWS_MAX])
             return batches, lambda: finish()._replace(draws=drawn, drawn=text)
 
-        if draws or answers.kind in KINDS:
-            return run(draws)[1]()
+        if draws or answers.kind in KINDS:  # The draws are fixed, so there is only one branch.
+            _, store_result = run(draws)
+            return store_result()
+
+        # Different draws often have the same effect. Keep the first result of each kind.
         results: dict[Hashable, CallbackResult] = {}
         approximations: dict[Approximation, None] = {}
         runs_max = SAMPLING_RUNS_MAX if answers.kind == SAMPLING else RUNS_MAX
@@ -305,10 +336,12 @@ class LocalCallbacks:
         return self._ids.hooks if NAMES in self._shared else {}
 
     def _note_surroundings(self) -> None:
+        """Tell the attribute watcher, if there is one, that the running callback uses its node's timers or disk."""
         if self.watcher is not None:
             self.watcher.note_surroundings()
 
     def _unstarted(self, node: int, load: Callable[[], Core]) -> NodeInstance:
+        """Return a new instance of a node whose class is loaded, but has not started."""
         return NodeInstance(node, load(), self._shared, self._answers, load)
 
     def run(
@@ -321,16 +354,21 @@ class LocalCallbacks:
         instance, stored = self._states[object_id]
         # Most replies in a search are late or duplicated. They run no code, so the state need not be rebuilt for them.
         call = answered_call(args[1]) if type(stored) is Recipe and callback == "message" else None
-        if call is not None and (call[0] != life or (args[0], call[1]) not in cast(Recipe, stored).awaited):
-            return CallbackResult(object_id, [[]], self._facts[object_id])
+        if call is not None:
+            call_life, call_number = call
+            sender = args[0]
+            if call_life != life or (sender, call_number) not in cast(Recipe, stored).awaited:
+                return CallbackResult(object_id, [[]], self._facts[object_id])
         step = NodeInput(callback, args, saved, life, clock_s)
 
         def execute(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
+            """Run the callback. Return its actions, and a function that stores the resulting state."""
             self._restore(instance, stored)
             batches = self._apply_watched(instance, step, draws)
             return batches, lambda: self._finish(instance, batches, (stored, step))
 
         def probed(draws: Draws, probe: OrderProbe) -> tuple[NodeInstance, Batches]:
+            """Run the callback with sets that have the order of ``probe``."""
             self._restore_for_probe(instance, stored)
             with instance.watched_by(probe):
                 batches = self._apply_watched(instance, step, draws)
@@ -339,22 +377,24 @@ class LocalCallbacks:
 
         NEW_SETS.was_created = NEW_SETS.was_received = False
         result = self._branches(instance.node, draws, execute)
-        is_ordered = object_id in self._with_sets or self._orders_other_sets(instance)
-        return self._with_order_dependence(callback, result, probed) if is_ordered else result
+        if object_id in self._with_sets or self._orders_other_sets(instance):
+            return self._with_order_dependence(callback, result, probed)
+        return result
 
     def _orders_other_sets(self, instance: NodeInstance) -> bool:
         """Return whether the latest callback may have used the order of a set that is constant, new or received."""
         if not (NEW_SETS.was_created or instance.constant_sets):
             return NEW_SETS.was_received
         uses = set_uses(*self.texts_of(instance))
-        has_constant = any(name not in uses.variables for _, name, _ in instance.constant_sets)
-        return has_constant or NEW_SETS.was_received or (NEW_SETS.was_created and uses.orders_new_sets)
+        orders_constant_set = any(name not in uses.variables for _, name, _ in instance.constant_sets)
+        orders_new_set = NEW_SETS.was_created and uses.orders_new_sets
+        return orders_constant_set or NEW_SETS.was_received or orders_new_set
 
     def _with_order_dependence(
         self, callback: str, result: CallbackResult, probed: Callable[[Draws, OrderProbe], tuple[NodeInstance, Batches]]
     ) -> CallbackResult:
         """Run each branch of ``result`` again with other orders of its sets, and record whether that changes it."""
-        instance: NodeInstance
+        instance: NodeInstance  # that of the latest run
 
         def run(draws: Draws, probe: OrderProbe) -> Batches:
             nonlocal instance
@@ -379,6 +419,7 @@ class LocalCallbacks:
         """Return the node of the stored state ``object_id``, which stays in that state until the next call."""
         instance, stored = self._states[object_id]
         self._restore(instance, stored)
+        # Remember the state, so that the next restore of the same one costs nothing.
         if instance.core.tasks is None and not instance.has_recipes:
             instance.holds = stored
         return instance
@@ -391,6 +432,7 @@ class LocalCallbacks:
 
     def _restore(self, instance: NodeInstance, stored: StoredState, *, is_exact: bool = True) -> None:
         """Put the live node into a stored state, replaying inputs from the nearest state that it holds or can thaw."""
+        # Walk back to a state that needs no replay, and then run the inputs forwards.
         recipes = []
         while type(stored) is Recipe and stored is not instance.holds:
             recipes.append(stored)
@@ -402,7 +444,8 @@ class LocalCallbacks:
             if isinstance(recipe.step, SimulatedPast):
                 self._replay_past(instance, recipe.step)
                 continue
-            if checksum_of(self._apply(instance, recipe.step, recipe.step.draws)) != recipe.checksum and is_exact:
+            batches = self._apply(instance, recipe.step, recipe.step.draws)
+            if checksum_of(batches) != recipe.checksum and is_exact:
                 raise PolicyError(NOT_DETERMINISTIC.format(instance.core.cls.__name__))
         if recipes:
             instance.holds = recipes[0]
@@ -411,17 +454,25 @@ class LocalCallbacks:
         """Give an input to the live node, complete its saves, and return its actions as in :class:`CallbackResult`."""
         core = instance.core
         instance.begin_callback()
-        core.saved, core.life, core.failed = step.saved, step.life, False
+        core.saved = step.saved
+        core.life = step.life
+        core.failed = False
         self._answers.names = instance.names
         self._begin(instance.node, step.clock_s, draws)
         return self._batches(core, step.callback, *step.args)
 
     def _apply_watched(self, instance: NodeInstance, step: NodeInput, draws: Probe | Draws) -> Batches:
+        """Do the same as :meth:`_apply`, and let the attribute watcher, if there is one, record the accesses."""
         if self.watcher is None:
             return self._apply(instance, step, draws)
         return self.watcher.callback(instance.core, self.texts_of(instance), self._apply, instance, step, draws)
 
+    @callback_boundary
     def _batches(self, core: Core, callback: str, *args: Any) -> Batches:
+        """Run one callback of ``core``, complete its saves, and return its actions, with a new batch after each save.
+
+        Raises :class:`HiddenStateFound` if the callback has used state that the search does not track.
+        """
         batches: Batches = [[]]
         if callback == RENUMBER and args[0] is None:
             core.scheduler().renumber()
@@ -435,6 +486,7 @@ class LocalCallbacks:
         self._answers.on_stray_draw = self._note_stray_draw
         if not _LOCAL_ACTIONS.isdisjoint(map(type, batches[0])):
             self._note_surroundings()
+        # Look for untracked state: a use that the callback may have caught, the first unique ID, or the first call.
         if self._untracked is not None:
             raise self._untracked
         if self._answers.names["next"] != self._named and NAMES not in self._shared:
@@ -445,20 +497,22 @@ class LocalCallbacks:
 
     def adopt(self, node: int, core: Core, saved: bytes | None, life: int) -> int:
         """Copy the state of a running simulated node, without modifying it, and return the number of that state."""
+        # Start a copy of the node, which then takes over the simulated node's state.
         first = self.start((), node, core.name, core.given_peers, life, saved, 0.0)
         if first.object_id < 0:
             raise PolicyError(f"{core.name} cannot be copied: its class fails when it is started again")
         instance = self._states[first.object_id][0]
         load = functools.partial(self._load, node, core.name, core.given_peers, life, saved, 0.0)
-        theirs = NodeInstance(node, core, self._shared, self._answers, load)
-        instance.compare_with(theirs)
-        if theirs.calls and CALLS not in self._shared:
+        simulated = NodeInstance(node, core, self._shared, self._answers, load)
+        instance.compare_with(simulated)
+        if simulated.calls and CALLS not in self._shared:
             raise HiddenStateFound(CALLS)
-        if self._freeze(theirs) is None:
+        if self._freeze(simulated) is None:
+            # The node has a suspended frame, which cannot be copied.
             load = functools.partial(load, watches_ids=False)  # the frames must have the simulation's bytecode
-            return self._adopt_by_replay(self._unstarted(node, load), theirs, life)
+            return self._adopt_by_replay(self._unstarted(node, load), simulated, life)
         instance.holds = None
-        instance.take(theirs)
+        instance.take(simulated)
         return self._remember(instance, None, [])
 
     def _adopt_by_replay(self, instance: NodeInstance, theirs: NodeInstance, life: int) -> int:
@@ -482,8 +536,10 @@ class LocalCallbacks:
         return self._remember(instance, (before, past), [])
 
     def _replay_past(self, instance: NodeInstance, past: SimulatedPast) -> None:
+        """Give the live node all the inputs and clock readings that a simulated node has had."""
         instance.begin_callback()
-        instance.core.failed, self._past_reads = False, iter(past.reads)
+        instance.core.failed = False
+        self._past_reads = iter(past.reads)
         try:
             past.replay(instance.core, self._answers)
         finally:
@@ -494,15 +550,24 @@ class LocalCallbacks:
         self._approximations[Approximation(cause, text)] = None
 
     def _begin(self, node: int, clock_s: float, draws: Probe | Draws) -> None:
+        """Prepare the clock and the random generator for a callback of ``node``.
+
+        ``draws`` is either a probe that chooses the callback's random draws, or a fixed list of them.
+        """
         self.clocks_s[node] = clock_s
         self._approximations.clear()
         self._answers.place = node
         self._answers.on_stray_draw = None
         self._named = self._answers.names["next"]
-        self._answers.chooser = draws if isinstance(draws, Probe) else None
-        self._answers.follow(() if isinstance(draws, Probe) else draws)
+        if isinstance(draws, Probe):
+            self._answers.chooser = draws
+            self._answers.follow(())
+        else:
+            self._answers.chooser = None
+            self._answers.follow(draws)
 
     def _now(self, node: int) -> float:
+        """Implement ``me.now()``. Raises :class:`HiddenStateFound` if the search does not track the clock yet."""
         if self._past_reads is not None:
             return next(self._past_reads, self.clocks_s[node])
         if not self._uses_clock:
@@ -510,10 +575,12 @@ class LocalCallbacks:
         return self.clocks_s[node]
 
     def _report_untracked(self, what: tuple[str, str]) -> None:
+        """Raise :class:`HiddenStateFound`, and keep the exception in case the user's code catches it."""
         self._untracked = HiddenStateFound(what)
         raise self._untracked
 
     def _finish(self, instance: NodeInstance, batches: list[list[Action]], origin: _Origin | None) -> CallbackResult:
+        """Store the state that a callback has left, unless it has failed, and return the callback's result."""
         if instance.core.failed:
             return CallbackResult(-1, batches)
         number = self._remember(instance, origin, batches)
@@ -521,6 +588,7 @@ class LocalCallbacks:
 
     @staticmethod
     def _freeze(instance: NodeInstance) -> FrozenState | None:
+        """Serialize the live state; None if it needs a recipe. Raises :class:`PolicyError` if it cannot be copied."""
         try:
             return instance.freeze()
         except UncomparableValue as error:
@@ -536,10 +604,11 @@ class LocalCallbacks:
                 number = instance.numbers[frozen] = self._number(instance, frozen)
             # A recipe must run in a thawed state each time, because thawing may change the order of a set.
             owner, stored = self._states[number]
-            is_alike = owner is instance and (stored == frozen or number not in self._with_sets)
-            if is_alike and instance.core.tasks is None and not instance.has_recipes:
+            equals_stored = owner is instance and (stored == frozen or number not in self._with_sets)
+            if equals_stored and instance.core.tasks is None and not instance.has_recipes:
                 instance.holds = stored
             return number
+        # The state has a suspended frame, so store the way to it instead of a copy.
         assert origin is not None, "a state without an origin has been frozen before"
         before, step = origin
         if self._answers.draws and isinstance(step, NodeInput):
@@ -548,27 +617,37 @@ class LocalCallbacks:
         recipe = Recipe(before, step, checksum_of(batches), awaited)
         instance.has_recipes = True
         number = self._number(instance, recipe)
-        if (stored := self._states[number][1]) is recipe or stored is before:
+        _, stored = self._states[number]
+        if stored is recipe or stored is before:
             instance.holds = stored
         return number
 
     def _number(self, instance: NodeInstance, stored: FrozenState | Recipe) -> int:
-        """Return the number of the live state, and keep ``stored`` if it is new. An unidentified state always is."""
+        """Return the number of the live state, and keep ``stored`` under that number if the state is new.
+
+        A state that has no complete key always counts as new.
+        """
         try:
             key, unidentified = instance.key()
         except UncomparableValue as error:
             raise PolicyError(instance.explain(error)) from None
-        new = len(self._states)
+        unused_number = len(self._states)
         tasks = instance.core.tasks
-        shape = (
-            new if unidentified else self._numbers.setdefault((instance.node, self._constants_of(instance), key), new)
-        )
-        number = self._renumbered.setdefault((shape, instance.calls), new)
-        if number == new:
+
+        # The shape identifies the state without its call counters, and the number identifies it with them.
+        if unidentified:
+            shape = unused_number
+        else:
+            shape = self._numbers.setdefault((instance.node, self._constants_of(instance), key), unused_number)
+        number = self._renumbered.setdefault((shape, instance.calls), unused_number)
+
+        if number == unused_number:
             self._states.append((instance, stored))
-            if instance.has_sets_outside(set_uses(*self.texts_of(instance)).attributes):
+            unordered_attributes = set_uses(*self.texts_of(instance)).attributes
+            if instance.has_sets_outside(unordered_attributes):
                 self._with_sets.add(number)
-            self._facts.append(StateFacts(-1 if tasks is not None and tasks.has_open_calls() else shape, unidentified))
+            has_open_calls = tasks is not None and tasks.has_open_calls()
+            self._facts.append(StateFacts(-1 if has_open_calls else shape, unidentified))
         return number
 
     def acts(
@@ -586,11 +665,13 @@ class LocalCallbacks:
 
     def has_frames(self, object_id: int) -> bool:
         """Return whether the stored state ``object_id`` has a suspended coroutine or generator."""
-        return type(self._states[object_id][1]) is Recipe
+        _, stored = self._states[object_id]
+        return type(stored) is Recipe
 
     def has_variables(self, object_id: int) -> bool:
         """Return whether the stored state ``object_id`` includes global variables or class attributes."""
-        return self._states[object_id][0].has_variables
+        instance, _ = self._states[object_id]
+        return instance.has_variables
 
     def view(self, object_id: int, saved: bytes | None, life: int) -> Any:
         """Return a read-only copy of the user's protocol object in the stored state ``object_id``.
@@ -598,6 +679,7 @@ class LocalCallbacks:
         If :meth:`has_variables`, the copy is valid only until the next callback or view of the same node.
         """
         instance, stored = self._states[object_id]
+        # The copy gets a core of its own, so that its `me` shows the disk and the incarnation of this state.
         core = object.__new__(Core)
         if isinstance(stored, Recipe):
             stored = self._readable(instance, stored)
@@ -608,10 +690,12 @@ class LocalCallbacks:
         return core.app
 
     def _note_stray_draw(self) -> None:
+        """Record that a property has drawn a random number. The search does not branch on such a draw."""
         if self.record_in_property is not None:
             self.record_in_property(Cause.RANDOMNESS, DRAWN_IN_PROPERTY.format(line=self.find_line()))
 
     def _note_misused_id(self) -> None:
+        """Record that the value of a unique ID matters, in the running callback or else in a property."""
         record: Callable[[Cause, str], None] = self.record  # A probe's run may be discarded with its approximations.
         if self._answers.chooser is None and self.record_in_property is not None:
             record = self.record_in_property

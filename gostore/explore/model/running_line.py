@@ -4,13 +4,26 @@ from __future__ import annotations
 
 import sys
 import traceback
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
-from types import FrameType
-from typing import NamedTuple
+from types import CodeType, FrameType
+from typing import Any, Final, NamedTuple, TypeVar
 
 from gostore.core.policy_slots import PolicySource
 from gostore.usercode.protocol_code import is_foreign
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+_CALLBACK_BOUNDARIES: Final[list[CodeType]] = []
+
+
+def callback_boundary(function: F) -> F:
+    """Mark the function that runs a protocol's callbacks. A :class:`LineFinder` does not look at its callers.
+
+    Their frames end in the user's call of the search, which is not the line that a verdict should name.
+    """
+    _CALLBACK_BOUNDARIES.append(function.__code__)
+    return function
 
 
 class RunningLine(NamedTuple):
@@ -39,7 +52,10 @@ class LineFinder:
         self._sources = {source.filename: source for source in sources}
 
     def __call__(self, frames: Iterable[tuple[FrameType, int]] = ()) -> RunningLine:
-        """Look at ``frames`` and their lines, innermost first; by default, at those of the caller."""
+        """Return the first line of user code among ``frames``: (frame, line), innermost first.
+
+        By default, these are the frames of the caller.
+        """
         is_logging = False
         for frame, line in frames or traceback.walk_stack(sys._getframe(1)):
             code = frame.f_code
@@ -49,6 +65,6 @@ class LineFinder:
             # The generated methods of a dataclass are in the file "<string>".
             if source is not None or not (is_foreign(module) or code.co_filename == "<string>"):
                 return RunningLine(line, source, code.co_filename, code.co_name, is_logging)
-            if module == "gostore.explore.model.object_states" and code.co_name == "_batches":
+            if code in _CALLBACK_BOUNDARIES:
                 break
         return RunningLine()
