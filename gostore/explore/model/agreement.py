@@ -56,7 +56,7 @@ class AgreementRules(Rules):
         return self.clients.monitor
 
     def _confirmed(self, reach: Callable[[Rules], GlobalState]) -> GlobalState:
-        """Return the global state that ``reach`` computes, or re-raise its violation.
+        """Return the global state that ``reach`` computes under these rules, or re-raise its violation.
 
         The first time that two nodes deliver conflicting values, test whether the conflict is permanent. If it is not,
         raise :class:`AssumptionRevised` instead, which restarts the search.
@@ -65,10 +65,12 @@ class AgreementRules(Rules):
             return reach(self)
         except ViolationFound as error:
             if error.kind == "check" and self._monitor.observed.conflicts_last is None:
-                self._lasting_conflict(reach(self._tolerant()))
+                state_with_conflict = reach(self._tolerant())
+                self._lasting_conflict(state_with_conflict)
             raise
 
     def _tolerant(self) -> Rules:
+        """Return the same rules with a monitor that accepts conflicts, so that an execution can continue after one."""
         clients = self.clients.with_monitor(self._monitor.tolerant())
         return Rules(self.nodes, clients, self.network, self.budget, self._peek, self._start, self.steering)
 
@@ -92,15 +94,16 @@ class AgreementRules(Rules):
         The continuation starts in the global state ``current``, and has no loss, duplicates or crashes.
         """
         model = Continuations(self._tolerant())
-        choices = random.Random(seed)
-        numbers = count(1)
+        rng = random.Random(seed)
+        step_numbers = count(1)
         client_states = self.clients.states
 
         def choose(state: FairState) -> Step | None:
             steps = model.urgent_steps(state)
-            if not next(numbers) % TIMER_EVERY or not steps:
+            timers_may_overtake = next(step_numbers) % TIMER_EVERY == 0
+            if timers_may_overtake or not steps:
                 steps += model.expiries(state)
-            return choices.choice(steps) if steps else None
+            return rng.choice(steps) if steps else None
 
         run = model.random_run(model.state_of(current), choose, CONFLICT_STEPS)
         before = client_states[current.clients].known

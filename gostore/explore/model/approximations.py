@@ -94,7 +94,11 @@ class Approximations:
     def text(self, *causes: Cause) -> str:
         """Return the entries with one of these causes, or all entries, as one text without repetitions."""
         texts = dict.fromkeys(text for cause, text in self if not causes or cause in causes)
-        return "; ".join(text for text in texts if not any(text != other and text in other for other in texts))
+
+        def is_part_of_another(text: str) -> bool:
+            return any(text != other and text in other for other in texts)
+
+        return "; ".join(text for text in texts if not is_part_of_another(text))
 
     def __iter__(self) -> Iterator[Approximation]:
         return (Approximation(cause, text) for cause, texts in self._texts.items() for text in texts)

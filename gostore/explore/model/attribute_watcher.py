@@ -58,12 +58,14 @@ class AttributeWatcher:
         assign = object.__setattr__
 
         def read(node_object: Any, name: str) -> Any:
+            """Replace ``__getattribute__``. Reading a value that the running callback has assigned does not count."""
             # Most reads repeat a name, so the first test saves the slower second one.
             if name not in self._read and name not in self._assigned.get(id(node_object), ()):
                 self._read.add(name)
             return get(node_object, name)
 
         def write(node_object: Any, name: str, value: Any) -> None:
+            """Replace ``__setattr__``. A new class or ``__dict__`` counts as a use of every attribute."""
             assign(node_object, name, value)
             if name in ("__class__", "__dict__"):
                 self._read |= EVERYTHING
@@ -93,7 +95,10 @@ class AttributeWatcher:
             del cls.__getattribute__, cls.__setattr__
 
     def record(self, function: Callable[..., T], *args: Any) -> tuple[T, list[Accesses]]:
-        """Return the result of a call, and the accesses of each :meth:`callback` in it. Others are disregarded."""
+        """Call ``function``, and return its result with the accesses of each :meth:`callback` that it has run.
+
+        Accesses that ``function`` makes outside these callbacks are disregarded.
+        """
         outer = self._read, self._runs
         self._read = set()
         self._runs = []
@@ -103,27 +108,31 @@ class AttributeWatcher:
             self._read, self._runs = outer
 
     def callback(self, core: Core, texts: tuple[str, ...], run: Callable[..., T], *args: Any) -> T:
-        """Return the result of ``run``, which runs one callback of the node ``core``."""
-        outer = self._read
+        """Call ``run``, which runs one callback of the node ``core``, record its accesses, and return its result.
+
+        ``texts`` is the node's source code. If its object cannot be watched, the callback counts as reading everything.
+        """
+        outer_read = self._read
         objects = self.watched_objects(core, texts)
         self._read = set(() if objects else EVERYTHING)
-        self._assigned = {id(one): set() for one in objects}
+        self._assigned = {id(node_object): set() for node_object in objects}
         try:
             result = run(*args)
             self._runs.append(self._accesses(objects))
             return result
         finally:
-            self._read = outer
+            self._read = outer_read
             self._assigned = {}
 
     def _accesses(self, objects: list[Any]) -> Accesses:
+        """Return the accesses of the callback that has just run on a node's protocol ``objects``."""
         assigned = set[str]().union(*self._assigned.values())
         # If one layer keeps its old value of a name that another assigns, the result depends on the old values.
         kept = {
             name
-            for one in objects
-            for name in assigned - self._assigned[id(one)]
-            if name in object.__getattribute__(one, "__dict__")
+            for node_object in objects
+            for name in assigned - self._assigned[id(node_object)]
+            if name in object.__getattribute__(node_object, "__dict__")
         }
         return Accesses(frozenset(self._read | kept), frozenset(assigned - kept))
 
@@ -149,10 +158,12 @@ def _is_watchable(cls: Any) -> bool:
 
 
 def _is_private_copy(cls: type) -> bool:
+    """Return whether ``cls`` is a node's own copy of a class of protocol code, rather than the imported original."""
     original = getattr(sys.modules.get(cls.__module__), cls.__qualname__, cls)
     return is_protocol_code(cls.__module__) and original is not cls
 
 
 @functools.lru_cache(maxsize=100)
 def _may_bypass(source: str) -> bool:
+    """Return whether ``source`` names a way to reach attributes that the watcher would not notice."""
     return _BYPASS.search(source) is not None

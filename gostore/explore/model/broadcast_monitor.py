@@ -66,27 +66,38 @@ class BroadcastMonitor(DeliveryMonitor):
         if request not in self.asks:
             return known
         node = self.asks[request].node
-        entry = ("request", request)
-        replacement = [("replied", request) if self._is_ordered else entry] if ok else []
-        log = tuple(new for old in known[node] for new in (replacement if old == entry else [old]))
-        return self._checked_logs((*known[:node], log, *known[node + 1 :]))
+        pending_entry = ("request", request)
+
+        # A refused request is no broadcast. The reply to an accepted one matters only for the order.
+        replacement: list[Entry] = []
+        if ok:
+            replacement.append(("replied", request) if self._is_ordered else pending_entry)
+
+        log: list[Entry] = []
+        for entry in known[node]:
+            log += replacement if entry == pending_entry else [entry]
+        return self._checked_logs((*known[:node], tuple(log), *known[node + 1 :]))
 
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
         self.observed.delivered = True
         return self._checked_logs(self._added(known, node, ("deliver", data)))
 
     def crashed(self, known: Any, node: int) -> Any:
-        return known if self._is_ordered or known[node][-1:] == (_CRASH,) else self._added(known, node, _CRASH)
+        # The checks of order ignore crashes, and a second crash in a row adds nothing.
+        if self._is_ordered or known[node][-1:] == (_CRASH,):
+            return known
+        return self._added(known, node, _CRASH)
 
     def _added(self, known: Logs, node: int, entry: Entry) -> Logs:
         """Append an entry to a node's log. Unless the order matters, the entries since its last crash are sorted."""
         log = (*known[node], entry)
         if not self._is_ordered:
-            start = max((index + 1 for index, one in enumerate(log) if one == _CRASH), default=0)
-            log = (*log[:start], *sorted(log[start:]))
+            after_crash = max((index + 1 for index, logged in enumerate(log) if logged == _CRASH), default=0)
+            log = (*log[:after_crash], *sorted(log[after_crash:]))
         return (*known[:node], log, *known[node + 1 :])
 
     def _run(self, known: Logs) -> BroadcastRun:
+        """Convert the monitor's state to the form that the checks of broadcasts take."""
         deliveries: list[DeliveredValue] = []
         submissions = []
         restarts = []
@@ -101,6 +112,7 @@ class BroadcastMonitor(DeliveryMonitor):
         return BroadcastRun(deliveries, submissions, restarts, self.byzantine)
 
     def _checked_logs(self, known: Logs) -> Logs | Rejection:
+        """Return the logs ``known``, or a :class:`Rejection` if they violate the safety part of the property."""
         if known not in self._violations:
             run = self._run(known)
             observed = self.observed
@@ -109,7 +121,8 @@ class BroadcastMonitor(DeliveryMonitor):
             if run.deliveries and not violation:
                 observed.approximations.add(Cause.UNEVALUATED, run.doubt(self.name))
                 observed.related |= bool(run.ordered_pairs(self.name) if self._is_ordered else run.submissions)
-        return Rejection(text) if (text := self._violations[known]) else known
+        text = self._violations[known]
+        return Rejection(text) if text else known
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
         """Describe a broadcast value that a correct node has not delivered at the end of an execution, or return ""."""
@@ -128,15 +141,15 @@ class BroadcastMonitor(DeliveryMonitor):
         return monitor
 
     def scope(self) -> str:
-        return ", and ".join(filter(None, [unchecked_part(self.name, self.byzantine), self._scope_of_search()]))
+        clauses = [unchecked_part(self.name, self.byzantine), self._scope_of_search()]
+        return ", and ".join(clause for clause in clauses if clause)
 
     def _scope_of_search(self) -> str:
+        """Return a clause about the part of the property that the explored executions have not tested, or ""."""
         if self.checks_end:
             return "missing deliveries were checked only in executions that lose no message between running nodes"
         if self.observed.related:
             return ""
-        return (
-            "no delivered value had to follow another"
-            if self._is_ordered
-            else "validity was not checked, as no request proposes a value"
-        )
+        if self._is_ordered:
+            return "no delivered value had to follow another"
+        return "validity was not checked, as no request proposes a value"

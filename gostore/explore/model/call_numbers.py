@@ -43,22 +43,30 @@ def renumbered(
     assert runner is not None, "the caller has asked can_renumber"
     states = [transitions.states[number] for number in nodes]
     calls = {state.node: runner.open_calls(state.object_id) for state in states if state.is_up}
-    if all(own.is_compact for own in calls.values()) or any(own.keeps_messages for own in calls.values()):
+    is_compact = all(open_calls.is_compact for open_calls in calls.values())
+    if is_compact or any(open_calls.keeps_messages for open_calls in calls.values()):
         return nodes, list(in_flight)
 
     def new_number(caller: int, callee: int, life: int, number: int) -> int:
+        """Return the new number of a call that the incarnation ``life`` of ``caller`` has made to ``callee``."""
         if caller not in calls or life != states[caller].life:
             return number  # That incarnation makes no further calls.
         return calls[caller].ranks.get((transitions.names[callee], number), STALE)
 
+    # Renumber the calls that each node has made, and those that it has yet to answer.
     new_nodes = list(nodes)
-    for node, own in calls.items():
-        if not own.is_compact:
+    for node, open_calls in calls.items():
+        if not open_calls.is_compact:
             new_nodes[node] = transitions.after(new_nodes[node], Event(RENUMBER)).state
-        held = [(one, new_number(transitions.names.index(one.node), node, one.life, one.number)) for one in own.callers]
-        if changed := tuple((one, number) for one, number in held if number != one.number):
-            new_nodes[node] = transitions.after(new_nodes[node], Event(RENUMBER, changed)).state
+        changed = []
+        for held in open_calls.callers:
+            renamed = new_number(transitions.names.index(held.node), node, held.life, held.number)
+            if renamed != held.number:
+                changed.append((held, renamed))
+        if changed:
+            new_nodes[node] = transitions.after(new_nodes[node], Event(RENUMBER, tuple(changed))).state
 
+    # Renumber the calls and the replies in flight.
     new_messages = list(in_flight)
     for place, message in enumerate(map(transitions.messages.__getitem__, in_flight)):
         if (call := call_id(message.data)) is not None:
@@ -84,6 +92,7 @@ def watch_calls(rules: Rules, path: Iterable[tuple[tuple[int, ...], Sequence[int
         new_nodes, new_messages = renumbered(rules.nodes, nodes, in_flight)
         # Late replies may pile up without an effect, so their copies are not counted.
         variants.add(((new_nodes, frozenset(new_messages), rest), nodes))
-    if max(Counter(key for key, _ in variants).values(), default=0) >= RECURRENCES:
+    variants_per_state = Counter(renumbered_state for renumbered_state, _ in variants)
+    if max(variants_per_state.values(), default=0) >= RECURRENCES:
         rules.clients.monitor.observed.calls_recur = True
         raise AssumptionRevised

@@ -17,6 +17,7 @@ from gostore.explore.model.transitions import VisibleEffects
 
 def request_entry(client: str, node: str, kind: str, args: Sequence[Any], names: Collection[str]) -> tuple[Any, ...]:
     """Return the entry of the argument ``ask`` with which ``client`` sends a request to ``node``."""
+    # The node can be left out if it is the client's own, and `kind` cannot be mistaken for a node's name.
     is_implied = client.partition("/")[0] == node and kind not in names
     return (kind, *args) if is_implied else (node, kind, *args)
 
@@ -71,10 +72,13 @@ class Clients:
     def with_monitor(self, monitor: PropertyMonitor) -> Clients:
         """Return a view of these clients, with the same state numbers, whose property monitor is ``monitor``."""
         view = Clients(self.asks, monitor, self._before)
-        view.states, view._numbers, view.first = self.states, self._numbers, self.first
+        view.states = self.states
+        view._numbers = self._numbers
+        view.first = self.first
         return view
 
     def _number(self, client_state: ClientState) -> int:
+        """Return the number of ``client_state``, assigning one if it is new."""
         number = self._numbers.get(client_state)
         if number is None:
             number = self._numbers[client_state] = len(self.states)
@@ -87,11 +91,14 @@ class Clients:
         if ready is None:
             at, lost, _ = self.states[number]
             waits = self._before.waits
-            ready = self._can_ask[number] = tuple(
-                client
-                for client, asks in enumerate(self.asks)
-                if not at[client] & 1 and at[client] // 2 < len(asks) and waits.get(asks[0].client) not in lost
-            )
+            clients = []
+            for client, asks in enumerate(self.asks):
+                next_index, is_waiting = divmod(at[client], 2)
+                if is_waiting or next_index >= len(asks):
+                    continue
+                if waits.get(asks[0].client) not in lost:  # It awaits no request from before the search either.
+                    clients.append(client)
+            ready = self._can_ask[number] = tuple(clients)
         return ready
 
     def request(self, number: int, client: int) -> int:
@@ -106,7 +113,8 @@ class Clients:
         """Return the client state that follows when ``client`` sends its next request."""
         at, lost, known = self.states[number]
         known = self.monitor.asked(known, self.request(number, client))
-        return self._number(ClientState((*at[:client], at[client] + 1, *at[client + 1 :]), lost, known))
+        at = (*at[:client], at[client] + 1, *at[client + 1 :])
+        return self._number(ClientState(at, lost, known))
 
     def waiting(self, number: int) -> tuple[int, ...]:
         """Return the numbers of the requests that may still take effect in the client state ``number``.
@@ -114,7 +122,8 @@ class Clients:
         These await a reply, or have ended without a known outcome, for example because their node crashed.
         """
         at, lost, _ = self.states[number]
-        return (*lost, *(client * REQUESTS_MAX + progress // 2 for client, progress in enumerate(at) if progress & 1))
+        unanswered = (client * REQUESTS_MAX + progress // 2 for client, progress in enumerate(at) if progress & 1)
+        return (*lost, *unanswered)
 
     def after_effects(self, number: int, node: int, visible: VisibleEffects) -> int | Rejection:
         """Return the client state after a node's replies and deliveries, or a :class:`Rejection` for a violation."""
@@ -125,13 +134,14 @@ class Clients:
         return successor
 
     def _after(self, number: int, node: int, visible: VisibleEffects) -> int | Rejection:
+        """Compute :meth:`after_effects`: pass each reply to its client and the monitor, and then each delivery."""
         for request, ok, data in visible.replies:
             at, lost, known = self.states[number]
             client, position = divmod(request, REQUESTS_MAX)
-            if request in self._before.open:
+            if request in self._before.open:  # a request from before the search
                 request = self._before.open[request]
                 lost = tuple(other for other in lost if other != request)
-            elif at[client] == 2 * position + 1:
+            elif at[client] == 2 * position + 1:  # The client waits for this reply.
                 at = (*at[:client], at[client] + 1, *at[client + 1 :])
             else:
                 continue  # a reply to a request that the client has given up on
@@ -149,17 +159,17 @@ class Clients:
 
     def ended(self, number: int, node: int) -> int:
         """Return the client state after ``node`` crashes: its clients give up on their pending requests."""
-        at, lost, before = self.states[number]
-        known = self.monitor.crashed(before, node)
+        at, lost, known_before = self.states[number]
+        known = self.monitor.crashed(known_before, node)
         affected = [
             client for client, asks in enumerate(self.asks) if at[client] & 1 and asks[at[client] // 2].node == node
         ]
-        if not affected and known is before:
+        if not affected and known is known_before:
             return number
-        lost = tuple(sorted((*lost, *(client * REQUESTS_MAX + at[client] // 2 for client in affected))))
-        return self._number(
-            ClientState(tuple(progress + (client in affected) for client, progress in enumerate(at)), lost, known)
-        )
+        abandoned = [client * REQUESTS_MAX + at[client] // 2 for client in affected]
+        lost = tuple(sorted((*lost, *abandoned)))
+        at = tuple(progress + 1 if client in affected else progress for client, progress in enumerate(at))
+        return self._number(ClientState(at, lost, known))
 
     def at_end(self, number: int) -> str:
         """Ask the property monitor whether an execution may end in the client state ``number``.

@@ -57,7 +57,9 @@ class Continuations:
 
     def __init__(self, rules: Rules, stopped: Collection[int] = ()) -> None:
         self.rules = rules
-        self._transitions, self._is_fifo, self._stopped = rules.nodes, rules.network is Network.FIFO, stopped
+        self._transitions = rules.nodes
+        self._is_fifo = rules.network is Network.FIFO
+        self._stopped = stopped
         self._noticed: dict[tuple[Outcome, int], Outcome] = {}
 
     def state(self, nodes: Sequence[int], clients: int, in_flight: Iterable[int]) -> FairState:
@@ -73,9 +75,11 @@ class Continuations:
         if self.rules.rounds is not None:
             return self.rules.rounds.steps(state.nodes, state.in_flight)
         messages = self._transitions.messages
+        # Keep the first message of each FIFO channel, or else one of each group of equal messages.
         heads = dict[object, int]()
         for number in state.in_flight:
-            heads.setdefault(messages[number][:2] if self._is_fifo else number, number)
+            group = messages[number][:2] if self._is_fifo else number
+            heads.setdefault(group, number)
         return [Step(StepKind.MESSAGE, messages[number].to, number) for number in heads.values()]
 
     def urgent_steps(self, state: FairState) -> list[Step]:
@@ -83,25 +87,33 @@ class Continuations:
         states = self._transitions.states
         clients = self.rules.clients
         steps = self.deliveries(state)
-        for client in () if self._is_within_round(state) else clients.can_ask(state.clients):
-            steps.append(Step(StepKind.REQUEST, clients.next_request(state.clients, client).node, client))
-        if down := [node for node, number in enumerate(state.nodes) if not states[number].is_up]:
-            at_running = [step for step in steps if step.node not in down]
-            if not self.rules.has_final_crashes:
-                return at_running + [Step(StepKind.RESTART, node) for node in down]
-            arriving = [step for step in steps if step.node in down and step.kind != StepKind.REQUEST]
-            return at_running + [step._replace(kind=StepKind.LOSE) for step in arriving]
-        return steps
+        if not self._is_within_round(state):
+            for client in clients.can_ask(state.clients):
+                addressee = clients.next_request(state.clients, client).node
+                steps.append(Step(StepKind.REQUEST, addressee, client))
+
+        down = [node for node, number in enumerate(state.nodes) if not states[number].is_up]
+        if not down:
+            return steps
+        at_running = [step for step in steps if step.node not in down]
+        if not self.rules.has_final_crashes:
+            return at_running + [Step(StepKind.RESTART, node) for node in down]
+        # These nodes never return, so the messages to them are lost.
+        arriving = [step for step in steps if step.node in down and step.kind != StepKind.REQUEST]
+        return at_running + [step._replace(kind=StepKind.LOSE) for step in arriving]
 
     def _is_within_round(self, state: FairState) -> bool:
         return self.rules.rounds is not None and self.rules.rounds.is_within(state.nodes)
 
     def expiries(self, state: FairState) -> list[Step]:
         """Return the expiry of each timer that may be the next of its node, those with less time left first."""
+        if self._is_within_round(state):
+            return []
         steps = []
-        for node, number in enumerate(() if self._is_within_round(state) else state.nodes):
-            own = self._transitions.states[number]
-            due = sorted((own.timers[index] for index in own.due()), key=lambda timer: timer[1])
+        for node, number in enumerate(state.nodes):
+            node_state = self._transitions.states[number]
+            due = [node_state.timers[index] for index in node_state.due()]
+            due.sort(key=lambda timer: timer[1])  # (name, seconds left)
             steps += [Step(StepKind.TIMER, node, name) for name, _ in due if node not in self._stopped]
         return steps
 
@@ -127,21 +139,26 @@ class Continuations:
     def _with_crash_notices(self, state: FairState, node: int, outcome: Outcome) -> Outcome:
         """Return ``outcome`` with the timers of ``me.watch`` that start at once, since their nodes are down already."""
         transitions = self._transitions
-        noticed = transitions.with_crash_notices((*state.nodes[:node], outcome.state, *state.nodes[node + 1 :]))[node]
+        nodes = (*state.nodes[:node], outcome.state, *state.nodes[node + 1 :])
+        noticed = transitions.with_crash_notices(nodes)[node]
         if noticed == outcome.state:
             return outcome
         if (outcome, noticed) not in self._noticed:
             started = transitions.states[outcome.state].watches - transitions.states[noticed].watches
-            timers_set = (*outcome.timers_set, *((watch.name, watch.seconds) for watch in sorted(started, key=repr)))
+            started_timers = [(watch.name, watch.seconds) for watch in sorted(started, key=repr)]
+            timers_set = (*outcome.timers_set, *started_timers)
             self._noticed[outcome, noticed] = replace(outcome, state=noticed, timers_set=timers_set)
         return self._noticed[outcome, noticed]
 
     def after(self, state: FairState, step: Step, outcome: Outcome | None = None) -> FairState:
         """Return the state that follows ``step``, whose ``outcome`` may be known. Raises :class:`ViolationFound`."""
-        (nodes, clients, in_flight, timers), (kind, node, what), rules = state, step[:3], self.rules
+        nodes, clients, in_flight, timers = state
+        kind, node, what = step[:3]
+        rules = self.rules
         outcome = outcome or self.outcome(state, step)
         if outcome.failed is not None:
             raise ViolationFound(rules.explain(node, outcome.failed), "failed")
+        # Advance the clients and the property monitor.
         if kind == "request":
             clients = rules.clients.asked(clients, what)
         if outcome.visible.replies or outcome.visible.delivered:
@@ -149,11 +166,13 @@ class Continuations:
             if isinstance(successor, Rejection):
                 raise ViolationFound(successor, "check")
             clients = successor
+        # Update the network.
         if kind in ("message", "lose"):
             index = in_flight.index(what)
             in_flight = in_flight[:index] + in_flight[index + 1 :]
         if outcome.sent:
             in_flight = self._ordered(in_flight + rules.travelling(outcome.sent))
+        # Update the nodes. Restarting a timer may change the order of the timers although the state is the same.
         if outcome.state != nodes[node] or outcome.timers_set:
             timers = self._next_order(timers, step, outcome)
             nodes = (*nodes[:node], outcome.state, *nodes[node + 1 :])
@@ -187,7 +206,9 @@ class Continuations:
         messages = self._transitions.messages
         if self._stopped:
             in_flight = [number for number in in_flight if messages[number].to not in self._stopped]
-        return tuple(sorted(in_flight, key=(lambda number: messages[number][:2]) if self._is_fifo else None))
+        if self._is_fifo:  # The sort is stable, and its key is the channel: (sender, receiver).
+            return tuple(sorted(in_flight, key=lambda number: messages[number][:2]))
+        return tuple(sorted(in_flight))
 
 
 def reachable(

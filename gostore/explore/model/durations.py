@@ -55,19 +55,22 @@ def draws_only_durations(source: str) -> bool:
 
 
 def _draws_only_durations(text: str, without_draws: frozenset[str]) -> bool:
+    """Test one source ``text``, which may import only ``random`` and the modules ``without_draws``."""
     in_durations: set[ast.AST] = set()
     for node in ast.walk(parse(text)):  # parents come before their children
         match node:
             case ast.Call(ast.Attribute(ast.Name("me") | ast.Attribute(attr="me"), "timer"), [_, duration]):
-                in_durations.update(ast.walk(duration) if _is_formula(duration) else ())
+                if _is_formula(duration):  # as in `me.timer(name, 1 + random.random())`
+                    in_durations.update(ast.walk(duration))
             case ast.Name(id=name) | ast.Attribute(attr=name):
-                if name in REFLECTION or name == "algorithms" or (name == "random" and node not in in_durations):
+                may_hide_draws = name in REFLECTION or name == "algorithms"
+                if may_hide_draws or (name == "random" and node not in in_durations):
                     return False
             case ast.Import([ast.alias("random", None)]):
                 pass
             case ast.Import(aliases) if not without_draws.issuperset(alias.name for alias in aliases):
                 return False
-            case ast.FunctionDef(name="timer"):
+            case ast.FunctionDef(name="timer"):  # A call of `me.timer` might reach this function instead.
                 return False
             case ast.ImportFrom(module) if module not in without_draws:
                 return False

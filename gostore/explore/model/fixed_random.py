@@ -54,6 +54,7 @@ SHOWN_CHARACTERS: Final = 60
 Draws = tuple[int, ...]
 
 _ROW: Final = tuple(map(Random.random, [Random(1)] * 256))
+"""The fixed pseudo-random sequence of the generators in :data:`KINDS`."""
 _FIRST: Final = {"lowest": 0.0, "highest": 1.0 - 2**-53}
 _APART: Final = 1e-9
 """The offset between the extreme values of successive nodes, so that two nodes never draw the same extreme."""
@@ -105,16 +106,18 @@ def _shown(method: Callable[..., Any]) -> Any:
     @functools.wraps(method)
     def wrapper(self: FixedRandom, *args: Any, **options: Any) -> Any:
         self.depth += 1
-        named = self.names["next"]
+        counter_before = self.names["next"]
         try:
             result = method(self, *args, **options)
         finally:
             self.depth -= 1
-        if type(result) is int and self.names["next"] != named:
+        has_drawn_id = self.names["next"] != counter_before
+        if has_drawn_id and type(result) is int:
             possible = _range_of(method.__name__, () if options else args)
             self.ids.add(result, possible)
             if possible is not ANY_ID:
                 self.orders.add(self.names["next"], result, possible)
+        # Only the outermost call is shown. Formatting a symbol would count as a use of it.
         if not self.depth and not (self.chooser and self.chooser.has_symbols):
             value = args[0] if result is None and args else result  # shuffle works in place
             self.shown.append(f"{method.__name__}() = {stable_repr(value, SHOWN_CHARACTERS)}")
@@ -178,10 +181,11 @@ class FixedRandom(Random):
         elif self._position < len(self._script):
             draw = self._script[self._position]
             draw = draw % size if draw >= 0 else draw
-            self._position = self._position + 1
+            self._position += 1
         elif self.kind in KINDS and not self._script:
             draw = UNIQUE if can_be_id else _IN_SEQUENCE
         else:
+            # The script has ended. Its content seeds the further draws, so that they can be repeated.
             self._continuation = self._continuation or Random(f"{self.place} {self.names} {self._script}")
             draw = self._continuation.randrange(size)
         self.draws.append(draw)
@@ -191,7 +195,7 @@ class FixedRandom(Random):
         """Return the number from 0 to 1 for which a negative draw stands."""
         if code == UNIQUE:
             return self._unique().random()
-        if code != _IN_SEQUENCE:
+        if code != _IN_SEQUENCE:  # LOWEST or HIGHEST
             offset = (self.place + 1) * _APART
             return offset if code == LOWEST else 1.0 - offset
         self._drawn = drawn = self._drawn + 1
@@ -205,6 +209,7 @@ class FixedRandom(Random):
         return self.orders.ranks_of(self.names["next"] + 1)
 
     def _unique(self) -> Random:
+        """Advance the counter of unique IDs, and return a generator whose seed is its new value."""
         self.names["next"] = name = self.names["next"] + 1
         return Random(name)
 
@@ -212,27 +217,34 @@ class FixedRandom(Random):
         """Return an integer from ``range(count)``, or its symbol. A unique ID is made of ``bits`` random bits."""
         draw, symbol = self._next(min(count, TICKS), can_be_id=count >= NAMES_MIN, is_seed=is_seed)
         if draw == UNIQUE or draw < _IN_SEQUENCE:
+            # A unique ID, which is rotated within its range if the draw selects another rank.
             shift = max(_IN_SEQUENCE - draw, 0) * count // _SHIFTS
             return (self._unique().getrandbits(bits) + shift) % count
         if draw < 0:
             return int(self._fraction(draw) * TICKS) * count // TICKS
         if count <= TICKS:
             return draw if symbol is None else symbol
+        # The range has more values than there are draws, so the draw selects a part of it.
         spread = functools.partial(_spread, count)
         return spread(draw) if symbol is None else symbol.mapped(spread)
 
     @_shown
     def random(self) -> Any:
+        """Return a number from 0 to 1, or a symbol for it."""
         if self.original is not None:
             return self.original.random()
         draw, symbol = self._next(TICKS)
-        return self._fraction(draw) if draw < 0 else (draw if symbol is None else symbol) / TICKS
+        if draw < 0:
+            return self._fraction(draw)
+        ticks: Any = draw if symbol is None else symbol
+        return ticks / TICKS
 
     @_shown
     def getrandbits(self, k: int) -> Any:
         return self._integer(1 << k, k) if self.original is None else self.original.getrandbits(k)
 
     def _randbelow(self, n: int) -> Any:
+        """Return an integer from ``range(n)``. The base class builds ``randrange``, ``choice`` and others on this."""
         return self._integer(n, n.bit_length() + 64) if self.original is None else self.original.randrange(n)
 
     def seed_bits(self, k: int) -> Any:
@@ -241,6 +253,8 @@ class FixedRandom(Random):
 
     @_shown
     def expovariate(self, lambd: float = 1.0) -> Any:
+        """Return an exponentially distributed number. It is monotone in one draw, so it can remain a symbol."""
+
         def inverse(fraction: float) -> float:
             return -math.log(1.0 - fraction) / lambd
 
@@ -257,6 +271,7 @@ class FixedRandom(Random):
     gauss = _shown(Random.gauss)
 
     def getstate(self) -> tuple[Any, ...]:
+        """Return (:attr:`STATE`, the arguments that create an equivalent generator, None)."""
         return self.STATE, (self.kind, self.place, self.names["next"], self._script[self._position :]), None
 
     def seed(self, a: Any = None, version: int = 2) -> None:

@@ -50,6 +50,12 @@ T = TypeVar("T")
 
 _START: Final = Event("start")
 
+InFlight = Any
+"""The messages in flight: a bit set of their numbers or, in a FIFO network, a tuple of queues.
+
+The queue from ``sender`` to ``to`` has the index ``sender * count + to``, where ``count`` is the number of nodes.
+"""
+
 
 class Budget(NamedTuple):
     """The number of timer expiries, crashes and duplicated messages that an execution may still use."""
@@ -69,7 +75,7 @@ class GlobalState(NamedTuple):
 
     nodes: tuple[int, ...]
     clients: int
-    messages: Any
+    messages: InFlight
     left: Budget
     node_timers: tuple[int, ...] = ()
     time: Any = None
@@ -114,6 +120,7 @@ class Rules:
         """
         rules = self._copy(self.nodes, self.clients, network, budget)
         rules._pruned = self._pruned
+        # The cached rescues depend only on whether the channels keep their order.
         if (rules.network is Network.FIFO) == (self.network is Network.FIFO):
             rules.rescue = self.rescue
         return rules
@@ -131,6 +138,7 @@ class Rules:
         return rules
 
     def _copy(self, nodes: NodeTransitions, clients: Clients, network: str, budget: Budget) -> Rules:
+        """Return new rules of the same class, with the same ``peek``, start, steering and timing."""
         return type(self)(nodes, clients, network, budget, self._peek, self._start, self.steering, self.timing)
 
     @property
@@ -169,13 +177,15 @@ class Rules:
             return False
         pruned = self._pruned.get(nodes)
         if pruned is None:
-            pruned = self._pruned[nodes] = not self.is_transient(nodes) and bool(prune(self.objects(nodes)))
+            pruned = not self.is_transient(nodes) and bool(prune(self.objects(nodes)))
+            self._pruned[nodes] = pruned
         return pruned
 
     def prunes(self, state: GlobalState) -> bool:
         """Return whether the steering gives ``state`` no successors, at every time for which that state stands."""
         prune = self.steering.prune
         with_messages = self.steering.prune_with_messages
+        # Without messages and time, the node states alone decide.
         if with_messages is None and (prune is None or self.timing is None):
             return self.is_pruned(state.nodes)
 
@@ -186,6 +196,7 @@ class Rules:
                 return with_messages(self.objects(state.nodes), messages=self.messages_in(state))
             return prune is not None and prune(self.objects(state.nodes))
 
+        # The messages are a part of the key only if the predicate reads them.
         key = "prune", state.nodes, with_messages and state.messages
         if (key, state.time) not in self._pruned:
             self._pruned[key, state.time] = all(self.results(state, key, is_true))
@@ -232,11 +243,19 @@ class Rules:
         return self._moment(self._empty(), self._start)
 
     def _with_time(self, state: GlobalState, starts: Sequence[Outcome]) -> GlobalState:
+        """Add the time to an initial state, if time is measured. ``starts`` are the outcomes that set its timers."""
         return state if self.timing is None else self.timing.begin(self, state, starts)
 
     def _empty(self) -> GlobalState:
-        queues: Any = tuple(() for _ in range(self.count**2)) if self.network is Network.FIFO else 0
-        return GlobalState((-1,) * self.count, self.clients.first, queues, self.budget, self.steering.timers or ())
+        """Return the global state before any node has started. The number -1 stands for each node's state."""
+        no_messages: InFlight = tuple(() for _ in range(self.count**2)) if self.network is Network.FIFO else 0
+        return GlobalState(
+            nodes=(-1,) * self.count,
+            clients=self.clients.first,
+            messages=no_messages,
+            left=self.budget,
+            node_timers=self.steering.timers or (),
+        )
 
     def _started(self, starts: Iterable[tuple[int, ...]]) -> tuple[GlobalState, list[Outcome]]:
         """Return the global state after the first start of all nodes.
@@ -261,7 +280,8 @@ class Rules:
         if self._start is not None or any(step.kind != StepKind.START for step in taken):
             return
         earlier = tuple(map(_start_entry, taken))
-        for node in range(taken[-1].node + 1 if taken else 0, self.count):
+        first_node = taken[-1].node + 1 if taken else 0
+        for node in range(first_node, self.count):
             for draws, outcome in self.nodes.start(node).branches():
                 if draws:
                     yield Step(StepKind.START, node, earlier, 0, draws)
@@ -274,12 +294,14 @@ class Rules:
 
     def openings(self) -> Iterator[tuple[Step, ...]]:
         """Yield every non-empty sequence of first starts that can begin an execution, with the fewest crashes first."""
+        # One breadth-first search for each number of crashes, which yields the sequences with exactly that many.
         for crashes in range(min(self.budget.crashes, self.count) + 1):
             queue: deque[tuple[Step, ...]] = deque([()])
             while queue:
                 taken = queue.popleft()
                 for step in self.start_cuts(taken):
-                    if cuts_in(opening := (*taken, step)) <= crashes:
+                    opening = (*taken, step)
+                    if cuts_in(opening) <= crashes:
                         queue.append(opening)
                     if cuts_in(opening) == crashes:
                         yield opening
@@ -319,6 +341,7 @@ class Rules:
         return [self.nodes.original(number) for number in self._numbers_in(state)]
 
     def _numbers_in(self, state: GlobalState) -> Iterable[int]:
+        """Return the numbers of the messages in flight. In a bit set, equal messages have different numbers."""
         return chain(*state.messages) if self.network is Network.FIFO else bits(state.messages)
 
     def steps(self, state: GlobalState) -> Iterator[Step]:
@@ -339,24 +362,33 @@ class Rules:
             if not self.nodes.states[number].is_up:
                 yield from self._steps_while_down(state, node)
                 continue
-            for message in self._arriving(state, node) if self.rounds is None else ():
-                yield from self.variants(state, Step(StepKind.MESSAGE, node, message))
-                if left.doubles:
-                    yield from self.variants(state, Step(StepKind.DOUBLE, node, message))
-                if self.steering.has_lossy_queues:
-                    yield Step(StepKind.LOSE, node, message)
+
+            # A message arrives, is duplicated or is lost.
+            if self.rounds is None:
+                for message in self._arriving(state, node):
+                    yield from self.variants(state, Step(StepKind.MESSAGE, node, message))
+                    if left.doubles:
+                        yield from self.variants(state, Step(StepKind.DOUBLE, node, message))
+                    if self.steering.has_lossy_queues:
+                        yield Step(StepKind.LOSE, node, message)
+
+            # A timer expires.
             for step in self.expiries(state, node):
                 yield from self.variants(state, step)
+
+            # The node crashes between two callbacks.
             if left.crashes and self.restarts_at_once:
-                yield from (
-                    Step(StepKind.RESTART, node, draws=draws) for draws, _ in self.nodes.branches(number, _START)
-                )
+                restarts = self.nodes.branches(number, _START)
+                yield from (Step(StepKind.RESTART, node, draws=draws) for draws, _ in restarts)
             if left.crashes and self._may_stay_down(number, left.crashes):
                 yield Step(StepKind.CRASH, node)
+
+        # A client sends its next request.
         for client in self.clients.can_ask(state.clients):
             node = self.clients.next_request(state.clients, client).node
             if self.nodes.states[state.nodes[node]].is_up:
                 yield from self.variants(state, Step(StepKind.REQUEST, node, client))
+
         yield from self.timing.waits(self, state) if self.timing is not None else ()
 
     def is_round_step(self, state: GlobalState, step: Step) -> bool:
@@ -370,7 +402,9 @@ class Rules:
 
     def has_timer_budget(self, state: GlobalState, node: int) -> bool:
         """Return whether the budget allows another expiry at ``node``."""
-        return bool(state.left.timers and (not state.node_timers or state.node_timers[node]))
+        if not state.left.timers:
+            return False
+        return not state.node_timers or state.node_timers[node] != 0
 
     def expiries(self, current: GlobalState, node: int) -> Iterator[Step]:
         """Yield the expiry of each timer of ``node`` that may be its next, and that the budget allows."""
@@ -383,6 +417,7 @@ class Rules:
                 yield Step(StepKind.TIMER, node, name)
 
     def _steps_while_down(self, state: GlobalState, node: int) -> Iterator[Step]:
+        """Yield the steps of a crashed ``node``: its restart, and the losses of messages to it and from it."""
         if not self.has_final_crashes:
             yield from self.variants(state, Step(StepKind.RESTART, node))
         # A lossy network may keep a message for ever. With time, a fair execution must be able to get rid of it.
@@ -397,18 +432,23 @@ class Rules:
         messages = self.nodes.messages
         sent = [number for number in self.in_flight(state) if messages[number].sender == node]
         if self.network is Network.FIFO:
-            sent = list({messages[number].to: number for number in sent}.values())
+            last_by_receiver = {messages[number].to: number for number in sent}
+            sent = list(last_by_receiver.values())
         for number in dict.fromkeys(sent):
             to = messages[number].to
-            if self.nodes.states[state.nodes[to]].is_up or not (self.rounds or number in self._arriving(state, to)):
+            receiver_is_up = self.nodes.states[state.nodes[to]].is_up
+            # At a crashed receiver, the loss of an arriving message is already a step of that node or of the round.
+            if receiver_is_up or not (self.rounds or number in self._arriving(state, to)):
                 yield Step(StepKind.LOSE, to, number)
 
     def copy_taken(self, state: GlobalState, step: Step) -> int:
         """Return which of the equal messages in a FIFO channel ``step`` removes, as an index. -1 is the latest."""
         if step.kind != StepKind.LOSE or self.network is not Network.FIFO or self.steering.has_lossy_queues:
             return step.equal_ahead
-        is_up = self.nodes.states[state.nodes[step.node]].is_up
-        return -1 if is_up or step.what not in self._arriving(state, step.node) else 0
+        receiver_is_up = self.nodes.states[state.nodes[step.node]].is_up
+        if receiver_is_up or step.what not in self._arriving(state, step.node):
+            return -1  # The sender has crashed, and loses its latest message.
+        return 0  # The first message arrives at a node that is down.
 
     @property
     def restarts_at_once(self) -> bool:
@@ -419,6 +459,7 @@ class Rules:
         """Return whether a crash in ``state`` can have an effect that it lacks if the node restarts at once."""
         if self.has_final_crashes or not self.network.is_lossy or self.timing is not None:
             return True
+        # In a lossy network without time, downtime equals message loss. Only a second crash during the restart is new.
         return crashes > 1 and self.may_cut_restart(state)
 
     def variants(self, state: GlobalState, step: Step) -> Iterator[Step]:
@@ -430,31 +471,35 @@ class Rules:
             return
         for draws, outcome in self.outcome(state, step).branches():
             yield step._replace(draws=draws) if draws else step
-            for cut in self.cuts(outcome, state.left.crashes) if state.left.crashes else ():
-                yield step._replace(cut=cut, draws=draws)
+            if state.left.crashes:
+                for cut in self.cuts(outcome, state.left.crashes):
+                    yield step._replace(cut=cut, draws=draws)
 
     def cuts(self, outcome: Outcome, crashes: int) -> Iterator[int]:
         """Yield the ways in which a crash can interrupt a step with this outcome, as values of :attr:`Step.cut`.
 
         ``crashes`` is the number of crashes that the execution may still use. If it is 0, nothing is yielded.
         """
-        for number in self.crash_points(outcome) if crashes > 0 else ():
+        if crashes <= 0:
+            return
+        for number in self.crash_points(outcome):
             if self.restarts_at_once:
-                yield number
-            down = outcome.cuts[number - 1].state
-            if self._may_stay_down(down, crashes) or self.has_random_restart(down):
-                yield -number
+                yield number  # The node restarts within this step.
+            crashed_state = outcome.cuts[number - 1].state
+            if self._may_stay_down(crashed_state, crashes) or self.has_random_restart(crashed_state):
+                yield -number  # The node stays down.
 
     def crash_points(self, outcome: Outcome) -> list[int]:
         """Return the numbers (from 1) of a callback's crash points whose effect no other steps can imitate.
 
         A lossy network can lose the messages that wait for a save anyway, so only a lost delivery is new there.
         """
-        return [
-            number
-            for number, cut in enumerate(outcome.cuts, 1)
-            if not cut.withheld or not self.network.is_lossy or any(isinstance(one, Deliver) for one in cut.withheld)
-        ]
+        numbers = []
+        for number, cut in enumerate(outcome.cuts, 1):
+            loses_write = not cut.withheld
+            if loses_write or not self.network.is_lossy or any(isinstance(action, Deliver) for action in cut.withheld):
+                numbers.append(number)
+        return numbers
 
     def may_cut_restart(self, state: int) -> bool:
         """Return whether a node that crashes in ``state`` saves a value when it starts again."""
@@ -465,6 +510,7 @@ class Rules:
         return bool(self.nodes.after(state, _START).others)
 
     def _arriving(self, state: GlobalState, node: int) -> Iterator[int]:
+        """Yield the messages that can arrive at ``node`` next: the head of each queue, or each distinct one."""
         if self.network is Network.FIFO:
             for queue in state.messages[node :: self.count]:
                 if queue:
@@ -493,10 +539,14 @@ class Rules:
         return self._effects(self.outcome(state, step), step.cut)
 
     def _effects(self, outcome: Outcome, cut: int) -> tuple[Outcome, ...]:
+        """Return the outcomes that take effect if a callback is interrupted as :attr:`Step.cut` says."""
         if not cut:
             return (outcome,)
-        until = outcome.cuts[abs(cut) - 1]
-        return (until,) if cut < 0 else (until, self.nodes.after(until.state, _START))
+        until_crash = outcome.cuts[abs(cut) - 1]
+        if cut < 0:  # The node stays down.
+            return (until_crash,)
+        restart = self.nodes.after(until_crash.state, _START)
+        return until_crash, restart
 
     def event(self, state: GlobalState, step: Step) -> Event:
         """Return the event that ``step`` passes to its node."""
@@ -510,9 +560,7 @@ class Rules:
         return Event(step.kind, step.what, step.draws, step.clock)
 
     def after(self, current: GlobalState, step: Step) -> GlobalState:
-        """Return the global state that follows ``step``. Raises :class:`ViolationFound` if the step causes a
-        violation.
-        """
+        """Return the global state that follows ``step``. Raises :class:`ViolationFound` for a violation."""
         after = self._after_callback(current, step)
         if not self.steering.renumbers_calls:
             return after
@@ -525,14 +573,18 @@ class Rules:
             return {}
         after = self._after_callback(current, step)
         in_flight = self.in_flight(after)
-        return dict(zip(in_flight, renumbered(self.nodes, after.nodes, in_flight)[1], strict=True))
+        _, renamed = renumbered(self.nodes, after.nodes, in_flight)
+        return dict(zip(in_flight, renamed, strict=True))
 
     def _after_callback(self, current: GlobalState, step: Step) -> GlobalState:
+        """Return the global state that follows ``step``, before any calls are renumbered."""
         if step.kind == StepKind.START:
+            # Another first start replaces the initial state, so begin again with all the starts chosen so far.
             return self._with_time(*self._started([*step.what, _start_entry(step)]))
         outcome = self.outcome(current, step)
         nodes, clients, in_flight, left, node_timers, _ = current
         state = self.nodes.states[nodes[step.node]]
+        # First remove what the step consumes: a message, a request or a part of the budget.
         match step.kind:
             case StepKind.MESSAGE | StepKind.LOSE:
                 in_flight = self._without(in_flight, step.what, self.copy_taken(current, step))
@@ -546,10 +598,15 @@ class Rules:
             case StepKind.CRASH | StepKind.RESTART if state.is_up:
                 left = left._replace(crashes=left.crashes - 1)
                 clients = self.clients.ended(clients, step.node)
-        after = self._finish(GlobalState(nodes, clients, in_flight, left, node_timers), step.node, outcome, step.cut)
+        # Then apply the effects of its callback.
+        before_effects = GlobalState(nodes, clients, in_flight, left, node_timers)
+        after = self._finish(before_effects, step.node, outcome, step.cut)
         if self.rounds is not None:
-            return after._replace(nodes=self.rounds.after(nodes, self.in_flight(current), step, after.nodes[step.node]))
-        return after if self.timing is None else self.timing.after(self, current, step, after)
+            nodes_with_turns = self.rounds.after(nodes, self.in_flight(current), step, after.nodes[step.node])
+            return after._replace(nodes=nodes_with_turns)
+        if self.timing is not None:
+            return self.timing.after(self, current, step, after)
+        return after
 
     def _finish(self, state: GlobalState, node: int, outcome: Outcome, cut: int) -> GlobalState:
         """Return the global state that results from applying a callback's outcome to the state ``state``.
@@ -558,27 +615,34 @@ class Rules:
         """
         if not cut:
             return self._apply(state, node, outcome)
-        until, *restart = self._effects(outcome, cut)
-        state = self._apply(state, node, until)
+        until_crash, *restart = self._effects(outcome, cut)
+        state = self._apply(state, node, until_crash)
         left = state.left._replace(crashes=state.left.crashes - 1)
         state = state._replace(left=left, clients=self.clients.ended(state.clients, node))
         return self._apply(state, node, restart[0]) if restart else state
 
-    def _without(self, in_flight: Any, message: int, copy: int) -> Any:
+    def _without(self, in_flight: InFlight, message: int, copy: int) -> InFlight:
+        """Remove ``message`` from the network. ``copy`` is its index among the equal messages of a FIFO queue."""
         if self.network is Network.GROWING:
-            return in_flight
+            return in_flight  # The message may arrive again.
         if self.network is not Network.FIFO:
             # Remove the last of several equal copies, so that states with the same messages compare equal.
-            while in_flight >> (another := self.nodes.another(message)) & 1:
-                message = another
+            while in_flight >> (next_copy := self.nodes.another(message)) & 1:
+                message = next_copy
             return in_flight & ~(1 << message)
         sender, to = self.nodes.messages[message][:2]
         channel = sender * self.count + to
         queue = in_flight[channel]
-        place = [index for index, number in enumerate(queue) if number == message][copy]
-        return (*in_flight[:channel], queue[:place] + queue[place + 1 :], *in_flight[channel + 1 :])
+        positions = [index for index, number in enumerate(queue) if number == message]
+        position = positions[copy]
+        shorter_queue = queue[:position] + queue[position + 1 :]
+        return (*in_flight[:channel], shorter_queue, *in_flight[channel + 1 :])
 
     def _apply(self, state: GlobalState, node: int, outcome: Outcome) -> GlobalState:
+        """Return ``state`` with the next state, the messages, the replies and the deliveries of one callback.
+
+        Raises :class:`ViolationFound` if the callback has failed, or the property monitor rejects its effects.
+        """
         if outcome.failed is not None:
             raise ViolationFound(self.explain(node, outcome.failed), "failed")
         clients = state.clients
@@ -593,7 +657,8 @@ class Rules:
             nodes = self.nodes.with_crash_notices(nodes)
         return GlobalState(nodes, clients, in_flight, state.left, state.node_timers)
 
-    def _with(self, in_flight: Any, sent: tuple[int, ...]) -> Any:
+    def _with(self, in_flight: InFlight, sent: tuple[int, ...]) -> InFlight:
+        """Add the messages ``sent`` to the network, except for those that cross a partition or a failed link."""
         if not sent:
             return in_flight
         sent = self.travelling(sent)
@@ -604,6 +669,7 @@ class Rules:
                 queues[sender * self.count + to] += (message,)
             return tuple(queues)
         for message in sent:
+            # A bit set cannot count, so a message that is already in flight takes the number of its next free copy.
             while in_flight >> message & 1 and self.network is not Network.GROWING:
                 message = self.nodes.another(message)
             in_flight |= 1 << message
@@ -627,8 +693,9 @@ class Rules:
         With rounds, crashes are final, so they do not count for a property that says what the survivors must deliver.
         """
         if self.rounds is not None and self.clients.monitor.checks_crash_stop:
-            asked = (self.clients.next_request(state.clients, one).node for one in self.clients.can_ask(state.clients))
-            return not any(self.nodes.states[state.nodes[node]].is_up for node in asked)
+            ready_clients = self.clients.can_ask(state.clients)
+            addressees = (self.clients.next_request(state.clients, client).node for client in ready_clients)
+            return not any(self.nodes.states[state.nodes[node]].is_up for node in addressees)
         if state.left.crashes != self.budget.crashes or self.clients.can_ask(state.clients):
             return False
         return all(self.nodes.states[number].is_up for number in state.nodes)
@@ -647,6 +714,8 @@ class Rules:
         in_flight = set(self.in_flight(state))
         if self.timing is not None and self.timing.follows_messages:
             return not in_flight and self.timing.is_hopeless(self, state)
+        # The rescue search runs without the messages in flight. That is safe if they have no effect, either now or in
+        # any state that the timers lead to.
         return (
             self._have_no_effect(in_flight, state.nodes)
             and self.rescue.is_hopeless(state.nodes, state.clients, ())
@@ -661,10 +730,11 @@ class Rules:
         """
         resent = messages if self.network is Network.GROWING else set()
         for state, message in product(states, messages):
-            if self.nodes.messages[message].to == self.nodes.states[state].node:
-                for _, outcome in self.nodes.branches(state, Event("message", message)):
-                    if outcome.state != state or any(outcome.visible) or not resent.issuperset(outcome.sent):
-                        return False
+            if self.nodes.messages[message].to != self.nodes.states[state].node:
+                continue
+            for _, outcome in self.nodes.branches(state, Event("message", message)):
+                if outcome.state != state or any(outcome.visible) or not resent.issuperset(outcome.sent):
+                    return False
         return True
 
     def is_transient(self, nodes: Sequence[int]) -> bool:
@@ -675,9 +745,12 @@ class Rules:
         if self.rounds is not None:
             return self.rounds.is_within(nodes)
         states = self.nodes.states
-        if self.has_final_crashes or not self.network.is_lossy or all(states[number].is_up for number in nodes):
+        if self.has_final_crashes or not self.network.is_lossy:
             return False
-        return any(not states[now].is_up and now != first for now, first in zip(nodes, self.first().nodes, strict=True))
+        if all(states[number].is_up for number in nodes):
+            return False
+        initial_nodes = self.first().nodes
+        return any(not states[now].is_up and now != initial for now, initial in zip(nodes, initial_nodes, strict=True))
 
     def objects(self, nodes: Iterable[int]) -> dict[str, Any]:
         """Return the argument for the user's invariant: the protocol object of each running node, by node name.
@@ -689,10 +762,12 @@ class Rules:
         by_name = {}
         for name, number in zip(self.nodes.names, nodes, strict=True):
             state = states[number]
-            if state.is_up:
-                by_name[name] = (
-                    self._answer(number) if self._peek is not None else state.view or self.nodes.view(number)
-                )
+            if not state.is_up:
+                continue
+            if self._peek is not None:
+                by_name[name] = self._answer(number)
+            else:
+                by_name[name] = state.view or self.nodes.view(number)
         return by_name
 
     def _answer(self, state: int) -> Any:
@@ -709,14 +784,11 @@ class Rules:
             error = self.explain(self.nodes.states[state].node, outcome.failed).partition("\n")[0]
             observed.peek_error = f"peek={self._peek!r} raises an exception ({error})"
             observed.approximations.add(Cause.UNEVALUATED, observed.peek_error)
-        answer = next(
-            (
-                unpack(data, self.clients.monitor.classes)
-                for request, ok, data in outcome.visible.replies
-                if request == PEEK and ok
-            ),
-            None,
-        )
+        answer = None
+        for request, ok, data in outcome.visible.replies:
+            if request == PEEK and ok:
+                answer = unpack(data, self.clients.monitor.classes)
+                break
         observed.peek_answered |= answer is not None
         return answer
 
@@ -741,12 +813,13 @@ def opening_of(starts: Iterable[Step]) -> list[Step]:
 
 
 def _start_entry(step: Step) -> tuple[int, ...]:
+    """Return (node, cut, *draws), the form in which a first start lists the earlier ones."""
     return step.node, step.cut, *step.draws
 
 
 def bits(number: int) -> Iterator[int]:
     """Yield the positions of the set bits of ``number``, lowest first."""
     while number:
-        bit = number & -number
+        bit = number & -number  # the lowest set bit
         number ^= bit
         yield bit.bit_length() - 1

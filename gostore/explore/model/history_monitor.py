@@ -62,29 +62,46 @@ class HistoryMonitor(RequestMonitor):
         numbers = list(asks)
         self.operations = {numbers[operation.id]: operation for operation in planned}
         if not isinstance(spec.check, Replied):
+            # This raises an error now, before the search, if the arguments do not fit together.
             judge_consistency(planned, spec.check, self._consistency, initial=spec.initial, explained=False)
 
     def _timeline_of(self, request: int) -> str:
+        """Return the name of the timeline of ``request``: that of its client, or "" if real time matters."""
         return "" if self._is_timed else self._asks[request].client
 
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
+        """Add the reply to the history, and return the new timelines or a :class:`Rejection`.
+
+        An invocation enters its timeline only with the next reply there, so that the order of invocations between two
+        replies does not keep states apart.
+        """
         self._record_reply(request, completed=ok)
         if request not in self.operations:
             return known
         name = self._timeline_of(request)
-        own = next((moments for moments in known if self._timeline_of(moments[0][0]) == name), ())
-        begun = {number for moments in known for number, _ in moments}
-        new = [number for number in waiting if number not in begun and number != request and number in self.operations]
-        invoked = sorted(number for number in new if self._timeline_of(number) == name)
-        invoked += [request] * (request not in begun)
+        timeline = next((moments for moments in known if self._timeline_of(moments[0][0]) == name), ())
+        recorded = {number for moments in known for number, _ in moments}
+        unrecorded = [
+            number for number in waiting if number not in recorded and number != request and number in self.operations
+        ]
+
+        # Extend the request's timeline by the invocations that it lacks, and then by the reply.
+        invoked = sorted(number for number in unrecorded if self._timeline_of(number) == name)
+        if request not in recorded:
+            invoked.append(request)
         if self._is_timed:
             invoked.sort()
-        known = known - {own} | {(*own, *((number, None) for number in invoked), (request, (ok, data if ok else b"")))}
-        pending = tuple(sorted(set(new).difference(invoked)))
+        invocations = [(number, None) for number in invoked]
+        reply = (request, (ok, data if ok else b""))
+        known = (known - {timeline}) | {(*timeline, *invocations, reply)}
+
+        # The unanswered requests of the other timelines may have taken effect too.
+        pending = tuple(sorted(set(unrecorded).difference(invoked)))
         if (known, pending) not in self._results:
             moments = [*chain.from_iterable(sorted(known)), *((number, None) for number in pending)]
             self._results[known, pending] = self._violation(self._prepared(moments))
-        return Rejection(violation) if (violation := self._results[known, pending]) else known
+        violation = self._results[known, pending]
+        return Rejection(violation) if violation else known
 
     def _prepared(self, moments: list[Moment]) -> History:
         """Return the history with these moments, in the form that the property takes."""
@@ -93,11 +110,12 @@ class HistoryMonitor(RequestMonitor):
         for number, reply in moments:
             if reply is None:
                 client, node, kind, args = self._asks[number]
-                operations[number] = history.invoke(
-                    client, kind, None, {"node": node, "args": list(args), "named": True}
-                )
-            elif reply[0]:
-                history.ok(operations[number], unpack(reply[1], self.classes))
+                details = {"node": node, "args": list(args), "named": True}
+                operations[number] = history.invoke(client, kind, None, details)
+                continue
+            ok, data = reply
+            if ok:
+                history.ok(operations[number], unpack(data, self.classes))
             else:
                 history.fail(operations[number])
         check = self._spec.check
@@ -105,6 +123,7 @@ class HistoryMonitor(RequestMonitor):
         return as_calls(history, kinds) if isinstance(check, Replied) else prepare_history(history, check, kinds)
 
     def _violation(self, history: History) -> str:
+        """Check ``history``, and describe its violation or return "". An undecided check is recorded as such."""
         check = self._spec.check
         initial = self._spec.initial
         if isinstance(check, Replied):
@@ -112,6 +131,7 @@ class HistoryMonitor(RequestMonitor):
         result = judge_consistency(history, check, self._consistency, initial=initial, explained=False)
         if result.fine:
             return ""
+        # The first check has left out the explanation, which only a violation needs.
         if isinstance(result, Consistency) and result.outcome == VIOLATED:
             result = judge_consistency(history, check, self._consistency, initial=initial)
         answer = answer_for(history, result, False, STEPS_MAX)
@@ -120,5 +140,7 @@ class HistoryMonitor(RequestMonitor):
 
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
         """Describe a request that is still unanswered at the end of an execution, or return "" if there is none."""
-        due = [request for request in waiting if request in self.operations] if self.checks_end else []
-        return describe_waiting(self._asks[min(due)]) if due else ""
+        if not self.checks_end:
+            return ""
+        unanswered = [request for request in waiting if request in self.operations]
+        return describe_waiting(self._asks[min(unanswered)]) if unanswered else ""

@@ -43,6 +43,7 @@ class CallKind(Enum):
 
 
 def _table(**names: str) -> dict[str, CallKind]:
+    """Map each name to its kind. Each keyword is a member of :class:`CallKind`, and lists its names with spaces."""
     return {name: CallKind[kind] for kind, listed in names.items() for name in listed.split()}
 
 
@@ -81,13 +82,18 @@ _CONTAINER_METHODS: Final = _table(
 )
 
 
+_WAITING_METHODS: Final = tuple(method.__name__ for method in (Me.timer, Me.sleep, Me.call, Me.quorum))
+"""The methods of ``me`` that take a duration. Names also cover the subclasses that override them."""
+
+
 def kind_of_call(function: Any) -> CallKind:
+    """Return what ``function`` may do with an ID among its arguments."""
     home = home_of(function)
     if is_user_module(home):
         return CallKind.HARMLESS
     owner = getattr(function, "__self__", None)
     name = getattr(function, "__name__", "")
-    if isinstance(owner, Me) and name in ("timer", "sleep", "call", "quorum"):
+    if isinstance(owner, Me) and name in _WAITING_METHODS:
         return CallKind.WAITING
     if isinstance(owner, str | bytes | int):
         return _TEXT_METHODS.get(name, CallKind.UNKNOWN)
@@ -98,11 +104,14 @@ def kind_of_call(function: Any) -> CallKind:
     if isinstance(function, operator.itemgetter | operator.attrgetter):
         return CallKind.ITERATING
     package = home.partition(".")[0]
-    module = package.lstrip("_")
+    module = package.lstrip("_")  # A function that is written in C has a home such as `_heapq`.
     listed = _RANDOM_METHODS.get(name) or _FUNCTIONS.get(module, {}).get(name) or _MODULES.get(module)
-    return listed or (CallKind.UNKNOWN if package in sys.stdlib_module_names else CallKind.INSPECTING)
+    if listed:
+        return listed
+    return CallKind.UNKNOWN if package in sys.stdlib_module_names else CallKind.INSPECTING
 
 
 @functools.lru_cache(maxsize=1_000)
 def is_user_module(module: str) -> bool:
+    """Return whether the module of this name holds the user's code, rather than a library's or GoStore's."""
     return is_node_module(module) or not is_foreign(module)

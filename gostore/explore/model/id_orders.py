@@ -26,14 +26,16 @@ class IdOrders:
     """Maps each value that is ordered as its draw is to its serial number, and to its range and notation."""
 
     def ranks_of(self, serial: int) -> int:
+        """Return the number of branches that the draw of the ID ``serial`` gets."""
         return len(self.ranked) if serial in self.ranked else 1
 
     def add(self, serial: int, number: int, possible: range) -> None:
         """Note that the ID ``serial``, which is drawn from ``possible``, is ``number`` in some branch."""
         values: list[object] = [number]
         if possible == range(1 << 128) and number not in self._values:
-            name = uuid.UUID(int=number, version=4)
-            values += [name, str(name), name.hex, name.hex[:8], name.int]
+            # 128 bits are usually drawn by `uuid4()`, and the code may order any notation of the result.
+            as_uuid = uuid.UUID(int=number, version=4)
+            values += [as_uuid, str(as_uuid), as_uuid.hex, as_uuid.hex[:8], as_uuid.int]
         for value in values:
             notation = len(value) if isinstance(value, str) else type(value).__name__
             self._values[value] = serial, (possible, notation)
@@ -42,8 +44,9 @@ class IdOrders:
         """Note that two different values are ordered, and return whether other branches have the opposite order."""
         if not all(type(value) in (int, str, uuid.UUID) and value in self._values for value in (one, other)):
             return False
-        (first, form), (second, other_form) = self._values[one], self._values[other]
-        if form != other_form:
+        first, form = self._values[one]
+        second, other_form = self._values[other]
+        if form != other_form:  # Ranks say nothing about IDs from different ranges, or in different notations.
             return False
         self.ordered |= {first, second}
         return {first, second} <= self.ranked

@@ -100,14 +100,18 @@ class IdUses:
         """Return the result of ``+``, ``*``, ``<<`` or ``|`` with an ID, which must keep different IDs apart."""
         result = operation(left, right)
         drawn, other = (left, right) if left in self.known else (right, left)
-        if type(drawn) is not int and operation is operator.add:
+        is_concatenation = type(drawn) is not int and operation is operator.add
+        if is_concatenation:
             self.add_derived(result)
         elif type(drawn) is type(other) is int and other >= 0 and result >= SMALL_MAX:
             possible = self.known.range_of(drawn)
-            if possible.start < 0 or (operation is operator.or_ and not _has_room(possible, other)):
+            may_lose_bits = operation is operator.or_ and not _has_room(possible, other)
+            if possible.start < 0 or may_lose_bits:
                 self.on_misuse()
             elif operation is operator.lshift and drawn is left:
-                self.known.add(result, range(possible.start << other, possible.stop << other, 1 << other))
+                # The low bits are now free, so a later `|` may fill them.
+                shifted = range(possible.start << other, possible.stop << other, 1 << other)
+                self.known.add(result, shifted)
             self.add_derived(result)
         else:
             self.on_misuse()
@@ -115,11 +119,14 @@ class IdUses:
 
     def note_text(self, template: Any, operands: Any, text: Any) -> Any:
         """Return ``text``, which shows the ``operands``. Report a misuse if it has only a part of one of their IDs."""
-        if ids := [part for part in _contents(operands) if part in self.known]:
-            is_truncated = type(template) is str and _TRUNCATING_FIELD.search(template)
-            has_sign = any(type(one) is int and self.known.range_of(one).start < 0 for one in ids)
-            if is_truncated or has_sign or text not in self.known or not all(_is_shown(one, text) for one in ids):
-                self.on_misuse()
+        ids = [part for part in _contents(operands) if part in self.known]
+        if not ids:
+            return text
+        is_truncated = type(template) is str and _TRUNCATING_FIELD.search(template)
+        may_have_sign = any(type(drawn) is int and self.known.range_of(drawn).start < 0 for drawn in ids)
+        shows_whole_ids = text in self.known and all(_is_shown(drawn, text) for drawn in ids)
+        if is_truncated or may_have_sign or not shows_whole_ids:
+            self.on_misuse()
         return text
 
     def is_within_reach(self, value: Any) -> bool:
@@ -133,25 +140,32 @@ class IdUses:
 
     def note_order(self, one: Any, other: Any) -> None:
         """Report a misuse if an ID decides the order of two values."""
-        pairs = zip(_parts_of(one), _parts_of(other), strict=False)
-        if (differing := next((pair for pair in pairs if pair[0] != pair[1]), None)) is not None:
-            self.note_order(*differing)
-        elif (one in self.known or other in self.known) and one != other and not self._is_order_covered(one, other):
+        # Sequences are ordered by their first pair of items that differ.
+        for item, other_item in zip(_parts_of(one), _parts_of(other), strict=False):
+            if item != other_item:
+                self.note_order(item, other_item)
+                return
+        has_id = one in self.known or other in self.known
+        if has_id and one != other and not self._is_order_covered(one, other):
             self.on_misuse()
 
     def _is_order_covered(self, one: Any, other: Any) -> bool:
         """Return whether two values have the same order for all IDs, or other branches have the opposite one."""
         drawn, constant = (one, other) if one in self.known else (other, one)
         if type(drawn) is int and type(constant) in (int, float) and constant not in self.known:
+            # A constant outside the range of the draw is on the same side of all its values.
             possible = self.known.range_of(drawn)
             return bool(constant <= possible.start or constant >= possible.stop)
         if type(one) is type(other) is int and abs(one - other) >> NEAR_BITS == 0 and one >= SMALL_MAX:
             return True  # one ID with two counters
         if type(one) is type(other) is str:
             start = min(found for found in map(self.known.position_in, (one, other)) if found is not None)
-            one, other, is_decided = one[start:], other[start:], one[:start] != other[:start]
-            if is_decided or not one or not other:
-                return True
+            if one[:start] != other[:start]:
+                return True  # The text before the first ID decides.
+            one = one[start:]
+            other = other[start:]
+            if not one or not other:
+                return True  # The shorter text is a prefix of the other.
         return self._orders.covers(one, other)
 
     def note_equality(self, one: Any, other: Any) -> None:
@@ -159,28 +173,37 @@ class IdUses:
         if _parts_of(one):
             for pair in zip(_parts_of(one), _parts_of(other), strict=False):
                 self.note_equality(*pair)
-        elif type(one) is type(other) and (is_id := one in self.known) != (other in self.known):
-            drawn, constant = (one, other) if is_id else (other, one)
+        elif type(one) is type(other):
+            one_is_id = one in self.known
+            other_is_id = other in self.known
+            if one_is_id == other_is_id:
+                return
+            drawn, constant = (one, other) if one_is_id else (other, one)
             if constant != 0 and self._may_equal(drawn, constant):
                 self.on_misuse()
 
     def _may_equal(self, drawn: Any, constant: Any) -> bool:
+        """Return whether another draw could have made the ID ``drawn`` equal to ``constant``, of the same type."""
         if type(drawn) is int:
             possible = self.known.range_of(drawn)
             return constant in possible and (constant != 0 or possible.stop - possible.start < ZERO_SIZE_MAX)
         if type(drawn) is not str or not (_DIGITS.fullmatch(drawn) and _DIGITS.fullmatch(constant)):
             return False
+        # Hexadecimal IDs have a fixed length, whereas decimal ones may have any.
         return len(drawn) == len(constant) or (drawn + constant).isdecimal()
 
     def _compared(self, value: Any) -> Any:
+        """Hook for an operand of a comparison: wrap a value with an ID, so that the comparison is checked."""
         return _Compared(value, self) if self.is_in(value) else value
 
     def _literal(self, value: Any) -> Any:
+        """Hook for a value that is compared with 0: report an ID whose range is so small that it might be 0."""
         if type(value) is int and value in self.known and self._may_equal(value, 0):
             self.on_misuse()
         return value
 
     def _computed(self, value: Any) -> Any:
+        """Hook for an operand whose exact value matters: report a misuse if it is an ID, and return it."""
         if value in self.known:
             self.on_misuse()
         return value
@@ -192,31 +215,39 @@ class IdUses:
         return self._computed(value)
 
     def _iterated(self, items: Any) -> Any:
+        """Hook for the iterable of a loop. Iterating over an ID would take its text apart."""
         return self._computed(items)
 
     def _unpacked(self, items: Any) -> Any:
+        """Hook for unpacked ``items``: report a misuse if they are an ID, or have one among them."""
         self._note_operands(*_members_of(items))
         return self._iterated(items)
 
     def _derived(self, value: Any) -> Any:
+        """Hook for an operand from which a new ID may be derived: wrap an ID, so that the operation is checked."""
         return _Source(value, self) if type(value) in (int, str, bytes) and value in self.known else value
 
     def _template(self, value: Any) -> Any:
+        """Hook for the left operand of ``%``: wrap it, so that the formatting or the remainder is checked."""
         return _Source(value, self) if type(value) in (int, float, str, bytes) else value
 
     def _augmented(self, operands: tuple[Any, Any, str]) -> Any:
-        value, target, sign = operands
-        if sign in ("Add", "BitOr") and type(value) is type(target) and (value in self.known or target in self.known):
-            self.derive(operator.add if sign == "Add" else operator.or_, target, value)
+        """Hook for ``target op= value``. It gets (value, target, name of the operator), and returns the value."""
+        value, target, operator_name = operands
+        is_deriving = operator_name in ("Add", "BitOr") and type(value) is type(target)
+        if is_deriving and (value in self.known or target in self.known):
+            self.derive(operator.add if operator_name == "Add" else operator.or_, target, value)
         else:
             self._note_operands(value, target)
         return value
 
     def _called(self, function: Any) -> Any:
+        """Hook for the function of a call: return it, or a wrapper that checks the IDs among its arguments."""
         if type(function) is partial:
             return partial(self._called(function.func), *function.args, **function.keywords)
         if type(function) is MethodDescriptorType:  # as in set.union(*sets)
             return lambda owner, *args, **options: self._called(function.__get__(owner))(*args, **options)
+        # The caller is the user's code, in which the language gives the name `__hash__` its meaning.
         if function is hash and sys._getframe(1).f_code.co_name == "__hash__":
             return function  # it only places the ID in a set or a dictionary
         if function is getattr:
@@ -229,23 +260,28 @@ class IdUses:
         return function if kind is CallKind.HARMLESS else partial(_CALLERS[kind], self, function)
 
     def _attribute(self, owner: Any, name: str, *default: Any) -> Any:
+        """Replace ``getattr``. Reading a field of a UUID uses a part of its value."""
         return getattr(self._computed(owner) if name in UUID_FIELDS else owner, name, *default)
 
     def _applied(self, call: tuple[Any, tuple[Any, ...], dict[str, Any]]) -> Any:
+        """Hook for a call given as (function, arguments, keywords): return a function that makes the checked call."""
         function, args, options = call
         return partial(self._called(function), *args, **options)
 
     def _iterating(self, function: Any, /, *args: Any, **options: Any) -> Any:
+        """Call a function that iterates over its arguments, so none of these may be an ID itself."""
         self._note_operands(*args)
         return function(*args, **options)
 
     def _ordering(self, function: Any, /, *args: Any, key: Any = None, **options: Any) -> Any:
+        """Call ``sorted``, ``min``, ``max`` or ``sort`` with a key that checks each comparison."""
         if len(args) == 1:
             self._computed(args[0])
         key = None if key is None else self._called(key)
         return function(*args, key=lambda item: self._compared(item if key is None else key(item)), **options)
 
     def _inserting(self, function: Any, items: Any, item: Any, /, *args: Any, **options: Any) -> Any:
+        """Call a function that inserts ``item`` into a heap or a sorted list, comparing it with the ``items``."""
         if options:
             return self._unknown(function, items, item, *args, **options)
         for other in items:
@@ -253,32 +289,43 @@ class IdUses:
         return function(items, item, *args)
 
     def _searching(self, method: Any, /, *args: Any, **options: Any) -> Any:
-        for item in args[:1]:
-            _Searched(method.__self__, self).note(item)
+        """Call a method that looks for its first argument in its object, and check that as for ``in``."""
+        if args:
+            _Searched(method.__self__, self).note(args[0])
         return method(*args, **options)
 
     def _splitting(self, method: Any, /, *args: Any, **options: Any) -> Any:
-        text, result = method.__self__, method(*args, **options)
+        """Call a method that splits or strips text. Its separator must not be able to match the digits of an ID."""
+        text = method.__self__
+        result = method(*args, **options)
         separator = (args[0] if args else options.get("sep")) or " "
-        _Searched(text, self).note(tuple(separator) if method.__name__ == "strip" else separator)
+        # `strip` looks for each character of its argument.
+        sought = tuple(separator) if method.__name__ == "strip" else separator
+        _Searched(text, self).note(sought)
         if separator == "-" and text in self.known and not isinstance(result, str):
             for group in filter(_DIGITS.fullmatch, result):  # of a UUID
                 self.known.add_text(group)
         return result
 
     def _formatting(self, function: Any, /, *args: Any, **options: Any) -> Any:
+        """Call a function that returns text, which must have the whole of each ID among the arguments."""
         owner = getattr(function, "__self__", None)
         if function.__name__ == "join":
+            # An iterator can be read only once, but both `join` and the check need its items.
             args = tuple([*self._iterated(arg)] for arg in args)
-        return self.note_text(owner, (owner, args, options), function(*args, **options))
+        text = function(*args, **options)
+        return self.note_text(owner, (owner, args, options), text)
 
     def _waiting(self, method: Any, /, *args: Any, **options: Any) -> Any:
+        """Call a method of ``me`` that sets a timer, whose duration must not be an ID."""
         # Only a timer's name and a message are harmless, and the method reports a wrong call itself.
-        given = dict(zip(method.__code__.co_varnames[1:], args, strict=False)) | options
+        parameters = method.__code__.co_varnames[1:]  # without `self`
+        given = dict(zip(parameters, args, strict=False)) | options
         self._note_operands(*(value for name, value in given.items() if name not in ("name", "message")))
         return method(*args, **options)
 
     def _inspecting(self, function: Any, /, *args: Any, **options: Any) -> Any:
+        """Call a library function that may also read the attributes of its arguments."""
         if self.is_within_reach((args, options)):
             self.on_misuse()
         return self._unknown(function, *args, **options)
@@ -290,6 +337,7 @@ class IdUses:
             if self.is_within_reach([*filter(_is_plain_iterator, args)]):
                 self.on_misuse()
         else:
+            # The items of an iterator and the results of `key` can be checked only when the function asks for them.
             args = tuple(map(self._note_contents, arg) if _is_plain_iterator(arg) else arg for arg in args)
             if callable(key := options.get("key")):
                 options["key"] = lambda item: self._note_contents(key(item))
@@ -301,18 +349,20 @@ class IdUses:
         return value
 
     def _note_operands(self, *args: Any) -> None:
+        """Report a misuse if one of ``args`` is an ID."""
         for arg in args:
             self._computed(arg)
 
     def _converting(self, function: Any, /, *args: Any, **options: Any) -> Any:
         """Call a function that hashes or encodes its arguments, or a method of a hash object."""
         owner: Any = getattr(function, "__self__", None)
-        has_id = self.is_in((*args, *options.values())) or (
-            _is_hash(owner) and owner.digest_size and owner.digest() in self.known
-        )
+        has_id = self.is_in((*args, *options.values()))
+        if not has_id and _is_hash(owner) and owner.digest_size:
+            has_id = owner.digest() in self.known  # An earlier call has fed an ID to this hash object.
         result = function(*args, **options)
         if has_id and type(result) is not bool:
-            self.add_derived(owner if result is None and _is_hash(owner) else result)
+            is_update = result is None and _is_hash(owner)
+            self.add_derived(owner if is_update else result)
         return result
 
 
@@ -332,7 +382,8 @@ _CALLERS: Final[dict[CallKind, Callable[..., Any]]] = {
 
 def _contents(value: Any, *, with_attributes: bool = False) -> Iterator[Any]:
     """Yield ``value`` and everything in the containers among its parts, once each."""
-    waiting, seen = [value], set()
+    waiting = [value]
+    seen: set[int] = set()
     for part in waiting:
         if id(part) in seen:
             continue
@@ -356,8 +407,13 @@ def _is_shown(drawn: Any, text: str | bytes) -> bool:
 
 def _has_room(possible: range, bits: int) -> bool:
     """Return whether none of the ``possible`` numbers has one of the ``bits``."""
+    # A shifted ID leaves the bits below its step free.
     is_shifted = possible.step.bit_count() == 1 and possible.start % possible.step == 0
-    return (is_shifted and bits < possible.step) or (possible is not ANY_ID and bits & -bits >= possible.stop)
+    if is_shifted and bits < possible.step:
+        return True
+    # Any ID leaves the bits above its range free.
+    lowest_bit = bits & -bits
+    return possible is not ANY_ID and lowest_bit >= possible.stop
 
 
 def _may_match_digits(text: str, start: int, part: str) -> bool:
@@ -365,10 +421,14 @@ def _may_match_digits(text: str, start: int, part: str) -> bool:
     runs = [run.span() for run in _DIGITS.finditer(text, start) if len(run.group()) >= DIGITS_MIN]
     if not runs or runs[0][0] != start:
         return any(map(str.isalnum, part))  # The ID has another alphabet.
-    digits = {index for run in runs for index in range(*run) if text[index] != "-"}
+    digit_indexes = {index for run in runs for index in range(*run) if text[index] != "-"}
+
+    def may_have(index: int, character: str) -> bool:
+        return character in string.hexdigits if index in digit_indexes else character == text[index]
+
     for first in range(len(text) - len(part) + 1):
-        fits = (one in (string.hexdigits if at in digits else text[at]) for at, one in enumerate(part, first))
-        if all(fits) and not digits.isdisjoint(range(first, first + len(part))):
+        fits = all(may_have(index, character) for index, character in enumerate(part, first))
+        if fits and not digit_indexes.isdisjoint(range(first, first + len(part))):
             return True
     return False
 
@@ -379,6 +439,7 @@ def _is_plain_iterator(value: Any) -> bool:
 
 
 def _is_hash(value: Any) -> bool:
+    """Return whether ``value`` is a hash object, such as the result of ``hashlib.sha256()``."""
     return hasattr(type(value), "hexdigest")
 
 
@@ -386,12 +447,15 @@ def _parts_of(value: Any) -> Any:
     """Return the items or fields by which a value is compared."""
     if isinstance(value, tuple | list | deque):
         return value
-    if getattr(getattr(type(value), "__dataclass_params__", None), "order", False):
+    dataclass_options = getattr(type(value), "__dataclass_params__", None)
+    if getattr(dataclass_options, "order", False):
         return [getattr(value, field.name) for field in dataclasses.fields(value) if field.compare]
     return ()
 
 
 def _comparison(operation: Callable[[Any, Any], Any], note: Callable[[IdUses, Any, Any], None]) -> Any:
+    """Return a method of :class:`_Compared` that passes both operands to ``note``, and then compares them."""
+
     def method(self: _Compared, other: Any) -> Any:
         other = other.value if type(other) is _Compared else other
         note(self.uses, self.value, other)
@@ -401,15 +465,18 @@ def _comparison(operation: Callable[[Any, Any], Any], note: Callable[[IdUses, An
 
 
 @dataclasses.dataclass(slots=True, eq=False)
-class _Compared:
+class _Compared:  # noqa: PLW1641 - it exists for one comparison, and is never hashed
     """Stands for a value that contains an ID in one comparison."""
 
     value: Any
     uses: IdUses
 
-    __lt__, __le__ = _comparison(operator.lt, IdUses.note_order), _comparison(operator.le, IdUses.note_order)
-    __gt__, __ge__ = _comparison(operator.gt, IdUses.note_order), _comparison(operator.ge, IdUses.note_order)
-    __eq__, __ne__ = _comparison(operator.eq, IdUses.note_equality), _comparison(operator.ne, IdUses.note_equality)
+    __lt__ = _comparison(operator.lt, IdUses.note_order)
+    __le__ = _comparison(operator.le, IdUses.note_order)
+    __gt__ = _comparison(operator.gt, IdUses.note_order)
+    __ge__ = _comparison(operator.ge, IdUses.note_order)
+    __eq__ = _comparison(operator.eq, IdUses.note_equality)
+    __ne__ = _comparison(operator.ne, IdUses.note_equality)
 
 
 @dataclasses.dataclass(slots=True, eq=False)
@@ -428,10 +495,12 @@ class _Searched:
 
     def note(self, item: Any) -> None:
         """Report a misuse if the value of an ID decides whether ``item`` is found."""
-        container, uses = self.container, self.uses
+        container = self.container
+        uses = self.uses
         if type(container) is str:
             start = uses.known.position_in(container)
-            parts = [one for one in _parts_of(item) or [item] if type(one) is str and one not in uses.known]
+            sought = _parts_of(item) or [item]  # `startswith` also takes a tuple.
+            parts = [part for part in sought if type(part) is str and part not in uses.known]
             if start is not None and any(_may_match_digits(container, start, part) for part in parts):
                 uses.on_misuse()
         elif type(container) is bytes:
@@ -447,12 +516,15 @@ def _members_of(container: Any) -> Iterable[Any]:
     """Return the members of a built-in container, without using the order of a set that the search watches."""
     bases: tuple[Any, ...] = (tuple, list, set, frozenset, dict, deque)
     if isinstance(container, bases):
-        members: Iterable[Any] = next(base for base in bases if isinstance(container, base)).__iter__(container)
+        builtin = next(base for base in bases if isinstance(container, base))
+        members: Iterable[Any] = builtin.__iter__(container)
         return members
     return container if isinstance(container, MappingView) and isinstance(container, Iterable) else ()
 
 
 def _deriving(operation: Callable[[Any, Any], Any], *, is_reflected: bool = False) -> Any:
+    """Return a method of :class:`_Source` that applies ``operation`` through :meth:`IdUses.derive`."""
+
     def method(self: _Source, other: Any) -> Any:
         other = other.value if type(other) is _Source else other
         operands = (other, self.value) if is_reflected else (self.value, other)
@@ -469,7 +541,9 @@ class _Source:
     uses: IdUses
 
     def __getitem__(self, part: slice) -> Any:
-        result, indexes = self.value[part], range(len(self.value))[part]
+        """Return a slice of the ID. The digits that it keeps must be enough to be an ID again."""
+        result = self.value[part]
+        indexes = range(len(self.value))[part]
         if type(result) is bytes:
             self.uses.add_derived(result)
             return result
@@ -479,6 +553,7 @@ class _Source:
         return result
 
     def __mod__(self, other: Any) -> Any:
+        """Format text, which must show whole IDs; or compute a remainder, for which no operand may be an ID."""
         if isinstance(self.value, str | bytes):
             return self.uses.note_text(self.value, other, self.value % other)
         return self.uses.hooks[COMPUTED](self.value) % self.uses.hooks[COMPUTED](other)
@@ -486,7 +561,11 @@ class _Source:
     def __format__(self, specification: str) -> str:
         return str(self.uses.note_text(None, self.value, format(self.value, specification)))
 
-    __add__, __radd__ = _deriving(operator.add), _deriving(operator.add, is_reflected=True)
-    __mul__, __rmul__ = _deriving(operator.mul), _deriving(operator.mul, is_reflected=True)
-    __or__, __ror__ = _deriving(operator.or_), _deriving(operator.or_, is_reflected=True)
-    __lshift__, __rlshift__ = _deriving(operator.lshift), _deriving(operator.lshift, is_reflected=True)
+    __add__ = _deriving(operator.add)
+    __radd__ = _deriving(operator.add, is_reflected=True)
+    __mul__ = _deriving(operator.mul)
+    __rmul__ = _deriving(operator.mul, is_reflected=True)
+    __or__ = _deriving(operator.or_)
+    __ror__ = _deriving(operator.or_, is_reflected=True)
+    __lshift__ = _deriving(operator.lshift)
+    __rlshift__ = _deriving(operator.lshift, is_reflected=True)

@@ -63,7 +63,8 @@ class PropertyIdUses(IdUses):
                 function(*args)  # pytest gives the original a better message
                 raise
             size, place = self._largest_set
-            if not all(self._has_result(function, args, order, result) for order in range(1, 2 * size)):
+            other_orders = range(1, 2 * size)  # each rotation, forwards and backwards
+            if not all(self._has_result(function, args, order, result) for order in other_orders):
                 self._record.add(Cause.SET_ORDER, SET_OF_IDS.format(line=place))
             return result
 
@@ -71,6 +72,7 @@ class PropertyIdUses(IdUses):
         return cast(F, watched)
 
     def _evaluate(self, function: Callable[..., Any], args: tuple[Any, ...], order: int) -> Any:
+        """Run a property with hooks and under the tracer, with its sets of IDs in the order number ``order``."""
         self._order = order
         hooked = self._called(function)
         previous_tracer = sys.gettrace()
@@ -81,15 +83,18 @@ class PropertyIdUses(IdUses):
             sys.settrace(previous_tracer)
 
     def _has_result(self, function: Callable[..., Any], args: tuple[Any, ...], order: int, result: Any) -> bool:
+        """Return whether a property still returns ``result`` if its sets of IDs have the order number ``order``."""
         try:
             return bool(self._evaluate(function, args, order) == result)
         except (ArithmeticError, AssertionError, AttributeError, LookupError, TypeError, ValueError):
             return False
 
     def _report(self, text: str) -> None:
+        """Record an approximation, with the running line of the property in the field ``{line}`` of ``text``."""
         self._record.add(Cause.RANDOMNESS, text.format(line=self._find_line()))
 
     def _verify_hooks(self, frame: FrameType, event: str, _: object) -> None:
+        """Trace each call, and report the user's code that runs without hooks although it can reach an ID."""
         if not is_user_module(frame.f_globals.get("__name__", "")) or _is_generated(frame):
             return
         is_settled = self._functions.has_hooks(frame.f_code, frame.f_builtins) or frame.f_code in self._reported
@@ -98,15 +103,18 @@ class PropertyIdUses(IdUses):
             self._report(NOT_WATCHED)
 
     def _called(self, function: Any) -> Any:
+        """Hook for the function of a call. It also gives the user's functions hooks, and reorders sets of IDs."""
         if type(function) is functools.partial:  # GoStore's own adapters bind the user's function in this way.
             args = [self._with_hooks(arg) for arg in function.args]
             return functools.partial(self._called(function.func), *args, **function.keywords)
         if function is max or function is min:
+            # A single argument is an iterable, whose order decides among equal items.
             ordering = super()._called(function)
             return lambda first, *others, **options: ordering(
                 first if others else self._reordered(first), *others, **options
             )
         if function is map or function is filter:
+            # `first` is the function to apply. That of `filter` may be None.
             return lambda first, *others: function(first and self._called(first), *map(self._iterated, others))
         watched = super()._called(self._with_hooks(function))
         owner = getattr(function, "__self__", None)
@@ -137,7 +145,8 @@ class PropertyIdUses(IdUses):
         """Return the members of a set with IDs in the present order, and any other value as it is."""
         if type(items) not in (set, frozenset) or len(items) < 2 or not self.is_within_reach(items):
             return items
-        if len(items) > self._largest_set[0]:
+        largest_size, _ = self._largest_set
+        if len(items) > largest_size:
             self._largest_set = len(items), str(self._find_line())
         members = [*items]
         if self._order % 2:
@@ -149,4 +158,7 @@ class PropertyIdUses(IdUses):
 def _is_generated(frame: FrameType) -> bool:
     """Return whether ``frame`` runs a method that a dataclass or a named tuple has generated."""
     code = frame.f_code
-    return code.co_filename == "<string>" and (code.co_name.startswith("__") or "_tuple_new" in frame.f_globals)
+    if code.co_filename != "<string>":
+        return False
+    # A dataclass generates special methods, and a named tuple its `__new__` as a lambda.
+    return code.co_name.startswith("__") or "_tuple_new" in frame.f_globals

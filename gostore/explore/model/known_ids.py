@@ -41,8 +41,11 @@ class KnownIds:
         self.smallest = math.inf
         """The smallest magnitude of an ID."""
         self._near: set[int] = set()
+        """The IDs without their lowest ``NEAR_BITS`` bits, and the neighbours of these numbers."""
         self._prefixes: set[str] = set()
+        """The first digits of each ID, in each of its notations."""
         self._positions: dict[str, int | None] = {}
+        """The cached results of :meth:`position_in`."""
 
     def __bool__(self) -> bool:
         return bool(self._ranges)
@@ -51,10 +54,14 @@ class KnownIds:
         """Note that ``number`` stands for each of the values ``possible``."""
         if number >= 0 and number not in self._ranges:
             data = number.to_bytes((number.bit_length() + 7) // 8, "big")
-            for text in (str(number % 10**1000), f"{number:x}", f"{number:032x}", data.hex(), data[::-1].hex()):
-                if text[:DIGITS].strip("0"):
+            # Decimal, hexadecimal, padded as in a UUID, and as bytes in both orders.
+            notations = (str(number % 10**1000), f"{number:x}", f"{number:032x}", data.hex(), data[::-1].hex())
+            for text in notations:
+                if text[:DIGITS].strip("0"):  # Zeros alone would match too many other texts.
                     self.add_text(text)
-            self._near |= {(number >> NEAR_BITS) + offset for offset in (-1, 0, 1) if number >= SMALL_MAX}
+            if number >= SMALL_MAX:
+                high_bits = number >> NEAR_BITS
+                self._near |= {high_bits - 1, high_bits, high_bits + 1}
         self._ranges[number] = possible
         self.smallest = min(self.smallest, abs(number))
 
@@ -84,10 +91,12 @@ class KnownIds:
         if text not in self._positions:
             if len(self._positions) >= _POSITIONS_MAX:
                 self._positions.clear()
-            self._positions[text] = next((start for start in range(len(text)) if self._begins_at(text, start)), None)
+            starts = (start for start in range(len(text)) if self._begins_at(text, start))
+            self._positions[text] = next(starts, None)
         return self._positions[text]
 
     def _begins_at(self, text: str, start: int) -> bool:
+        """Return whether the first digits of an ID are at the index ``start`` of ``text``."""
         return text[start : start + DIGITS] in self._prefixes or text[start : start + DIGITS_MIN] in self._prefixes
 
 

@@ -33,6 +33,7 @@ class LockStep:
         self._messages = messages
         self._with_turns: dict[tuple[int, Turn], int] = {}
         self._plain: dict[int, int] = {}
+        """Maps each node state that has a turn to the same state without it."""
 
     def is_within(self, nodes: Iterable[int]) -> bool:
         """Return whether a round has begun and not ended in these node states."""
@@ -40,16 +41,18 @@ class LockStep:
 
     def is_round_step(self, nodes: Sequence[int], step: Step) -> bool:
         """Return whether ``step`` is a part of a round, rather than something that happens between two."""
-        return step.kind in (StepKind.MESSAGE, StepKind.ROUND) or (
-            step.kind == StepKind.LOSE and not self._states[nodes[step.node]].is_up
-        )
+        if step.kind in (StepKind.MESSAGE, StepKind.ROUND):
+            return True
+        # In a round, a node that is down loses the messages that it would receive.
+        return step.kind == StepKind.LOSE and not self._states[nodes[step.node]].is_up
 
     def steps(self, nodes: Sequence[int], in_flight: Sequence[int]) -> list[Step]:
         """Return the next step of the present or the next round; none if no round is needed."""
         for node, turn in enumerate(self._turns(nodes, in_flight)):
             if turn:
-                return [Step(StepKind.MESSAGE if self._states[nodes[node]].is_up else StepKind.LOSE, node, turn[0])]
-            if turn is not None:
+                kind = StepKind.MESSAGE if self._states[nodes[node]].is_up else StepKind.LOSE
+                return [Step(kind, node, turn[0])]
+            if turn is not None:  # The node has received all its messages, and has yet to end its round.
                 return [Step(StepKind.ROUND, node)]
         return []
 
@@ -63,8 +66,9 @@ class LockStep:
         if not self.is_round_step(nodes, step):
             return following
         turns = self._turns(nodes, in_flight)
-        own = turns[step.node]
-        turns[step.node] = self._remaining(state, own[1:]) if own else None
+        turn = turns[step.node]
+        # A delivery removes the first message of the turn. With no message left, the step has ended the node's round.
+        turns[step.node] = self._remaining(state, turn[1:]) if turn else None
         return tuple(map(self._with_turn, following, turns))
 
     def without_turn(self, state: int) -> int:
@@ -72,19 +76,26 @@ class LockStep:
         return self._plain.get(state, state)
 
     def _turns(self, nodes: Sequence[int], in_flight: Sequence[int]) -> list[Turn]:
+        """Return each node's turn in the present round or, between two rounds, in the next one if that is needed."""
         states = [self._states[number] for number in nodes]
         if self.is_within(nodes) or not self.is_needed(nodes, has_messages=bool(in_flight)):
             return [state.turn for state in states]
-        # The queues of the network are in the order of their senders.
-        return [
-            self._remaining(number, tuple(one for one in in_flight if self._messages[one].to == node))
-            for node, number in enumerate(nodes)
-        ]
+        turns = []
+        for node, number in enumerate(nodes):
+            # The queues of the network are in the order of their senders.
+            arriving = tuple(message for message in in_flight if self._messages[message].to == node)
+            turns.append(self._remaining(number, arriving))
+        return turns
 
     def _remaining(self, state: int, messages: tuple[int, ...]) -> Turn:
+        """Return the turn of a node that has yet to receive ``messages``.
+
+        Without messages, the node has a turn only if its round timer is set.
+        """
         return messages if messages or self._states[state].round_timer_s is not None else None
 
     def _with_turn(self, state: int, turn: Turn) -> int:
+        """Return the number of the node state that equals ``state``, but has this ``turn``."""
         plain = self.without_turn(state)
         if turn is None:
             return plain

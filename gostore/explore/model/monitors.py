@@ -80,15 +80,21 @@ class PropertyMonitor:
         return known
 
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
+        """Return the monitor's state after the reply to ``request``, or a :class:`Rejection`.
+
+        ``ok`` says whether the request has succeeded, and ``data`` is its serialized result.
+        """
         self._record_reply(request, completed=ok)
         return known
 
     def _record_reply(self, request: int, *, completed: bool) -> None:
+        """Note for the search's coverage that ``request`` was answered, and whether it was carried out."""
         self.observed.answered.add(request)
         if completed:
             self.observed.completed.add(request)
 
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
+        """Return the monitor's state after ``node`` has delivered the serialized ``data``, or a :class:`Rejection`."""
         self.observed.delivered = True
         return known
 
@@ -132,7 +138,8 @@ class RequestMonitor(PropertyMonitor):
     checks_requests = True
 
     def vacuity(self) -> str:
-        return "" if self.observed.completed & self.operations.keys() else "no request is an operation of the model"
+        completed_operations = self.observed.completed & self.operations.keys()
+        return "" if completed_operations else "no request is an operation of the model"
 
 
 def describe_waiting(ask: PlannedRequest) -> str:
@@ -181,10 +188,12 @@ class LinearizabilityMonitor(RequestMonitor):
         self.operations = _operations(model, asks, kinds)
         self._keys = {number: repr(freeze(operation.key)) for number, operation in self.operations.items()}
         self._open = {number: self._model.call(operation) for number, operation in self.operations.items()}
+        """Each request as a call whose result is not known yet."""
         self._answers: dict[tuple[int, bool, bytes], Call | None] = {}
         keys = sorted(set(self._keys.values()))
-        firsts = [PartialLinearization(state, ()) for state in _initial_states(self._model, initial)]
-        groups = [frozenset(firsts)] if len(keys) == 1 else [frozenset([first]) for first in firsts]
+        starts = [PartialLinearization(state, ()) for state in _initial_states(self._model, initial)]
+        # A single key has one member for all initial values. Several keys have one for each, because they share it.
+        groups = [frozenset(starts)] if len(keys) == 1 else [frozenset([start]) for start in starts]
         self.first = frozenset(tuple((key, group) for key in keys) for group in groups)
 
     def _call(self, request: int, ok: bool, data: bytes) -> Call | None:
@@ -198,18 +207,20 @@ class LinearizabilityMonitor(RequestMonitor):
         return self._answers[request, ok, data]
 
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
+        """Return the linearizations that agree with this reply, or a :class:`Rejection` if there is none."""
         if request not in self.operations:
             return super().replied(known, request, ok, data, waiting)
         call = self._call(request, ok, data)
         key = self._keys[request]
         self._record_reply(request, completed=ok and not self._is_rejected(request, data))
-        others = tuple(other for other in waiting if other != request and self._keys.get(other) == key)
-        if isinstance(self._model, Lock) and call is not None and self._is_uncertain_holder(call, others):
+        concurrent = tuple(other for other in waiting if other != request and self._keys.get(other) == key)
+        if isinstance(self._model, Lock) and call is not None and self._is_uncertain_holder(call, concurrent):
             call = replace(call, kind=WITHDRAW)
         possible: set[Linearizations] = set()
+        # Keys are independent, so only the linearizations of this request's key change.
         for by_key in map(dict, known):
             by_key[key] = frozenset(
-                fitting for before in by_key[key] for fitting in self._fitting(before, request, call, others)
+                fitting for before in by_key[key] for fitting in self._fitting(before, request, call, concurrent)
             )
             if by_key[key]:
                 possible.add(tuple(by_key.items()))
@@ -236,12 +247,17 @@ class LinearizabilityMonitor(RequestMonitor):
     def _fitting(
         self, explanation: PartialLinearization, request: int, call: Call | None, others: tuple[int, ...]
     ) -> Iterator[PartialLinearization]:
+        """Yield the ways to extend the linearization ``explanation`` so that it agrees with the reply to ``request``.
+
+        ``call`` is the request with its result, or None if it has failed. ``others`` lists the other unanswered
+        requests for the same key.
+        """
         state, after = explanation
         if call is None:  # the request failed, so it must have had no effect
             if request not in after:
                 yield explanation
             return
-        if request in after:
+        if request in after:  # It has already taken effect, so its result must fit that position.
             index = after.index(request)
             settled = self._settled(state, (*after[:index], call, *after[index + 1 :]))
             if settled is not None:
@@ -254,11 +270,14 @@ class LinearizabilityMonitor(RequestMonitor):
             settled = self._settled(state, (*order, call))
             if settled is not None:
                 yield settled
-            orders += [(*order, other) for other in others if other not in order and self._runs(state, (*order, other))]
+            longer_orders: list[tuple[int | Call, ...]] = [(*order, other) for other in others if other not in order]
+            orders += [longer for longer in longer_orders if self._runs(state, longer)]
 
     def _runs(self, state: State, after: tuple[int | Call, ...]) -> bool:
-        for one in after:
-            state = self._model.step(state, self._open[one] if isinstance(one, int) else one)
+        """Return whether the model allows the operations ``after``, in this order, from the model state ``state``."""
+        for operation in after:
+            call = self._open[operation] if isinstance(operation, int) else operation
+            state = self._model.step(state, call)
             if state is REFUSED:
                 return False
         return True
@@ -271,7 +290,9 @@ class LinearizabilityMonitor(RequestMonitor):
         if not self._runs(state, after):
             return None
         applied = 0
-        while applied < len(after) and not isinstance(call := after[applied], int):
+        for call in after:
+            if isinstance(call, int):  # This request still awaits its reply.
+                break
             state = self._model.step(state, call)
             applied += 1
         return PartialLinearization(state, after[applied:])
@@ -282,15 +303,18 @@ class LinearizabilityMonitor(RequestMonitor):
         Waiting is a violation only if every possible linearization lets one of the waiting requests complete, such as a
         request for a lock that is free.
         """
-        for key in dict.fromkeys(self._keys[request] for request in waiting if request in self._keys):
+        waiting_keys = dict.fromkeys(self._keys[request] for request in waiting if request in self._keys)
+        for key in waiting_keys:
             requests = [request for request in waiting if self._keys.get(request) == key]
+            # For each linearization, the waiting requests that have taken effect in it or could do so now.
             enabled = [
                 [request for request in requests if request in after or self._runs(state, (*after, request))]
                 for by_key in map(dict, known)
                 for state, after in by_key[key]
             ]
             if all(enabled):
-                return describe_waiting(self._asks[min(map(min, enabled))])
+                first_enabled = min(map(min, enabled))
+                return describe_waiting(self._asks[first_enabled])
         return ""
 
 
@@ -307,11 +331,12 @@ def _operations(
 ) -> dict[int, Operation]:
     """Convert the requests to operations of ``model``, by number. Raises :class:`BadRequest` for an unknown one."""
     history = History(REQUESTS)
-    numbers = {
-        history.invoke(ask.client, ask.kind, None, {"node": ask.node, "args": list(ask.args), "named": True}).id: number
-        for number, ask in asks.items()
-    }
-    return {numbers[operation.id]: operation for operation in as_model(history, model, kinds)}
+    request_numbers = {}
+    for number, ask in asks.items():
+        details = {"node": ask.node, "args": list(ask.args), "named": True}
+        invocation = history.invoke(ask.client, ask.kind, None, details)
+        request_numbers[invocation.id] = number
+    return {request_numbers[operation.id]: operation for operation in as_model(history, model, kinds)}
 
 
 class DeliveryMonitor(PropertyMonitor):
@@ -341,11 +366,13 @@ class DeliveryMonitor(PropertyMonitor):
         return self._violation_in(known)
 
     def _deliveries(self, known: DeliveryState) -> list[DeliveredValue]:
+        """Return the deliveries of a monitor state with node names and deserialized values, as checks take them."""
         return [
             DeliveredValue(self._names[node], unpack(data, self.classes)) for node, values in known for data in values
         ]
 
     def _violation_in(self, known: DeliveryState) -> str:
+        """Run the check on the deliveries ``known``, and return its description of a violation or "". It is cached."""
         if known not in self._results:
             delivered = self._deliveries(known)
             if isinstance(self._check, Delivered):
@@ -386,6 +413,10 @@ class AgreementMonitor(DeliveryMonitor):
         self.observed.learners.update(dict(known))
 
     def _violation(self, known: DeliveryState) -> str:
+        """Record the deliveries ``known``, and describe a conflict among them if conflicts are violations.
+
+        Raises :class:`AssumptionRevised` if a node delivers for the first time, and earlier checks have exempted it.
+        """
         self.observed.deliveries.add(known)
         if new_learners := dict(known).keys() - self.observed.learners:
             self.observed.learners |= new_learners
@@ -395,8 +426,10 @@ class AgreementMonitor(DeliveryMonitor):
 
     def conflict(self, known: DeliveryState) -> str:
         """Describe the disagreement if two nodes have each delivered a value that the other has not; else ""."""
-        pairs = combinations(_value_sets(known).values(), 2)
-        return self._violation_in(known) if any(one - other and other - one for one, other in pairs) else ""
+        for values, other_values in combinations(_value_sets(known).values(), 2):
+            if values - other_values and other_values - values:
+                return self._violation_in(known)
+        return ""
 
     def has_caught_up(self, before: DeliveryState, now: DeliveryState) -> bool:
         """Return whether every node that had delivered a value in the state ``before`` has caught up by ``now``.
@@ -414,8 +447,8 @@ class AgreementMonitor(DeliveryMonitor):
         """
         self.observed.quiescent.add(known)
         if known not in self._at_end:
-            due = {node for node in self.observed.learners if self._names[node] not in self.late_nodes}
-            correct = [self._names[node] for node in sorted(due | dict(known).keys())]
+            must_deliver = {node for node in self.observed.learners if self._names[node] not in self.late_nodes}
+            correct = [self._names[node] for node in sorted(must_deliver | dict(known).keys())]
             violation = agreement(self._deliveries(known), correct)
             self._at_end[known] = violation.text if violation else ""
         return self._at_end[known]
@@ -432,7 +465,7 @@ class AgreementMonitor(DeliveryMonitor):
         nodes' deliveries differ in an execution whose end the search has not checked.
         """
         observed = self.observed
-        if len(observed.learners) == 1 < len(self._names):
+        if len(observed.learners) == 1 and len(self._names) > 1:
             return f"only {self._names[min(observed.learners)]} ever delivers, so no two nodes were compared"
         if silent := self._unexcused_nodes():
             return (
@@ -455,25 +488,30 @@ class AgreementMonitor(DeliveryMonitor):
 
         In consensus, such nodes are acceptors. In a broadcast, they are correct nodes that miss every message.
         """
-        sets = {values for known in self.observed.deliveries for values in _value_sets(known).values()}
-        if len(sets) > 1 and all(len(values) == 1 for values in sets):
+        delivered_sets = {values for known in self.observed.deliveries for values in _value_sets(known).values()}
+        is_consensus = len(delivered_sets) > 1 and all(len(values) == 1 for values in delivered_sets)
+        if is_consensus:
             return []
-        names = enumerate(self._names)
         excused = (*self.late_nodes, *self.byzantine)
-        return [name for node, name in names if node not in self.observed.learners and name not in excused]
+        silent = [name for node, name in enumerate(self._names) if node not in self.observed.learners]
+        return [name for name in silent if name not in excused]
 
     def _open_difference(self, ends: Collection[DeliveryState]) -> str:
         """Describe a difference between delivering nodes that none of the final states ``ends`` resolves; else ""."""
         agreed = {frozenset(_value_sets(end).items()) for end in ends if not self._violation_in(end)}
         for known in sorted(self.observed.deliveries):
-            if difference := self._violation_in(known):
-                sets = _value_sets(known).items()
-                if not any(all(values <= end.get(node, set()) for node, values in sets) for end in map(dict, agreed)):
-                    return difference
+            difference = self._violation_in(known)
+            if not difference:
+                continue
+            # The difference is resolved if every node still has its values at some end at which the nodes agree.
+            sets = _value_sets(known).items()
+            if not any(all(values <= end.get(node, set()) for node, values in sets) for end in map(dict, agreed)):
+                return difference
         return ""
 
 
 def _value_sets(known: DeliveryState) -> dict[int, frozenset[FrozenValue]]:
+    """Return the set of values that each node has delivered, without the nodes that have delivered none."""
     return {node: frozenset(freeze(unpack(data)) for data in values) for node, values in known}
 
 

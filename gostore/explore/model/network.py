@@ -33,7 +33,8 @@ class Network(StrEnum):
         """Return the model for a value of ``channels=`` that tracks each copy of a message."""
         # Rounds restrict when the queues deliver; see :mod:`gostore.explore.model.lock_step`.
         # The losses of lossy FIFO channels are further steps of the rules.
-        return {"lossy": cls.ONCE, SYNCHRONOUS: cls.FIFO, LOSSY_FIFO: cls.FIFO}.get(channels) or cls(channels)
+        models = {"lossy": cls.ONCE, SYNCHRONOUS: cls.FIFO, LOSSY_FIFO: cls.FIFO}
+        return models.get(channels) or cls(channels)
 
     @property
     def is_lossy(self) -> bool:

@@ -89,6 +89,7 @@ class NodeInstance:
         self.names = answers.names
         self._modules = core.modules
         self._loaded: Mapping[str, types.ModuleType] = {} if self._modules is None else self._modules.loaded
+        # Import the modules that a callback is known to import, so that their variables are found too.
         for kind, name in sorted(changing):
             if kind == IMPORT and self._modules is not None:
                 self._modules.find(name, fromlist=["*"])
@@ -96,14 +97,21 @@ class NodeInstance:
         self.module_texts = () if self._modules is None else self._modules.texts()
         """The source code of the node's modules. The search restarts if a callback imports another one."""
         reachable = ReachableVariables(cls, self._loaded.values(), changing)
+        # All copies of the state share the user's classes, functions and modules.
         self._definitions = reachable.definitions
         self._labels = {id(definition): label for label, definition in self._definitions.items()}
         for definition in self._definitions.values():
             self._constants.place_of(definition)
+        self._sort_variables(reachable, changing)
+
+    def _sort_variables(self, reachable: ReachableVariables, changing: set[tuple[str, str]]) -> None:
+        """Track the variables that can change, and note the values of the others for :meth:`compare`."""
         self._changing: dict[tuple[str, str], Namespace] = {}
+        """The namespace of each tracked variable, by (label, name)."""
         if NAMES in changing:
             self._changing[NAMES[0], "next"] = Namespace(NAMES[0], self.names, self.names)
         self._fixed: list[tuple[Mapping[str, Any], str, Any, str]] = []
+        """For each constant variable: the variables of its namespace, its name, its value and the namespace's label."""
         self.constant_sets: list[tuple[Namespace, str, Any]] = []
         """The constant variables that hold a frozen set, with their values."""
         for namespace, name in reachable.variables:
@@ -114,8 +122,10 @@ class NodeInstance:
                 self._fixed.append((namespace.values, name, value, namespace.label))
                 if has_set(value):
                     self.constant_sets.append((namespace, name, value))
-        self._sizes = [(namespace.values, set(namespace.values), namespace.label)
-                       for namespace in reachable.namespaces.values()]  # fmt: skip
+        self._sizes = [
+            (namespace.values, set(namespace.values), namespace.label) for namespace in reachable.namespaces.values()
+        ]
+        """For each namespace: its variables, the names that it has now, and its label."""
         self.constant_values = tuple(
             (label, name, key_of(value)) for _, name, value, label in self._fixed if is_plain(value)
         )
@@ -140,6 +150,7 @@ class NodeInstance:
         return True
 
     def _track(self, namespace: Namespace, name: str) -> None:
+        """Make a variable a part of every state. Raises :class:`PolicyError` if all nodes share it."""
         if namespace.is_shared:
             raise PolicyError(
                 f"{namespace.label}.{name} is mutable, and all nodes share its module, which cannot be loaded twice; "
@@ -160,13 +171,14 @@ class NodeInstance:
         for values, name, value, label in self._fixed:
             if values.get(name, Unset) is not value:
                 raise HiddenStateFound((label, name))
-        for values, known, label in self._sizes:
-            if len(values) != len(known):
-                for name in sorted(values.keys() - known):
+        for values, known_names, label in self._sizes:
+            if len(values) != len(known_names):
+                for name in sorted(values.keys() - known_names):
                     if not is_special(name) and (label, name) not in self._changing:
                         raise HiddenStateFound((label, name))
         if len(self._loaded) != self._loaded_count:
-            raise HiddenStateFound((IMPORT, list(self._loaded)[self._loaded_count]))
+            first_new_module = list(self._loaded)[self._loaded_count]
+            raise HiddenStateFound((IMPORT, first_new_module))
 
     @property
     def calls(self) -> tuple[tuple[str, int], ...]:
@@ -183,14 +195,15 @@ class NodeInstance:
         self._frames = None
         if self.must_reload or (tasks is not None and tasks.suspended):
             return None
-        quick = self._quick.freeze() if self._is_only_object() else None
+        fast_data = self._quick.freeze() if self._is_only_object() else None
         try:
-            data = self._constants.freeze(self.state()) if quick is None else quick
+            data = self._constants.freeze(self.state()) if fast_data is None else fast_data
         except UncomparableValue:
+            # This attempt skips the frames, so it raises again if anything else is at fault.
             self.freeze_for_reading()
             return None
         self._frames = _NO_FRAMES
-        return FrozenState(quick is not None, data, self.calls, self.core.inbox)
+        return FrozenState(fast_data is not None, data, self.calls, self.core.inbox)
 
     def freeze_for_reading(self) -> FrozenState:
         """Serialize the live state without its suspended callbacks, and with placeholders for its generators."""
@@ -200,14 +213,18 @@ class NodeInstance:
         """Return the key of the live state without its call counters, and what is missing from that key, or ""."""
         tasks = self.core.tasks
         frames = Frames(self._labels)
-        key = frames.key_of((self.state(), *(tasks.waits() if tasks is not None else ())))
+        waits = tasks.waits() if tasks is not None else ()
+        key = frames.key_of((self.state(), *waits))
         self._frames = frames
-        return (key, self.core.inbox) if self.core.inbox else key, frames.unidentified
+        if self.core.inbox:
+            key = (key, self.core.inbox)
+        return key, frames.unidentified
 
     def key_with(self, objects: Sequence[tuple[Any, Mapping[str, Any]]], unshared: Sequence[Any]) -> Hashable | None:
-        """Return the key that the live state would have if each of the ``objects`` had only the attributes beside it.
+        """Return the key that the live state would have with other attributes.
 
-        Return None if a part has no key, or if that state refers to one of the mutable objects ``unshared``.
+        ``objects`` pairs each object with the attributes that replace its own. Return None if a part has no key, or if
+        that state refers to one of the mutable objects ``unshared``.
         """
         tasks = self.core.tasks
         frames = Frames(self._labels)
@@ -217,20 +234,26 @@ class NodeInstance:
             key = frames.key_of((self.state(), *(tasks.waits() if tasks is not None else ()), *unshared))
         finally:
             _replace_attributes(originals)
-        size = len(key) - len(unshared)
-        return None if frames.unidentified or any(part[0] == "again" for part in key[size:]) else key[:size]
+        if frames.unidentified:
+            return None
+        # The key ends with one part for each of `unshared`. That part is a back reference if the state has the object.
+        state_size = len(key) - len(unshared)
+        is_shared = any(part[0] == "again" for part in key[state_size:])
+        return None if is_shared else key[:state_size]
 
     def has_sets_outside(self, attributes: Collection[str]) -> bool:
         """Return whether the key that :meth:`key` has just returned has a set that is not one of these attributes."""
         assert self._frames is not None
         layers = () if self.core.layers is None else self.core.layers.layers.values()
-        objects = [getattr(holder, "__dict__", {}) for holder in (self.core.app, *layers)]
-        unordered = sum(type(held.get(name)) in (set, frozenset) for held in objects for name in attributes)
-        return self._frames.sets > unordered
+        attributes_by_object = [getattr(holder, "__dict__", {}) for holder in (self.core.app, *layers)]
+        sets_in_attributes = sum(
+            type(values.get(name)) in (set, frozenset) for values in attributes_by_object for name in attributes
+        )
+        return self._frames.sets > sets_in_attributes
 
     @contextlib.contextmanager
     def watched_by(self, probe: OrderProbe) -> Iterator[None]:
-        """Replace the sets of the live state by those that ``probe`` watches, and the constant ones within a block."""
+        """Let ``probe`` watch the sets of the live state and, until the block ends, the constant and new ones."""
         self.begin_callback()
         with probe.applied(self.core.cls, self._loaded.values()):
             self._install(probe.watch(self.state()), self.core)
@@ -254,6 +277,7 @@ class NodeInstance:
         return _WholeState((self.core.app, variables, self.core.layers))
 
     def _is_only_object(self) -> bool:
+        """Return whether the protocol object is the whole state: there are no tracked variables and no layers."""
         return not self._changing and self.core.layers is None
 
     def test(self, value: Any, *, for_reading: bool = False) -> None:
@@ -278,7 +302,8 @@ class NodeInstance:
             self._inspect(self._load(), self._known_changing, self._answers)
             return
         core = self.core
-        self._install(self._quick.thaw(frozen.data) if frozen.is_quick else self._constants.thaw(frozen.data), core)
+        state = self._quick.thaw(frozen.data) if frozen.is_quick else self._constants.thaw(frozen.data)
+        self._install(state, core)
         core.inbox = frozen.inbox
         if frozen.calls or core.tasks is not None:
             core.scheduler().reset(frozen.calls)
@@ -291,9 +316,11 @@ class NodeInstance:
         core = self.core
         frames = self._frames
         if frames is None and (core.tasks is not None or self.has_recipes):
+            # Computing a key lists the frames as a side effect.
             frames = Frames()
             with contextlib.suppress(UncomparableValue):
-                frames.key_of((*(core.tasks.unfinished() if core.tasks is not None else ()), self.state()))
+                unfinished = core.tasks.unfinished() if core.tasks is not None else ()
+                frames.key_of((*unfinished, self.state()))
         self._frames = _NO_FRAMES
         if frames is None or not frames.owners:
             return
@@ -320,6 +347,7 @@ class NodeInstance:
 
     def compare_with(self, other: NodeInstance) -> None:
         """Raise :class:`HiddenStateFound` if another instance of the class differs in a supposed constant."""
+        # Each loop raises for the first difference, if there is one.
         for name in other._loaded.keys() - self._loaded.keys():
             raise HiddenStateFound((IMPORT, name))
         for label, name, *_ in sorted({*self.constant_values} ^ {*other.constant_values}, key=repr):
@@ -331,12 +359,15 @@ class NodeInstance:
         """Copy the state of ``other``, a separately loaded instance of the same class without suspended frames."""
         self._close_frames()
         frozen = other._constants.freeze(other.state())
-        constants = [
-            self._constants.found[2]
-            if isinstance(value, random.Random)
-            else self._definitions.get(other._labels.get(id(value), ""), value)
-            for value in other._constants.found[2:]
-        ]
+        # The table of shared objects begins with the core, `me` and the random generator. Replace each later entry of
+        # the other table by its counterpart in this instance.
+        constants: list[Any] = []
+        for value in other._constants.found[2:]:
+            if isinstance(value, random.Random):
+                constants.append(self._constants.found[2])
+            else:
+                label = other._labels.get(id(value), "")
+                constants.append(self._definitions.get(label, value))
         self._install(Constants.thawed(frozen, [self.core, self.core.me, *constants]), self.core)
         if other.calls or self.core.tasks is not None:
             self.core.scheduler().reset(other.calls)
@@ -359,12 +390,14 @@ _NO_FRAMES: Final = Frames()
 
 
 def _replace_attributes(objects: Sequence[tuple[Any, Mapping[str, Any]]]) -> None:
+    """Give each object exactly the attributes with which it is paired."""
     for holder, attributes in objects:
         vars(holder).clear()
         vars(holder).update(attributes)
 
 
 def _has_frames(value: Any) -> bool:
+    """Return whether ``value`` contains a coroutine, a generator or a wait, and has a key."""
     frames = Frames()
     try:
         frames.key_of(value)
@@ -374,6 +407,7 @@ def _has_frames(value: Any) -> bool:
 
 
 def _cannot_copy(where: str, kind: str, error: UncomparableValue) -> str:
+    """Return the error message for a value of the type ``kind`` in the variable ``where``."""
     return (
         f"{where} holds a {kind}, which cannot be copied ({error}), but the search must copy a node's state: "
         "store only plain values, lists, sets, dictionaries and instances of your own classes there"

@@ -113,10 +113,16 @@ class Probe:
         return bool(self._draws)
 
     def symbolic_draws(self) -> list[Draw]:
+        """Return the draws for which the callback has received a symbol."""
         return list(self._draws.values())
 
     def choose(self, size: int, ids: Container[object], *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
+        """Choose the next draw from ``range(size)``, and queue paths for the alternatives that are known already.
+
+        Return the draw, and the symbol that the callback gets in its place, if any.
+        """
         index = len(self._cells)
+        # Take the draw's cell from the path, or else the whole range, and pick a value in it.
         cell = Cell(size, 0, size, is_plain=size <= FEW_VALUES)
         if index < len(self._path) and self._path[index].size == size:
             cell = self._path[index]
@@ -127,27 +133,32 @@ class Probe:
         self._cells.append(cell)
         if cell.is_sample:
             self.gap = SAMPLED.format(line=self._find_line())
-        if index >= DRAWS_MAX:
-            self.gap = TOO_MANY if cell.high - cell.low > 1 else self.gap
+        if index >= DRAWS_MAX:  # Further draws do not branch.
+            if cell.high - cell.low > 1:
+                self.gap = TOO_MANY
         elif value == UNIQUE and not (cell.is_ranked or cell.is_sample):
+            # A unique ID branches only into its other ranks.
             for code in other_ranks(self._next_id_ranks()):
                 self._cells[index] = cell._replace(is_ranked=True)
                 self._split(index, code, code + 1)
         elif cell.is_plain:
+            # Each other value gets a path.
             for other in range(cell.low, cell.high):
                 if other != value:
                     self._split(index, other, other + 1)
             self._cells[index] = cell._replace(low=value, high=value + 1)
         else:
-            draw = self._draws[index] = Draw(
-                value, cell.low, cell.high, can_be_id, partial(self._split, index), ids, index
-            )
+            # The uses of the symbol decide later where the cell is split.
+            on_split = partial(self._split, index)
+            draw = self._draws[index] = Draw(value, cell.low, cell.high, can_be_id, on_split, ids, index)
             self._lines[index] = self._find_line()
             return value, Symbol(draw, int)
         return value, None
 
     def _split(self, index: int, low: int, high: int) -> None:
-        self.alternatives.append(self._path_with(index, self._cells[index]._replace(low=low, high=high)))
+        """Queue the path on which the draw ``index`` lies in ``low <= draw < high``."""
+        cell = self._cells[index]._replace(low=low, high=high)
+        self.alternatives.append(self._path_with(index, cell))
 
     def _path_with(self, index: int, cell: Cell) -> Path:
         """Return the path of the choices that this run has made so far, but with ``cell`` for the draw ``index``."""
@@ -165,6 +176,7 @@ class Probe:
             draw.note_survivors(Use.NAMED if has_failed else Use.STORED)
         durations = Counter(action.seconds for batch in batches for action in batch if isinstance(action, SetTimer))
         for index, draw in self._draws.items():
+            # A range is matched with its timer by the duration, so exactly one timer must have that duration.
             if not has_failed and any(durations[function(draw.value)] != 1 for function in draw.timers):
                 draw.uses.add(Use.COMPUTED)
             if len(draw.timers) > 1:  # their ranges would not be independent
@@ -186,14 +198,15 @@ class Probe:
         """Return the path of this run with a plain number as the draw ``index``, once for each sample of it."""
         draw = self._draws[index]
         cell = self._cells[index]
-        if draw.high - draw.low <= VALUES_MAX:
+        width = draw.high - draw.low
+        if width <= VALUES_MAX:  # Enumerate all values.
             cells = [Cell(cell.size, draw.low, draw.high, is_plain=True)]
-        elif draw.high - draw.low < cell.size:
+        elif width < cell.size:  # A comparison has narrowed the cell, so sample its two ends.
             cells = [cell.only(value, is_sample=True) for value in (draw.low, draw.high - 1)]
-        elif draw.can_be_id or Use.NAMED in draw.uses:
+        elif draw.can_be_id or Use.NAMED in draw.uses:  # One new value, which covers all if it is only an ID.
             is_id = draw.can_be_id and Use.COMPUTED not in draw.uses and not draw.timers
             cells = [cell.only(UNIQUE, is_sample=not is_id)]
-        else:
+        else:  # Sample the two extremes.
             cells = [cell.only(code, is_sample=True) for code in (LOWEST, HIGHEST)]
         return [self._path_with(index, plain) for plain in cells]
 
@@ -233,14 +246,16 @@ def branches_of(
     runs = 0
     while paths:
         probe = new_probe(paths.popleft())
-        runs = runs + 1
+        runs += 1
         batches, finish = run(probe)
         replacements = probe.replacements(batches) if probe.has_symbols else []
         is_only_path = runs == 1 and not probe.alternatives and not probe.gap
-        if probe.has_symbols and not replacements and (not (only_durations and is_only_path) or _has_failed(batches)):
-            probed = checksum_of(batches), _has_failed(batches)
+        is_symbol_invisible = only_durations and is_only_path
+        if probe.has_symbols and not replacements and (not is_symbol_invisible or _has_failed(batches)):
+            # Run again with plain numbers. Other actions show that the callback can tell a symbol from a number.
+            with_symbols = checksum_of(batches), _has_failed(batches)
             batches, finish = run(tuple(probe.values))
-            if (checksum_of(batches), _has_failed(batches)) != probed:
+            if (checksum_of(batches), _has_failed(batches)) != with_symbols:
                 replacements = probe.without_first_symbol()
         paths.extend(probe.alternatives)
         if replacements:  # each has one symbol less, so this ends

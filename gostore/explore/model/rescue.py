@@ -85,6 +85,7 @@ class RescueSearch(Continuations):
             return True
         if first in self._rescued:
             return False
+        # Nothing can happen any more.
         if not self.deliveries(first) and not self.expiries(first):
             return True
         if self.undecided:
@@ -101,6 +102,7 @@ class RescueSearch(Continuations):
             return False
         except _OutOfTime:
             pass
+        # There is neither a rescue nor a proof that none exists.
         self.undecided = self.rules.clients.at_end(clients)
         return False
 
@@ -123,17 +125,18 @@ class RescueSearch(Continuations):
         """Look for a reply to a waiting request in one random continuation; raise :class:`_Rescued` if there is one."""
         visited = {first}
         revisits = 0
-        draws = self._transitions.redraws
+        redraws_before = self._transitions.redraws
         self._representatives.clear()
         try:
             for _, _, state in self.random_run(first, self._choose, steps_max):
-                revisits = revisits + 1 if state in visited and draws == self._transitions.redraws else 0
+                is_revisit = state in visited and redraws_before == self._transitions.redraws
+                revisits = revisits + 1 if is_revisit else 0
                 if revisits == REVISITS_MAX:
                     return
                 visited.add(state)
-                draws = self._transitions.redraws
+                redraws_before = self._transitions.redraws
         except _Rescued:
-            self._rescued |= visited
+            self._rescued |= visited  # The rest of the run rescues each state on its way.
             raise
 
     def _choose(self, state: FairState) -> Step | None:
@@ -154,26 +157,34 @@ class RescueSearch(Continuations):
         """
         self._representatives.clear()
         self._has_merged = False
-        calm = reachable(first, partial(self._successors, timers_overtake=False))
-        unrestricted = (
-            set() if calm is None else {one for one in calm if not (self.deliveries(one) and self.expiries(one))}
-        )
-        if calm is not None and len(unrestricted) == len(calm):
-            self._doom(first, calm)
-            return True
-        every = reachable(first, partial(self._successors, timers_overtake=True))
-        # Messages that circulate for ever would keep the timers from expiring in the restricted search.
-        if every is None and (calm is None or len(_ancestors(calm, unrestricted)) < len(calm)):
-            return False
-        self._doom(first, {*(every or ()), *(calm or ())})
+        restricted = reachable(first, partial(self._successors, timers_overtake=False))
+
+        # The restriction has no effect in a state that has only deliveries or only expiries.
+        unaffected: set[FairState] = set()
+        if restricted is not None:
+            unaffected = {state for state in restricted if not (self.deliveries(state) and self.expiries(state))}
+            if len(unaffected) == len(restricted):
+                self._doom(first, restricted)
+                return True
+
+        complete = reachable(first, partial(self._successors, timers_overtake=True))
+        if complete is None:
+            if restricted is None:
+                return False
+            # Messages that circulate for ever would keep the timers from expiring in the restricted search.
+            if len(_ancestors(restricted, unaffected)) < len(restricted):
+                return False
+        self._doom(first, {*(complete or ()), *(restricted or ())})
         return True
 
     def _doom(self, first: FairState, situations: Collection[FairState]) -> None:
+        """Remember that no rescue exists from ``first``, or from the ``situations`` that it leads to."""
         states = frozenset(number for state in situations for number in state.nodes)
         # After a merge, `states` holds calls that precede the other situations, and would accept their stale replies.
         self._doomed.update(dict.fromkeys([first] if self._has_merged else situations, states))
 
     def _successors(self, state: FairState, *, timers_overtake: bool) -> list[FairState]:
+        """Return the states after each next step. ``timers_overtake`` lets timers expire while messages can arrive."""
         steps = self.deliveries(state)
         if timers_overtake or not steps:
             steps += self.expiries(state)
@@ -193,15 +204,20 @@ class RescueSearch(Continuations):
             following = super().after(state, step, outcome)
         except ViolationFound:
             raise _Rescued from None
-        if following in self._rescued or (
-            outcome.visible.delivered and not self.rules.clients.at_end(following.clients)
-        ):
+        if following in self._rescued:
             raise _Rescued
-        if not following.in_flight and (key := self._transitions.without_call_numbers(following.nodes)) is not None:
-            representative = self._representatives.setdefault((key, following.clients), following)
-            self._has_merged |= representative != following
-            return representative
-        return following
+        if outcome.visible.delivered and not self.rules.clients.at_end(following.clients):
+            raise _Rescued  # The missing delivery has happened.
+        if following.in_flight:
+            return following
+
+        # Merge the states that differ only in the numbers of calls.
+        key = self._transitions.without_call_numbers(following.nodes)
+        if key is None:
+            return following
+        representative = self._representatives.setdefault((key, following.clients), following)
+        self._has_merged |= representative != following
+        return representative
 
 
 def _ancestors(graph: dict[FairState, list[FairState]], targets: set[FairState]) -> set[FairState]:

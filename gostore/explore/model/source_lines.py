@@ -37,10 +37,11 @@ _ACTS: Final[dict[CodeType, str]] = {
 
 def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedEffect]:
     """Run ``callback`` under a tracer and return its effects in order. ``filename`` identifies the user's source."""
-    acts: list[TracedEffect] = []
+    effects: list[TracedEffect] = []
     returned_at = 0
 
     def look(frame: FrameType, event: str, _: Any) -> Any:
+        """Trace the user's frames for the line at which they return, and record each call that has an effect."""
         nonlocal returned_at
         if frame.f_code.co_filename == filename:
             if event == "return":
@@ -52,7 +53,7 @@ def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedE
                 line = (callers[0] if kind == "save" else _handler_among(callers)).f_lineno
             else:
                 line = returned_at if _sends_result(frame) else 0
-            acts.append(TracedEffect(kind, line))
+            effects.append(TracedEffect(kind, line))
         return None
 
     previous_tracer = sys.gettrace()
@@ -61,7 +62,7 @@ def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedE
         callback()
     finally:
         sys.settrace(previous_tracer)
-    return acts
+    return effects
 
 
 def _sends_result(frame: FrameType) -> bool:

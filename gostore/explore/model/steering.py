@@ -47,16 +47,17 @@ class Steering:
         budgets = spec.timers_by_node
         sides = spec.sides
         side_of = {name: number for number, side in enumerate(sides) for name in side}
-        failed = topology.failed if (topology := topology_in(spec.names)) else {}
+        topology = topology_in(spec.names)
+        failed = topology.failed if topology else {}
         prune = None if spec.prune is None else partial(satisfies, "prune", watched(spec.prune), names=spec.names)
         with_messages = spec.prune is not None and reads_messages(spec.prune)
         return cls(
-            None if budgets is None else tuple(budgets.values()),
-            tuple(side_of.get(name, -1) for name in spec.names) if sides else None,
-            None if with_messages else prune,
-            frozenset((spec.names.index(sender), spec.names.index(to)) for sender, to in failed),
-            prune if with_messages else None,
-            reductions,
+            timers=None if budgets is None else tuple(budgets.values()),
+            groups=tuple(side_of.get(name, -1) for name in spec.names) if sides else None,
+            prune=None if with_messages else prune,
+            failed_links=frozenset((spec.names.index(sender), spec.names.index(to)) for sender, to in failed),
+            prune_with_messages=prune if with_messages else None,
+            reductions=reductions,
             restarts=spec.restarts,
             has_lossy_queues=spec.channels == LOSSY_FIFO,
         )

@@ -69,9 +69,11 @@ class Draw:
 
     def decide(self, test: Callable[[int], bool]) -> bool:
         """Return the result of a monotone ``test``, and shrink the cell to the values that give the same result."""
-        first = test(self.low)
-        if first != test(self.high - 1):
-            edge = self.low + bisect_left(range(self.low, self.high), True, key=lambda value: test(value) != first)
+        result_at_low = test(self.low)
+        if result_at_low != test(self.high - 1):
+            # Find the first value with the other result, keep this run's side of it, and split off the other side.
+            values = range(self.low, self.high)
+            edge = self.low + bisect_left(values, True, key=lambda value: test(value) != result_at_low)
             if self.value < edge:
                 self.on_split(edge, self.high)
                 self.high = edge
@@ -86,6 +88,7 @@ class Draw:
         The cell keeps its bounds if the result is false, so that the draw can still become a unique ID.
         """
         values = range(self.low, self.high)
+        # Find the values `low <= value < high` that give `number`. The sign makes the function ascending.
         sign = 1 if function(self.low) <= function(self.high - 1) else -1
         low = self.low + bisect_left(values, sign * number, key=lambda value: sign * function(value))
         high = self.low + bisect_right(values, sign * number, key=lambda value: sign * function(value))
@@ -108,6 +111,11 @@ def _is_number(value: object) -> bool:
 
 
 def _arithmetic(operation: Callable[[Any, Any], Any], *, is_monotone: bool, is_reflected: bool = False) -> Any:
+    """Return the method of :class:`Symbol` for a binary ``operation``.
+
+    If that is monotone in the symbol and the other operand is a finite number, the result is a symbol again.
+    """
+
     def apply(own: Any, other: Any) -> Any:
         return operation(other, own) if is_reflected else operation(own, other)
 
@@ -122,6 +130,8 @@ def _arithmetic(operation: Callable[[Any, Any], Any], *, is_monotone: bool, is_r
 
 
 def _comparison(operation: Callable[[Any, Any], bool]) -> Any:
+    """Return a comparison method of :class:`Symbol`. Comparing with a number splits the cell of the draw."""
+
     def method(self: Symbol, other: Any) -> Any:
         if isinstance(other, SymbolicTime):
             return NotImplemented
@@ -133,10 +143,12 @@ def _comparison(operation: Callable[[Any, Any], bool]) -> Any:
 
 
 def _conversion(function: Callable[..., Any], use: Use) -> Any:
+    """Return a method of :class:`Symbol` that applies ``function`` to the plain number, which counts as ``use``."""
     return lambda self, *args: function(self.plain(use), *args)
 
 
 def _rounding(function: Callable[[Number], int]) -> Any:
+    """Return a method of :class:`Symbol` that rounds with ``function``, and returns a plain integer."""
     return lambda self: self.mapped(function).plain(Use.NAMED)
 
 
@@ -169,7 +181,10 @@ class Symbol:
         function = self._function
         number = function(draw.value)
         spread = abs(function(draw.high - 1) - function(draw.low))
-        if not spread or draw.high - draw.low <= VALUES_MAX or (type(number) is int and spread < VALUES_MAX):
+        has_few_draws = draw.high - draw.low <= VALUES_MAX
+        has_few_results = not spread or (type(number) is int and spread < VALUES_MAX)
+        if has_few_draws or has_few_results:
+            # Split off the smaller and the greater results, so that the whole cell gives `number`.
             draw.decide(lambda value: function(value) < number)
             draw.decide(lambda value: function(value) > number)
         else:
@@ -178,6 +193,7 @@ class Symbol:
         return number
 
     def __float__(self) -> float:
+        """Return the plain number. If it becomes the duration of a timer, that timer covers the whole cell."""
         if sys._getframe(1).f_globals.get("__name__") not in TIMER_MODULES:
             return float(self.plain(Use.COMPUTED))
         if self >= 0:  # This splits off the negative durations, for which setting the timer raises an exception.
@@ -185,13 +201,17 @@ class Symbol:
         return float(self._function(self._draw.value))
 
     def __hash__(self) -> int:
+        # `random.Random.seed` hashes its argument, and all its later numbers depend on the result. That method is
+        # recognized by its name, because a simulation replaces the function and its code while it runs.
         is_seed = sys._getframe(1).f_code.co_name == "seed"
         return hash(self.plain(Use.COMPUTED if is_seed else Use.NAMED))
 
     def __eq__(self, other: object) -> bool:
         draw = self._draw
+        # The range is too small for an ID, so two comparisons split off the equal values.
         if _is_number(other) and draw.high - draw.low < NAMES_MIN:
             return bool(self <= other and self >= other)
+        # An ID from a moderate range may still equal a constant, which then gets a branch of its own.
         if draw.high < ZERO_SIZE_MAX and _is_number(other) and other not in draw.ids:
             return draw.equals(self._function, cast(Number, other))
         return self.plain(Use.NAMED) == other
@@ -218,8 +238,10 @@ class Symbol:
         return -self if self < 0 else self
 
     def __getattr__(self, name: str) -> Any:
-        getattr(self.__class__, name)
-        return getattr(self.plain(Use.NAMED if name in ("to_bytes", "hex") else Use.COMPUTED), name)
+        """Return an attribute of the plain number."""
+        getattr(self.__class__, name)  # An unknown name raises AttributeError here, and so does not count as a use.
+        use = Use.NAMED if name in ("to_bytes", "hex") else Use.COMPUTED
+        return getattr(self.plain(use), name)
 
     def __reduce_ex__(self, protocol: Any) -> tuple[Any, ...]:
         number = self.plain(Use.NAMED)
@@ -245,6 +267,7 @@ class Symbol:
     __invert__ = _conversion(operator.invert, Use.COMPUTED)
 
 
+# The remaining operators are not monotone, so they compute with the plain number.
 for _name in ("mod", "pow", "and", "or", "xor", "lshift", "rshift", "divmod", "truediv", "floordiv"):
     _operation = divmod if _name == "divmod" else getattr(operator, f"__{_name}__")
     setattr(Symbol, f"__r{_name}__", _arithmetic(_operation, is_monotone=False, is_reflected=True))

@@ -21,18 +21,25 @@ TimerBounds = tuple[tuple[float, ...], ...]
 def may_expire(bounds: TimerBounds) -> Iterator[int]:
     """Yield the indexes of the timers that can be the next to expire."""
     for index in range(len(bounds)):
+        # The timer must be able to overtake every older one.
         if all(bounds[older][index - older] > 0 for older in range(index)):
             yield index
 
 
 def with_timer(bounds: TimerBounds, seconds: float) -> TimerBounds:
     """Return the upper bounds on the deadlines of a node's pending timers after a new timer is set."""
-    return (*((*row, max(round(row[0] - shortest(seconds), 9), 0.0)) for row in bounds), (longest(seconds),))
+    # An older timer expires at most this much later than the new one: its own time left, minus the new duration.
+    older_rows = [(*row, max(round(row[0] - shortest(seconds), 9), 0.0)) for row in bounds]
+    new_row = (longest(seconds),)
+    return (*older_rows, new_row)
 
 
 def without_timer(bounds: TimerBounds, index: int) -> TimerBounds:
     """Return the upper bounds on the deadlines of a node's pending timers after the timer ``index`` is cancelled."""
-    older_rows = (row[: index - older] + row[index - older + 1 :] for older, row in enumerate(bounds[:index]))
+    older_rows = []
+    for older, row in enumerate(bounds[:index]):
+        column = index - older  # the entry that belongs to the cancelled timer
+        older_rows.append(row[:column] + row[column + 1 :])
     return (*older_rows, *bounds[index + 1 :])
 
 
@@ -41,5 +48,8 @@ def after_expiry(bounds: TimerBounds, index: int) -> TimerBounds:
 
     The expiry limits the time that each older timer has left.
     """
-    older_rows = (tuple(min(bound, row[index - older]) for bound in row) for older, row in enumerate(bounds[:index]))
+    older_rows = []
+    for older, row in enumerate(bounds[:index]):
+        left_max_s = row[index - older]  # how much later than the expired timer this one can expire
+        older_rows.append(tuple(min(bound, left_max_s) for bound in row))
     return without_timer((*older_rows, *bounds[index:]), index)

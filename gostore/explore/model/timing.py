@@ -53,7 +53,9 @@ class Timing(ABC):
 
     def allows(self, rules: Rules, state: GlobalState, step: Step) -> bool:
         """Return whether ``step`` is enabled. Any draws are possible, unless symbolic comparisons depend on them."""
-        return (step if step.cut or self.is_symbolic else step._replace(draws=())) in rules.steps(state)
+        keeps_draws = step.cut or self.is_symbolic
+        listed_step = step if keeps_draws else step._replace(draws=())
+        return listed_step in rules.steps(state)
 
     def results(self, state: GlobalState, key: Hashable, function: Callable[[], T]) -> Iterable[T]:
         """Return the results of a property at the time of ``state``. ``key`` identifies it and all that it reads."""

@@ -143,7 +143,9 @@ class Outcome:
         """Return the value of :attr:`Event.draws` for a random one of the branches, of which this is the first."""
         if self.is_sampled:
             return _fresh_draws(rng)
-        return rng.choice([draws for draws, _ in self.branches()]) if self.others else ()
+        if not self.others:
+            return ()
+        return rng.choice([draws for draws, _ in self.branches()])
 
     def leading_to(self, state: int) -> Outcome:
         """Return a copy with another next state."""
@@ -187,6 +189,7 @@ class State:
 
     def is_instant(self, timer: Hashable) -> bool:
         """Return whether a pending timer was set to 0 s. It only defers work, so its expiry uses no budget."""
+        # The first entry of a timer's row bounds the time that it has left.
         return any(name == timer and not row[0] for (name, _), row in zip(self.timers, self.bounds, strict=True))
 
     def due(self) -> Iterator[int]:
@@ -210,6 +213,7 @@ class TrackedStateParts:
         self.shared: set[tuple[str, str]] = set()
 
     def add(self, error: HiddenStateFound) -> None:
+        """Track the part of the state that ``error`` names, in the searches that follow."""
         if error.what == CLOCK:
             self.clock = True
         else:
@@ -259,6 +263,7 @@ class NodeTransitions:
         self.unidentified = ""
         """Describes a kind of node state that is kept distinct from all others because it has no key, or is ""."""
         self._shapes: dict[tuple[int, int], int] = {}
+        """Maps (node, object) to the ``shape`` of that object's :class:`StateFacts`."""
         self._programs = programs
         self._requests = requests
         self._parts = parts
@@ -268,14 +273,19 @@ class NodeTransitions:
         self._next_copies: dict[int, int] = {}
         """Maps a message number to the number of its next copy."""
         self._known: dict[tuple[int, Event], Outcome] = {}
+        """The memoized transitions, by node state and event."""
         self._restarts: dict[tuple[Draws, int, bytes | None, int, float], Outcome] = {}
         self._indexes = {name: index for index, name in enumerate(names)}
         local_runner = self.callbacks_type(programs, self.answers, parts.shared, parts.clock)
-        remote_runners = {id(program): program.callbacks(answers, parts.shared, parts.clock) for program in programs
-                     if isinstance(program, RemoteProgramHost)}  # fmt: skip
+        remote_runners = {
+            id(program): program.callbacks(answers, parts.shared, parts.clock)
+            for program in programs
+            if isinstance(program, RemoteProgramHost)
+        }
         self._runners: list[Callbacks] = [remote_runners.get(id(program), local_runner) for program in programs]
         self.local_callbacks = None if remote_runners else local_runner
         """Runs the callbacks of all nodes, or is None if some run in another process."""
+        # Unique IDs and calls contain the incarnation number, so they make it a part of the state too.
         parts.life = not parts.shared.isdisjoint((LIFE, NAMES, CALLS))
         self._views: dict[tuple[int, int, bytes | None, int], Any] = {}
         """The lasting views, by (node, object, disk, incarnation). States that differ in timers or clock share one."""
@@ -290,6 +300,7 @@ class NodeTransitions:
 
     def start(self, node: int, draws: Draws = ()) -> Outcome:
         """Return the outcome of the first start of a node."""
+        # The state number `-1 - node` stands for a node that has never started.
         return NodeTransitions.after(self, -1 - node, Event("start", None, draws))
 
     def adopt(self, node: int, driver: Driver) -> int:
@@ -299,7 +310,8 @@ class NodeTransitions:
         for name, seconds in driver.timers_left():
             effects.take(SetTimer(name, seconds))
         effects.watches = frozenset(driver.watches)
-        return self._remember(effects, self._runners[node].adopt(node, core, effects.disk, driver.life))
+        object_id = self._runners[node].adopt(node, core, effects.disk, driver.life)
+        return self._remember(effects, object_id)
 
     def after(self, state: int, event: Event) -> Outcome:
         """Return the outcome of ``event`` in the node state ``state``, running the callback only the first time.
@@ -310,15 +322,18 @@ class NodeTransitions:
         if outcome is not None:
             return outcome
         if self.rounds is not None and (plain := self.rounds.without_turn(state)) != state:
+            # A callback cannot see the node's turn in a round, so all turns share one transition.
             return NodeTransitions.after(self, plain, event)
         if self.source is not None:
             outcome = self.run(state, event._replace(draws=_fresh_draws(self.source)))
+            # An outcome that depends on fresh draws must not be memoized.
             if outcome.draws:
                 self.redraws += 1
                 return outcome
         elif event.draws:  # an enumerated branch covers the ranges of its timers, so it takes precedence
             others = NodeTransitions.after(self, state, event._replace(draws=())).others
-            outcome = next((other for other in others if other.draws == event.draws), None) or self.run(state, event)
+            enumerated = next((other for other in others if other.draws == event.draws), None)
+            outcome = enumerated or self.run(state, event)
         else:
             outcome = self.run(state, event)
             for other in outcome.others:
@@ -375,11 +390,14 @@ class NodeTransitions:
 
     def down(self, node: int, machine: SimNode) -> int:
         """Return the state number for a simulated node that is down, based on the contents of its disk."""
-        return self._remember(_EffectCollector(node, SavedValue(machine.disk).open(), machine.incarnation, 0.0), -1)
+        disk = SavedValue(machine.disk).open()
+        effects = _EffectCollector(node, disk, machine.incarnation, clock_s=0.0)
+        return self._remember(effects, object_id=-1)
 
     def crash(self, state: int) -> int:
         """Return the number of the state that results when the node crashes in ``state``."""
-        return self._remember(_EffectCollector.continuing(self.states[state]), -1)
+        effects = _EffectCollector.continuing(self.states[state])
+        return self._remember(effects, object_id=-1)
 
     def with_crash_notices(self, nodes: Sequence[int]) -> tuple[int, ...]:
         """Return these node states after the timers of ``me.watch`` have started for the nodes that are down.
@@ -392,6 +410,7 @@ class NodeTransitions:
         return tuple(self._noticing(number, down) if number >= 0 else number for number in nodes)
 
     def _noticing(self, number: int, down: set[str]) -> int:
+        """Return the node state ``number`` with a running timer for each of its watches of a node in ``down``."""
         state = self.states[number]
         started = sorted((watch for watch in state.watches if watch.node in down), key=repr)
         if not started:
@@ -402,7 +421,10 @@ class NodeTransitions:
         return self._remember(effects, state.object_id)
 
     def later(self, number: int, seconds: float, *, timers: bool = True) -> int:
-        """Return the node state after ``seconds`` on its clock. They count towards its timers if ``timers``."""
+        """Return the node state ``number`` after ``seconds`` have passed on its clock.
+
+        If ``timers`` is true, its timers also have that much less time left.
+        """
         if (number, seconds, timers) not in self._later:
             effects = _EffectCollector.continuing(self.states[number])
             effects.advance(seconds, timers=timers)
@@ -431,11 +453,12 @@ class NodeTransitions:
     def incarnation(self, number: int) -> tuple[int, int, float]:
         """Return the node of a state, and its incarnation number and clock as far as these are tracked."""
         state = self.states[number]
-        return state.node, state.life if self._parts.life else 0, state.clock_s
+        life = state.life if self._parts.life else 0
+        return state.node, life, state.clock_s
 
     def run(self, number: int, event: Event) -> Outcome:
         """Run the callback of ``event`` in the node state ``number``, without memoizing its outcome."""
-        if number < 0:
+        if number < 0:  # the first start of the node `-1 - number`; see `start`
             return self._start(event.draws, -1 - number, None, 1, self._clock_argument(0.0))
         before = self.states[number]
         if event.kind == "start":
@@ -447,12 +470,8 @@ class NodeTransitions:
         runner = self._runners[before.node]
         inputs = (before.object_id, before.disk, before.life, self._clock_argument(effects.clock_s))
         result = runner.run(event.draws, *inputs, *args)
-        if (
-            result.object_id == before.object_id
-            and event.kind == "message"
-            and not any(result.batches)
-            and not result.draws
-        ):
+        is_same_object = result.object_id == before.object_id
+        if is_same_object and event.kind == "message" and not any(result.batches) and not result.draws:
             self.approximations.extend(result.approximations)
             return Outcome(number, (), clock=result.clock)  # the common case: the message is ignored
         return self._perform_all(effects, result, is_chosen=bool(event.draws))
@@ -466,6 +485,7 @@ class NodeTransitions:
         return clock_s
 
     def _count(self) -> None:
+        """Count a callback that is about to run. Raises :class:`CallbackLimitReached` if it is one too many."""
         if self.callbacks >= self.callbacks_max:
             raise CallbackLimitReached
         self.callbacks += 1
@@ -495,6 +515,7 @@ class NodeTransitions:
         return self._restarts[inputs]
 
     def _start(self, draws: Draws, node: int, disk: bytes | None, life: int, clock_s: float) -> Outcome:
+        """Start the incarnation ``life`` of a node from the contents of its ``disk``, and return the outcome."""
         peers = tuple(name for name in self.names if name != self.names[node])
         peers = peers_for(self.names[node], peers, self.topology, SYNCHRONOUS if self.rounds else "")
         self._count()
@@ -510,15 +531,17 @@ class NodeTransitions:
         is_sampled = any(cause is Cause.RANDOMNESS for cause, _ in ran.approximations)
         outcomes = []
         for result in (ran, *ran.others):
-            outcome = self._perform(effects.copy(), result._replace(batches=_with_durations(result)))
+            with_ranges = result._replace(batches=_with_durations(result))
+            outcome = self._perform(effects.copy(), with_ranges)
             outcome.draws = result.draws
             outcome.drawn = result.drawn if ran.others or is_sampled or is_chosen else ""
             outcomes.append(outcome)
         self.callbacks += len(ran.others)
         self._is_random |= is_sampled or any(draw != UNIQUE for draw in ran.draws)
-        outcomes[0].others = tuple(outcomes[1:])
-        outcomes[0].is_sampled = is_sampled
-        return outcomes[0]
+        first = outcomes[0]
+        first.others = tuple(outcomes[1:])
+        first.is_sampled = is_sampled
+        return first
 
     def _perform(self, effects: _EffectCollector, ran: CallbackResult) -> Outcome:
         """Turn a callback's actions into an :class:`Outcome`: the node's next state, messages and other effects.
@@ -528,10 +551,13 @@ class NodeTransitions:
         """
         self._shapes[effects.node, ran.object_id] = ran.facts.shape
         self.unidentified = self.unidentified or ran.facts.unidentified
+        # The order of the messages to one peer matters only on FIFO channels.
         self.approximations.extend(one for one in ran.approximations if self.is_fifo or one != SEND_ORDER)
         before_writes: list[Outcome] = []
         after_writes: list[Outcome] = []
+        # Each batch but the first waits for the write in the batch before it, so its index counts the completed writes.
         for writes, batch in enumerate(ran.batches):
+            # A crash point: the previous write is on disk, but this batch has not left the node.
             may_cut = effects.failed is None and 0 < writes <= CUTS_MAX
             if may_cut and (withheld := tuple(action for action in batch if isinstance(action, Send | Deliver))):
                 after_writes.append(self._cut(effects, writes, withheld))
@@ -545,12 +571,13 @@ class NodeTransitions:
                 else:
                     effects.take(action)
             if written is not None:
+                # A crash point: this batch has left the node, but its write is lost.
                 if writes < CUTS_MAX and effects.failed is None:
                     before_writes.append(self._cut(effects, writes + 1, ()))
                 effects.disk = state_after(effects.disk, written)
         outcome = effects.outcome(self._remember(effects, ran.object_id), (*before_writes, *after_writes))
-        for one in (outcome, *outcome.cuts):
-            one.clock = ran.clock
+        for alternative in (outcome, *outcome.cuts):
+            alternative.clock = ran.clock
         return outcome
 
     def _cut(self, effects: _EffectCollector, write: int, withheld: tuple[Action, ...]) -> Outcome:
@@ -566,42 +593,39 @@ class NodeTransitions:
 
     def _remember(self, effects: _EffectCollector, object_id: int) -> int:
         """Return the number of a node state, assigning one if it is new. ``object_id`` is -1 while it is down."""
+        # Parts that are not tracked get a fixed value, so that they do not keep states apart.
         clock_s = effects.clock_s if self._stores_clock else 0.0
-        timers, bounds = (tuple(effects.timers), effects.bounds) if object_id >= 0 else ((), ())
+        tracked_life = effects.life if self._parts.life else 0
+
+        # A crash cancels all timers and watches.
+        is_up = object_id >= 0
+        timers = tuple(effects.timers) if is_up else ()
+        bounds = effects.bounds if is_up else ()
+        round_s = effects.round_timer_s if is_up else None
+        watches = effects.watches if is_up else frozenset()
+
         if timers and not self._stores_clock:  # without a clock, only the bounds distinguish states
             timers = tuple((name, row[0]) for (name, _), row in zip(timers, bounds, strict=True))
-        round_s = effects.round_timer_s if object_id >= 0 else None
-        watches = effects.watches if object_id >= 0 else frozenset()
         if watches and not self.has_watches:
             self.check_oracle()
             self.has_watches = True
-        key = (
-            watches,
-            effects.node,
-            object_id,
-            timers,
-            bounds,
-            round_s,
-            effects.disk,
-            clock_s,
-            effects.life if self._parts.life else 0,
-        )
+
+        key = (watches, effects.node, object_id, timers, bounds, round_s, effects.disk, clock_s, tracked_life)
         number = self._numbers.get(key)
         if number is None:
             number = self._numbers[key] = len(self.states)
-            self.states.append(
-                State(
-                    effects.node,
-                    object_id,
-                    timers,
-                    effects.disk,
-                    effects.life,
-                    clock_s,
-                    bounds=bounds,
-                    round_timer_s=round_s,
-                    watches=watches,
-                )
+            state = State(
+                effects.node,
+                object_id,
+                timers,
+                effects.disk,
+                effects.life,
+                clock_s,
+                bounds=bounds,
+                round_timer_s=round_s,
+                watches=watches,
             )
+            self.states.append(state)
         return number
 
     def number(self, message: Message) -> int:
@@ -654,7 +678,7 @@ class NodeTransitions:
             return None
         states = [self.states[number] for number in numbers]
         shapes = tuple(self._shapes.get((state.node, state.object_id), -1) for state in states)
-        if -1 in shapes:
+        if -1 in shapes:  # A call is open, or a node is down.
             return None
         return shapes, *((state.timers, state.bounds, state.disk, state.clock_s, state.life) for state in states)
 
@@ -665,15 +689,18 @@ class NodeTransitions:
         args = self._arguments(effects, event)
         runner = self._runners[before.node]
         draws = NodeTransitions.after(self, state, event).draws
-        return trace_lines(
+        _, line_numbers = trace_lines(
             lambda: runner.run(draws, before.object_id, before.disk, before.life, effects.clock_s, *args),
             self.source_of(before.node).filename,
-        )[1]
+        )
+        return line_numbers
 
     def attributes(self, number: int) -> list[list[str]]:
         """Return the name and shortened value of each attribute in a node state; empty while the node is down."""
         state = self.states[number]
-        return self._runners[state.node].attributes(state.object_id, state.disk, state.life) if state.is_up else []
+        if not state.is_up:
+            return []
+        return self._runners[state.node].attributes(state.object_id, state.disk, state.life)
 
     def remote_state(self, number: int) -> dict[str, str]:
         """Return the complete text of each attribute in the state of a running node whose object is in a sandbox."""
@@ -695,33 +722,35 @@ class NodeTransitions:
             return state.view
         runner = self._runners[state.node]
         key = (state.node, state.object_id, state.disk, state.life)
-        view = self._views[key] if key in self._views else runner.view(*key[1:])
+        view = self._views[key] if key in self._views else runner.view(state.object_id, state.disk, state.life)
         if isinstance(runner, LocalCallbacks):
             runner.record_in_property = self.approximations.add
             runner.clocks_s[state.node] = state.clock_s
             if runner.has_variables(state.object_id):  # each view assigns the node's globals and class attributes anew
                 return view
         self._views[key] = view
+        # A view that is cached in the state skips this method, and so would not set the node's clock.
         if not self.reads_clock:
             state.view = view
         return view
 
 
 def _fresh_draws(rng: random.Random) -> Draws:
-    """Return a random first draw. It is the seed of the callback's further draws."""
+    """Return draws that consist of one random number. That number also seeds the callback's further draws."""
     return (rng.randrange(TICKS),)
 
 
 def _with_durations(result: CallbackResult) -> list[list[Action]]:
     """Return the actions of a callback, in which each timer with a random duration has its range."""
-    durations = {timer_range[0]: Duration(*timer_range) for timer_range in result.timer_ranges}
-    return [
-        [
-            one._replace(seconds=durations.get(one.seconds, one.seconds)) if isinstance(one, SetTimer) else one
-            for one in batch
-        ]
-        for batch in result.batches
-    ]
+    durations = {seconds: Duration(seconds, shortest, longest) for seconds, shortest, longest in result.timer_ranges}
+    batches = []
+    for batch in result.batches:
+        actions = list(batch)
+        for index, action in enumerate(batch):
+            if isinstance(action, SetTimer):
+                actions[index] = action._replace(seconds=durations.get(action.seconds, action.seconds))
+        batches.append(actions)
+    return batches
 
 
 class _EffectCollector:
@@ -747,14 +776,18 @@ class _EffectCollector:
     def continuing(cls, state: State) -> _EffectCollector:
         """Create an accumulator for the effects of a callback that runs in the node state ``state``."""
         effects = cls(state.node, state.disk, state.life, state.clock_s)
-        effects.timers, effects.bounds, effects.round_timer_s = list(state.timers), state.bounds, state.round_timer_s
+        effects.timers = list(state.timers)
+        effects.bounds = state.bounds
+        effects.round_timer_s = state.round_timer_s
         effects.watches = state.watches
         return effects
 
     def copy(self) -> _EffectCollector:
         """Return an independent accumulator. This one must not have taken any action yet."""
         effects = _EffectCollector(self.node, self.disk, self.life, self.clock_s)
-        effects.timers, effects.bounds, effects.round_timer_s = list(self.timers), self.bounds, self.round_timer_s
+        effects.timers = list(self.timers)
+        effects.bounds = self.bounds
+        effects.round_timer_s = self.round_timer_s
         effects.watches = self.watches
         return effects
 
@@ -773,6 +806,7 @@ class _EffectCollector:
             self.timers = [(timer, max(round(left - seconds, 9), 0.0)) for timer, left in self.timers]
 
     def take(self, action: Action) -> None:
+        """Record the effect of one action. The caller handles sends and writes itself."""
         match action:
             case SetTimer(name, seconds) if name == ROUND_TIMER:
                 self.round_timer_s = seconds
@@ -780,11 +814,14 @@ class _EffectCollector:
                 self.take(CancelTimer(name))
                 self.watches |= {action}
             case SetTimer(name, _) | CancelTimer(name):
+                # Setting a timer first cancels the watch or the timer of the same name.
                 if self.watches:
                     self.watches = frozenset(watch for watch in self.watches if watch.name != name)
-                if name in (names := [timer for timer, _ in self.timers]):
-                    del self.timers[names.index(name)]
-                    self.bounds = without_timer(self.bounds, names.index(name))
+                names = [timer for timer, _ in self.timers]
+                if name in names:
+                    index = names.index(name)
+                    del self.timers[index]
+                    self.bounds = without_timer(self.bounds, index)
                 if isinstance(action, SetTimer):
                     self.timers.append((name, action.seconds))
                     self.timers_set.append((name, action.seconds))
@@ -799,9 +836,10 @@ class _EffectCollector:
                 self.failed = action
 
     def outcome(self, state: int, cuts: tuple[Outcome, ...] = ()) -> Outcome:
-        visible = (
-            VisibleEffects(tuple(self.replies), tuple(self.delivered)) if self.replies or self.delivered else NOTHING
-        )
+        """Return the effects so far as an outcome that leads to the node state ``state``."""
+        visible = NOTHING
+        if self.replies or self.delivered:
+            visible = VisibleEffects(tuple(self.replies), tuple(self.delivered))
         return Outcome(
             state, tuple(self.sent), visible, tuple(self.notes), self.failed, cuts, timers_set=tuple(self.timers_set)
         )

@@ -46,9 +46,11 @@ def unordered_dicts(*texts: str) -> Mapping[str, DictUse]:
             case ast.Name(id=name) | ast.Attribute(attr=name) if name in REFLECTION:
                 return {}
             case ast.Attribute(attr=name):
+                # The most revealing use of an attribute counts.
                 use = _use_of(node, parents)
-                uses[name] = DictUse(min(uses[name].levels, use.levels), uses[name].key_tests | use.key_tests)
-            case ast.MatchClass():
+                earlier = uses[name]
+                uses[name] = DictUse(min(earlier.levels, use.levels), earlier.key_tests | use.key_tests)
+            case ast.MatchClass():  # A pattern binds the attribute to a variable, whose uses are not followed.
                 uses.update(dict.fromkeys(node.kwd_attrs, DictUse(0)))
             case ast.Name(id="__match_args__"):
                 return {}
@@ -60,38 +62,43 @@ def _use_of(node: ast.expr, parents: Mapping[ast.AST, ast.AST]) -> DictUse:
     key_tests = 0
     for level in range(LEVELS_MAX):
         parent = parents[node]
-        here = 1 << level
+        this_level = 1 << level
         call = parents.get(parent)
         is_called = isinstance(call, ast.Call) and call.func is parent
         match parent:
-            case ast.AugAssign(target=target) if target is node:
-                return DictUse(key_tests=key_tests | here)
-            case _ if isinstance(getattr(node, "ctx", None), ast.Store | ast.Del):
+            case ast.AugAssign(target=target) if target is node:  # d += x
+                return DictUse(key_tests=key_tests | this_level)
+            case _ if isinstance(getattr(node, "ctx", None), ast.Store | ast.Del):  # d[k] = x, del d[k]
+                # Deleting fails if the key is missing one level further out.
                 is_deleted = isinstance(getattr(node, "ctx", None), ast.Del)
-                return DictUse(key_tests=key_tests | (here >> 1 if is_deleted else 0))
-            case ast.Subscript(value=value) if value is node:
+                return DictUse(key_tests=key_tests | (this_level >> 1 if is_deleted else 0))
+            case ast.Subscript(value=value) if value is node:  # d[k], which leads to the next level
                 node = parent
             case ast.Attribute(attr="get" | "setdefault" | "pop") if is_called and isinstance(call, ast.Call):
                 node = call
-                key_tests = key_tests | here
+                key_tests |= this_level
             case ast.Attribute(attr="clear") if is_called:
                 return DictUse(key_tests=key_tests)
             case ast.Attribute(attr="items" | "keys") if is_called and call and _is_sorted(parents[call]):
-                return DictUse(level + 1, key_tests | here)
+                # Sorting hides the order of this level, but the values are not followed.
+                return DictUse(level + 1, key_tests | this_level)
             case ast.Call(ast.Name("len" | "bool" | "sorted"), [operand], []) if operand is node:
-                return DictUse(key_tests=key_tests | here)
+                return DictUse(key_tests=key_tests | this_level)
             case ast.Compare(ops=[ast.In() | ast.NotIn()], comparators=[operand]) if operand is node:
-                return DictUse(key_tests=key_tests | here)
+                return DictUse(key_tests=key_tests | this_level)
             case ast.Compare(ops=[ast.Eq() | ast.NotEq() | ast.Is() | ast.IsNot()]):
-                return DictUse(key_tests=key_tests | -here)
+                this_and_deeper_levels = -this_level
+                return DictUse(key_tests=key_tests | this_and_deeper_levels)
             case ast.If() | ast.While() | ast.UnaryOp(op=ast.Not()) | ast.Expr():
-                return DictUse(key_tests=key_tests | here)
-            case _:
+                return DictUse(key_tests=key_tests | this_level)
+            case _:  # Any other use may show the order, from this level on.
                 return DictUse(level, key_tests)
-    return DictUse(key_tests=key_tests | -1 << LEVELS_MAX - 1)
+    last_and_deeper_levels = -1 << (LEVELS_MAX - 1)
+    return DictUse(key_tests=key_tests | last_and_deeper_levels)
 
 
 def _is_sorted(node: ast.AST) -> bool:
+    """Return whether ``node`` is a call of ``sorted`` with one argument and no key."""
     match node:
         case ast.Call(ast.Name("sorted"), [_], []):
             return True
@@ -106,13 +113,15 @@ def canonical(value: Any, use: DictUse, replaced: list[Any], level: int = 0) -> 
     """
     if level >= use.levels or type(value) not in _DICTS or not all(map(_is_totally_ordered, value)):
         return value
-    default = getattr(value, "default_factory", None)
-    drops = default in _EMPTY_DEFAULTS and not use.key_tests >> level & 1
-    result = value.copy()
+    default_type = getattr(value, "default_factory", None)
+    tests_keys = (use.key_tests >> level) & 1
+    drops_defaults = default_type in _EMPTY_DEFAULTS and not tests_keys
+    result = value.copy()  # This keeps the type and the default factory.
     result.clear()
     for key in sorted(value, key=repr):
         item = value[key]
-        if not (drops and type(item) is default and not item):
+        is_dropped = drops_defaults and type(item) is default_type and not item
+        if not is_dropped:
             result[key] = canonical(item, use, replaced, level + 1)
         elif isinstance(item, set | list | dict):
             replaced.append(item)

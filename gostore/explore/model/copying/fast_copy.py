@@ -30,6 +30,7 @@ class _NotPlainData(Exception):
 
 class _PlainPickler(pickle.Pickler):
     def reducer_override(self, value: Any) -> Any:
+        """Write a request without its core, and refuse any value that only the general copier can rebuild."""
         kind: Any = type(value)
         if kind is Request:
             _requests_seen[0] += 1
@@ -44,6 +45,7 @@ class _PlainPickler(pickle.Pickler):
 
 @functools.lru_cache(maxsize=10_000)
 def _needs_general_copier(cls: Any) -> bool:
+    """Return whether plain pickling would copy an instance of ``cls`` wrongly, or copy what must be shared."""
     return issubclass(cls, (Core, Me, FixedRandom, types.MethodType, types.BuiltinMethodType)) or defeats_pickle(cls)
 
 
@@ -54,14 +56,17 @@ class FastCopier:
         self._core = core
         self._cls = cls
         self._left = REFUSED_MAX if _is_usual(self._cls) else 0
+        """The number of failed attempts that remain before the fast path is given up."""
         self._data = io.BytesIO()
         self._pickler = _PlainPickler(self._data, protocol=5)
         self._requests: tuple[str, ...] = ()
         """The attributes that each hold a request to which nothing else in the state refers."""
 
     def freeze(self) -> bytes | None:
+        """Serialize the attributes of the node's protocol object, or return None if the fast path does not apply."""
         if self._left == 0 or type(self._core.app) is not self._cls:
             return None
+        # Take out `me` and the known requests, which refer to the core. `thaw` puts them back.
         attributes = vars(self._core.app).copy()
         if attributes.get("me") is self._core.me:
             attributes["me"] = None
@@ -73,8 +78,10 @@ class FastCopier:
             if type(value) is Request:
                 attributes[name] = None
                 requests.append((name, value.number, value.id, value.kind, value.args, value.answered))
-        if len(requests) > 1 and len({id(getattr(self._core.app, name)) for name, *_ in requests}) < len(requests):
-            return None  # two references to one request differ from two equal requests
+        if len(requests) > 1:
+            identities = {id(getattr(self._core.app, name)) for name, *_ in requests}
+            if len(identities) < len(requests):
+                return None  # two references to one request differ from two equal requests
         _requests_seen[0] = 0
         data = self._data
         pickler = self._pickler
@@ -97,12 +104,13 @@ class FastCopier:
         pickling them. Return the bytes, or None if the fast path does not apply.
         """
         requests = {name: value for name, value in vars(self._core.app).items() if type(value) is Request}
-        if not self._requests and len(requests) == _requests_seen[0] == len(set(map(id, requests.values()))):
-            self._requests = tuple(requests)
-            return self.freeze()
-        if self._requests:
+        if self._requests:  # Other requests than the known ones have turned up, and may be aliases of these.
             self._left = 0
             return None
+        distinct_count = len(set(map(id, requests.values())))
+        if len(requests) == _requests_seen[0] == distinct_count:
+            self._requests = tuple(requests)
+            return self.freeze()
         return self._data.getvalue()
 
     def thaw(self, frozen: bytes, core: Core | None = None) -> Any:
@@ -140,6 +148,7 @@ _requests_seen: Final = [0]
 
 
 def _request(number: int, identity: RequestId, kind: str, args: tuple[Any, ...], answered: bool) -> Request:
+    """Rebuild a pickled request, for the core whose state is being thawed."""
     request = Request(_thawing[0], number, kind, args)
     request.id = identity
     request.answered = answered

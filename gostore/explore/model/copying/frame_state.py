@@ -72,7 +72,12 @@ def values_in(owner: Any) -> list[Any]:
     """Return the values of the variables of a coroutine or generator, and the object that it awaits."""
     frame = frame_of(owner)
     awaited = getattr(owner, "cr_await", None)
-    return [] if frame is None else [*frame.f_locals.values(), *([] if awaited is None else [awaited])]
+    if frame is None:
+        return []
+    values = [*frame.f_locals.values()]
+    if awaited is not None:
+        values.append(awaited)
+    return values
 
 
 def read_frame(owner: Any) -> FrameState | None:
@@ -83,18 +88,27 @@ def read_frame(owner: Any) -> FrameState | None:
 
 
 def _read(owner: Any) -> FrameState | None:
+    """Implement :func:`read_frame`, without first testing that this Python has the expected layout."""
     frame = frame_of(owner)
     if frame is None:
         return None
     code = frame.f_code
     variables = frame.f_locals
-    slots = gc.get_referents(owner)
-    first = next((at for at in range(1, len(slots)) if slots[at] is code and type(slots[at - 1]) is FunctionType), None)
-    if first is None:
+    referents = gc.get_referents(owner)
+
+    # The frame's variables and stack follow its function and its code.
+    for index in range(1, len(referents)):
+        if referents[index] is code and type(referents[index - 1]) is FunctionType:
+            break
+    else:
         raise UnreadableFrame
-    live, dead, rest = _sort_slots(code, frame.f_lasti, variables, slots[first + 1 :])
-    if len(rest) > 1 and rest[-1] is None and rest[-2] is not None and rest[-2] is getattr(owner, "cr_await", None):
-        rest.pop()  # the slot for the current exception is None once one has been handled, and absent before
+    live, dead, rest = _sort_slots(code, frame.f_lasti, variables, referents[index + 1 :])
+
+    # The slot for the current exception is None once one has been handled, and absent before. Both states behave alike,
+    # so drop a None that follows the awaited object.
+    ends_with_none = len(rest) > 1 and rest[-1] is None
+    if ends_with_none and rest[-2] is not None and rest[-2] is getattr(owner, "cr_await", None):
+        rest.pop()
     if _HAS_LOOP_INDEXES:
         rest.append(_stack_integers(owner))
     if type(variables) is dict and _INTROSPECTION.isdisjoint(code.co_names):
@@ -125,27 +139,24 @@ def _sort_slots(
 ) -> tuple[list[tuple[str, Any]], list[Any], list[Any]]:
     """Split the occupied slots of a frame into its live variables, its dead variables and the rest."""
     names_read = _live_names(code, position)
-    at = 0
+    next_slot = 0
     live: list[tuple[str, Any]] = []
     dead: list[Any] = []
     for index, name in enumerate(code.co_varnames):
         is_cell = name in code.co_cellvars
         if name not in variables:
             if is_cell:  # it may be an empty cell or no cell yet, so later slots cannot be matched with their names
-                return (
-                    live,
-                    dead,
-                    [tuple(later for later in code.co_varnames[index:] if later in variables), *slots[at:]],
-                )
+                assigned_names = tuple(later for later in code.co_varnames[index:] if later in variables)
+                return live, dead, [assigned_names, *slots[next_slot:]]
             continue
-        if at == len(slots) or not (is_cell or slots[at] is variables[name]):
+        if next_slot == len(slots) or not (is_cell or slots[next_slot] is variables[name]):
             raise UnreadableFrame
         if is_cell or name in names_read:
-            live.append((name, slots[at]))
+            live.append((name, slots[next_slot]))
         else:
-            dead.append(slots[at])
-        at += 1
-    return live, dead, slots[at:]
+            dead.append(slots[next_slot])
+        next_slot += 1
+    return live, dead, slots[next_slot:]
 
 
 def _live_names(code: CodeType, position: int) -> frozenset[str]:
@@ -172,21 +183,36 @@ def _liveness(code: CodeType) -> dict[int, frozenset[str]]:
     while is_changed:  # the sets only grow
         is_changed = False
         for instruction, after in reversed(list(zip(instructions, [*following, None], strict=True))):
-            names = set() if after is None or instruction.opname in _NO_FALL_THROUGH else set(live[after])
-            if instruction.opcode in dis.hasjrel:
-                names |= live[instruction.argval]
-            if instruction.opcode in dis.haslocal or instruction.opcode in dis.hasfree:
-                used = instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
-                if instruction.opname in ("STORE_FAST", "STORE_FAST_STORE_FAST"):
-                    names.difference_update(used)
-                else:
-                    names.update(used)
+            names = _live_before(instruction, after, live)
             for handler in handlers:
                 if handler.start <= instruction.offset < handler.end:
                     names |= live[handler.target]
             if names != live[instruction.offset]:
-                live[instruction.offset], is_changed = frozenset(names), True
+                live[instruction.offset] = frozenset(names)
+                is_changed = True
     return live
+
+
+def _live_before(instruction: dis.Instruction, after: int | None, live: Mapping[int, frozenset[str]]) -> set[str]:
+    """Return the variables that are live before ``instruction``, if it does not raise an exception.
+
+    ``after`` is the offset of the next instruction, if any. ``live`` holds the results so far, by offset.
+    """
+    # A variable is live if a successor needs it, ...
+    names: set[str] = set()
+    if after is not None and instruction.opname not in _NO_FALL_THROUGH:
+        names |= live[after]
+    if instruction.opcode in dis.hasjrel:
+        names |= live[instruction.argval]
+
+    # ... unless this instruction assigns it. Any other access counts as a read.
+    if instruction.opcode in dis.haslocal or instruction.opcode in dis.hasfree:
+        used = instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
+        if instruction.opname in ("STORE_FAST", "STORE_FAST_STORE_FAST"):
+            names.difference_update(used)
+        else:
+            names.update(used)
+    return names
 
 
 @functools.cache
@@ -196,10 +222,12 @@ def is_readable() -> bool:
     variable = object()
 
     def probe(kept: object) -> Iterator[Any]:
+        """Suspend inside a loop, with ``operand`` on the stack and ``kept`` as the only live variable."""
         for _ in (0, 0, 0):
             yield [operand, (yield), kept]
 
     def shows_progress(rest: list[Any], started: int) -> bool:
+        """Return whether the stack ``rest`` shows that the probe's loop has ``started`` that many iterations."""
         if _HAS_LOOP_INDEXES:
             return (0, 0, 0) in rest and rest[-1] == (started,)
         return any(type(value) is type(iter(())) and operator.length_hint(value) == 3 - started for value in rest)

@@ -126,20 +126,26 @@ class ReachableVariables:
         while self._waiting:
             while self._waiting:
                 self._visit(*self._waiting.pop())
+            # The code may read any name that it uses from any module. New variables lead to more code, and so to more
+            # names, until nothing is left to visit.
             for module in self._modules:
                 is_dynamic = not _ANY_ATTRIBUTE.isdisjoint(self._names)
                 self._add(module, [name for name in module.values if is_dynamic or name in self._names])
+        # Add the variables that a callback is known to create.
         for namespace in self.namespaces.values():
             self._add(namespace, sorted(name for label, name in changing if label == namespace.label))
 
     def _is_users(self, module: Any) -> bool:
+        """Return whether ``module`` is the name of a module with the protocol's code."""
         return isinstance(module, str) and (module == self._main or is_protocol_code(module))
 
     def _label(self, name: str) -> str:
+        """Return a new label for a definition. A repeated ``name`` gets a number, as in ``name#2``."""
         self._labels[name] += 1
         return name if self._labels[name] == 1 else f"{name}#{self._labels[name]}"
 
     def _add(self, namespace: Namespace, names: Iterable[str]) -> None:
+        """List the variables ``names`` of a namespace, and queue their values for a visit."""
         self.namespaces.setdefault(id(namespace.holder), namespace)
         for name in names:
             if (id(namespace.holder), name) in self._listed:
@@ -149,18 +155,22 @@ class ReachableVariables:
             if namespace.is_shared and is_constant_table(namespace.values, name):
                 continue  # A shared enum reads it.
             if name in namespace.values or is_changing:
-                self._waiting.append((namespace.values.get(name), not is_changing))
+                is_definition = not is_changing  # The value of a changing variable is copied with the state.
+                self._waiting.append((namespace.values.get(name), is_definition))
                 if not is_special(name) or isinstance(namespace.values, _Attributes):
                     self.variables.append((namespace, name))
 
     def _globals(self, scope: dict[str, Any]) -> Namespace:
+        """Return the namespace of the module whose globals are ``scope``."""
         if id(scope) not in self.namespaces:
             name = scope["__name__"]
+            # A module that is in `sys.modules` is not a node's own copy.
             is_shared = name != self._main and scope is getattr(sys.modules.get(name), "__dict__", None)
             self.namespaces[id(scope)] = Namespace(self._label(name), scope, scope, is_shared)
         return self.namespaces[id(scope)]
 
     def _visit(self, value: Any, is_definition: bool) -> None:
+        """List the variables that belong to ``value``, and queue the values that it refers to."""
         if isinstance(value, _IMMUTABLE) or id(value) in self._visited:
             return
         self._visited[id(value)] = value
@@ -170,9 +180,10 @@ class ReachableVariables:
             self._visit_class(value)
         elif isinstance(value, types.ModuleType):
             if self._is_users(value.__name__):
-                self._modules.append(namespace := self._globals(vars(value)))
+                namespace = self._globals(vars(value))
+                self._modules.append(namespace)
                 self.definitions[namespace.label] = value
-        elif isinstance(value, DEFINITIONS):
+        elif isinstance(value, DEFINITIONS):  # a wrapper around functions, such as a property
             parts = ("__func__", "__wrapped__", "func", "fget", "fset", "fdel")
             self._waiting += [(getattr(value, part, None), is_definition) for part in parts]
         else:
@@ -184,12 +195,17 @@ class ReachableVariables:
             return value.__func__, value.__self__
         if isinstance(value, functools.partial):
             return value.func, value.args, value.keywords
-        items = value.values() if isinstance(value, dict) else value if isinstance(value, list | tuple) else ()
+        items: Iterable[Any] = ()
+        if isinstance(value, dict):
+            items = value.values()
+        elif isinstance(value, list | tuple):
+            items = value
         if self._is_users(type(value).__module__):
             return type(value), *items, *getattr(value, "__dict__", {}).values()
         return items
 
     def _visit_class(self, cls: type) -> None:
+        """List the attributes of one of the user's classes, and queue its bases."""
         if self._is_users(cls.__module__):
             label = self._label(cls.__qualname__)
             self.definitions[label] = cls
@@ -200,7 +216,9 @@ class ReachableVariables:
                 self._add(Namespace(label, cls, vars(cls)), list(vars(cls)))
 
     def _visit_function(self, function: types.FunctionType, is_definition: bool) -> None:
+        """List the globals that a function uses and, for a definition, its attributes, defaults and closure."""
         if not self._is_users(function.__globals__.get("__name__")):
+            # A library's decorator may wrap a function of the user.
             self._waiting.append((getattr(function, "__wrapped__", None), is_definition))
             return
         names = dict.fromkeys(names_in(function.__code__))
@@ -213,6 +231,7 @@ class ReachableVariables:
             contents = [_Attributes(cell, "cell_contents").get("cell_contents") for cell in cells.values()]
             self._waiting.append(((function.__defaults__, function.__kwdefaults__, contents), False))
             return
+        # All states share a definition, so its attributes, mutable defaults and closure cells are variables.
         label = self._label(function.__qualname__)
         self.definitions[label] = function
         self._add(Namespace(label, vars(function), vars(function)), list(vars(function)))

@@ -54,11 +54,14 @@ class OrderProbe:
 
     def arranged(self, members: Any) -> list[Any]:
         """Return the members of a watched set in this probe's order."""
-        found = sorted(unwatched(members), key=self._rank)
-        if len(found) > 1:
-            self.observed, self.size = self.observed or members.where, max(self.size, len(found))
-        turn = max(self._order - 1, 0) % (len(found) or 1)
-        return found[::-1] if self._order == 1 else found[turn:] + found[:turn]
+        ascending = sorted(unwatched(members), key=self._rank)
+        if len(ascending) > 1:
+            self.observed = self.observed or members.where
+            self.size = max(self.size, len(ascending))
+        if self._order == 1:
+            return ascending[::-1]
+        rotation = max(self._order - 1, 0) % (len(ascending) or 1)
+        return ascending[rotation:] + ascending[:rotation]
 
     @contextlib.contextmanager
     def applied(self, cls: type, modules: Iterable[types.ModuleType]) -> Iterator[None]:
@@ -66,14 +69,15 @@ class OrderProbe:
         methods = (value for base in cls.__mro__ for value in vars(base).values() if type(value) is types.FunctionType)
         scopes: list[Any] = [getattr(method, "__builtins__", {}) for method in methods]
         scopes += [vars(module)["__builtins__"] for module in modules]
-        own = [(scope, {name: scope[name] for name in _BUILTINS}) for scope in scopes if "__step__" in scope]
-        for scope, _ in own:
+        # Only a node's own built-ins have `__step__`. Those of the interpreter must stay as they are.
+        originals = [(scope, {name: scope[name] for name in _BUILTINS}) for scope in scopes if "__step__" in scope]
+        for scope, _ in originals:
             scope.update(_BUILTINS)
         try:
             with self.applied_to_new_sets():
                 yield
         finally:
-            for scope, before in own:
+            for scope, before in originals:
                 scope.update(before)
 
     @contextlib.contextmanager
@@ -88,6 +92,7 @@ class OrderProbe:
 
 
 def _stand_in(value: Any, where: str = "") -> Any:
+    """Return a watched copy of a set that the attribute ``where`` holds. Any other value is returned as it is."""
     return _watched_set(value, where) if type(value) in (set, frozenset) else value
 
 
@@ -95,8 +100,11 @@ def has_set(value: Any) -> bool:
     """Return whether ``value`` is a set with several members, or a built-in container that holds one."""
     if isinstance(value, set | frozenset):
         return len(value) > 1
-    parts = value.values() if type(value) is dict else value if isinstance(value, tuple | list) else ()
-    return any(map(has_set, parts))
+    if type(value) is dict:
+        return any(map(has_set, value.values()))
+    if isinstance(value, tuple | list):
+        return any(map(has_set, value))
+    return False
 
 
 class _Builtin(type):
@@ -107,6 +115,8 @@ class _Builtin(type):
 
 
 class _Watched:
+    """The part that both watched classes share. ``where`` names the attribute that holds the set."""
+
     where = ""
 
     def __iter__(self) -> Iterator[Any]:
@@ -119,7 +129,8 @@ class WatchedSet(_Watched, set[Any], metaclass=_Builtin):
     def pop(self) -> Any:
         if not self:
             return super().pop()
-        self.remove(member := OrderProbe.current.arranged(self)[0])
+        member = OrderProbe.current.arranged(self)[0]
+        self.remove(member)
         return member
 
 
@@ -138,12 +149,15 @@ def unwatched(members: Any) -> Any:
 
 
 def _watched_set(members: Any, where: str) -> Any:
+    """Return a watched set with these ``members``. It is frozen unless they are a mutable set."""
     watched = (WatchedSet if isinstance(members, set) else WatchedFrozenSet)(members)
     watched.where = where
     return watched
 
 
 def _deriving(method: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a method that returns a new set, such as ``union``, so that its result is watched too."""
+
     def derive(self: Any, *others: Any) -> Any:  # `set.union(a, b)` may pass a plain set.
         result = method(self, *others)
         return result if result is NotImplemented else _watched_set(result, getattr(self, "where", ""))
@@ -157,6 +171,11 @@ for _class, _base in WATCHED.items():
 
 
 def _ignoring_order(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap ``sorted``, ``min`` or ``max`` so that it does not count as a use of a set's order.
+
+    With a ``key``, different members may tie, and the order then does matter.
+    """
+
     def call(*args: Any, **options: Any) -> Any:
         has_ties = len(args) != 1 or options.get("key") is not None
         return function(*args, **options) if has_ties else function(unwatched(args[0]), **options)
@@ -173,18 +192,19 @@ _BUILTINS: Final = {
 
 def effects_of(batches: Sequence[Sequence[Action]]) -> list[Any]:
     """Return a callback's effects without the order of its sends, replies and timers."""
-    return [
-        (
-            {action.name: action for action in batch if isinstance(action, SetTimer | CancelTimer)},
-            Counter(action for action in batch if type(action) in (Send, Reply)),
-            [action for action in batch if type(action) in (Deliver, Write)],
-        )
-        for batch in batches
-    ]
+    effects = []
+    for batch in batches:
+        last_by_timer = {action.name: action for action in batch if isinstance(action, SetTimer | CancelTimer)}
+        unordered = Counter(action for action in batch if type(action) in (Send, Reply))
+        ordered = [action for action in batch if type(action) in (Deliver, Write)]
+        effects.append((last_by_timer, unordered, ordered))
+    return effects
 
 
 def _channels_of(batches: Sequence[Sequence[Action]]) -> list[Send]:
-    return sorted((action for batch in batches for action in batch if type(action) is Send), key=lambda send: send.to)
+    """Return a callback's sends, grouped by receiver. The sends to one receiver keep their order."""
+    sends = [action for batch in batches for action in batch if type(action) is Send]
+    return sorted(sends, key=lambda send: send.to)
 
 
 def order_dependence(
@@ -202,10 +222,12 @@ def order_dependence(
     def result_of(batches: Batches) -> tuple[Any, ...]:
         return state_key(), effects_of(batches), _channels_of(batches)
 
+    # Find the branches that use the order of a set, and their results in ascending order.
     watched = []
     expected = []
     for run in branches:
-        batches = run(probe := OrderProbe(0, rank))
+        probe = OrderProbe(0, rank)
+        batches = run(probe)
         if probe.size:
             watched.append((run, probe))
             expected.append(result_of(batches))
@@ -214,8 +236,10 @@ def order_dependence(
     observed = watched[0][1].observed
     size = max(probe.size for _, probe in watched)
     found = None
-    for order in range(1, 2 if size == 2 else min(size + 1, ROTATIONS_MAX + 2)):
+    order_count = 2 if size == 2 else min(size + 1, ROTATIONS_MAX + 2)
+    for order in range(1, order_count):
         results = [result_of(run(OrderProbe(order, rank))) for run, _ in watched]
+        # Compare the states and the effects first. If only the channels differ, that matters only for FIFO.
         if not _have_same_items([result[:2] for result in results], [result[:2] for result in expected]):
             name = f"the set {observed}" if observed else "a set"
             return Approximation(Cause.SET_ORDER, f"on_{callback} depends on the order of {name}, {_REMEDY}")
@@ -225,4 +249,5 @@ def order_dependence(
 
 
 def _have_same_items(one: list[Any], other: list[Any]) -> bool:
+    """Return whether two lists are equal as sets. Their items need not be hashable."""
     return one == other or (all(item in other for item in one) and all(item in one for item in other))

@@ -33,6 +33,7 @@ def set_uses(*texts: str) -> SetUses:
     trees = [parse(text) for text in texts]
     nodes = [node for tree in trees for node in ast.walk(tree)]  # parents come before their children
     unordered = _unordered_operands(nodes)
+    # Collect the names that are assigned, and those that are read in a way that may show an order.
     attributes = set[str]()
     variables = set[str]()
     used_attributes = set[str]()
@@ -47,12 +48,14 @@ def set_uses(*texts: str) -> SetUses:
                 used_attributes.update(node.kwd_attrs)
             case ast.alias(name, str()):
                 used_variables.add(name)
-    is_whole = REFLECTION.isdisjoint(used_attributes | used_variables)
-    attributes = attributes - used_attributes if is_whole else set()
-    variables = variables - used_attributes - used_variables if is_whole else set()
-    for target, value in (pair for node in nodes for pair in _assignments_in(node)):
-        if getattr(target, "attr", "") in attributes or getattr(target, "id", "") in variables:
-            unordered.add(value)
+    sees_all_uses = REFLECTION.isdisjoint(used_attributes | used_variables)
+    attributes = attributes - used_attributes if sees_all_uses else set()
+    variables = variables - used_attributes - used_variables if sees_all_uses else set()
+    # The order of a new set is unused too if it is assigned to such a name.
+    for node in nodes:
+        for target, value in _assignments_in(node):
+            if getattr(target, "attr", "") in attributes or getattr(target, "id", "") in variables:
+                unordered.add(value)
     is_ordered = any(node not in unordered for tree in trees for node in set_expressions(tree))
     return SetUses(frozenset(attributes), frozenset(variables), is_ordered)
 

@@ -96,6 +96,7 @@ class Constants:
         return index
 
     def has(self, value: object) -> bool:
+        """Return whether ``value`` is in the table of shared objects."""
         return id(value) in self._indexes
 
     def freeze(self, value: object, *, for_reading: bool = False) -> bytes:
@@ -105,7 +106,8 @@ class Constants:
         """
         data = io.BytesIO()
         try:
-            (_ReadingFreezer if for_reading else _Freezer)(data, self).dump(value)
+            freezer_class = _ReadingFreezer if for_reading else _Freezer
+            freezer_class(data, self).dump(value)
         except UncomparableValue:
             raise
         except MemoryError:
@@ -136,6 +138,7 @@ class Constants:
 
 
 def _cannot_rebuild(error: Exception) -> str:
+    """Return the message for an exception during unpickling, which names the user's method that has raised it."""
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__) if frame.f_globals is not globals()]
     method = frames[0].f_code.co_qualname if frames else "a __reduce__ method"
     return (
@@ -145,16 +148,20 @@ def _cannot_rebuild(error: Exception) -> str:
 
 
 class _Freezer(pickle.Pickler):
+    """Pickles a node's state, with an index into ``constants`` in place of each shared object."""
+
     def __init__(self, file: io.BytesIO, constants: Constants) -> None:
         super().__init__(file, protocol=5)
         self._constants = constants
 
     def reducer_override(self, value: Any) -> Any:
+        """Return how to rebuild ``value``, as ``__reduce__`` does, or ``NotImplemented`` for the usual pickling."""
         if isinstance(value, types.FunctionType):
-            if value is constant:
+            if value is constant:  # It is written by name, which the thawer intercepts.
                 return NotImplemented
             if self._constants.has(value) or not _holds_values(value):
                 return constant, (self._constants.place_of(value),)
+            # The function's code is shared, but its defaults, closure and attributes are copied.
             bare = _FunctionCode.of(value, self._constants)
             parts = (bare, value.__name__, value.__defaults__, value.__kwdefaults__, value.__closure__)
             return _function, parts, vars(value) or None
@@ -162,8 +169,9 @@ class _Freezer(pickle.Pickler):
             return NotImplemented
         if isinstance(value, types.CellType):
             try:
+                # The cell is filled after it has been created, because its content may refer back to it.
                 return types.CellType, (), value.cell_contents, None, None, _fill
-            except ValueError:
+            except ValueError:  # an empty cell
                 return types.CellType, ()
         if isinstance(value, LayerMe):  # it refers to a method of the layer's owner
             return NotImplemented
@@ -177,7 +185,8 @@ class _Freezer(pickle.Pickler):
 
 def _is_found_by_name(method: types.MethodType) -> bool:
     """Return whether a bound method is the one that its object's class has under the name of its function."""
-    return getattr(type(method.__self__), getattr(method.__func__, "__name__", ""), None) is method.__func__
+    name = getattr(method.__func__, "__name__", "")
+    return getattr(type(method.__self__), name, None) is method.__func__
 
 
 @functools.lru_cache(maxsize=10_000)
@@ -195,21 +204,28 @@ def defeats_pickle(cls: Any) -> bool:
 def _reduce_directly(value: Any) -> Any:
     """Return a reduction for a class that :func:`defeats_pickle`, which sets the attributes without its methods."""
     if isinstance(value, BaseException):
-        slots = {name: getattr(value, name) for name in ("__cause__", "__context__", "__suppress_context__")}
+        chain = {name: getattr(value, name) for name in ("__cause__", "__context__", "__suppress_context__")}
         state = object.__getstate__(value)
-        attributes, own = state if isinstance(state, tuple) else (state, {})
-        return _new_exception, (type(value), value.args), (attributes, slots | own), None, None, _set_attributes
+        attributes, slots = state if isinstance(state, tuple) else (state, {})
+        return _new_exception, (type(value), value.args), (attributes, chain | slots), None, None, _set_attributes
     parts = value.__reduce_ex__(5)
-    return parts if isinstance(parts, str) else (*parts[:5], *[None] * (5 - len(parts)), _set_attributes)
+    if isinstance(parts, str):
+        return parts
+    # The sixth item of a reduction is the function that sets the state.
+    padding = [None] * (5 - len(parts))
+    return (*parts[:5], *padding, _set_attributes)
 
 
 def _new_exception(cls: Any, args: tuple[Any, ...]) -> BaseException:
+    """Create an exception with these ``args``, without calling the ``__init__`` of the user's class."""
     error: BaseException = cls.__new__(cls, *args)
-    next(base for base in cls.__mro__ if base.__module__ == "builtins").__init__(error, *args)
+    builtin_base: Any = next(base for base in cls.__mro__ if base.__module__ == "builtins")
+    builtin_base.__init__(error, *args)
     return error
 
 
 def _set_attributes(value: Any, state: Any) -> None:
+    """Restore pickled attributes, bypassing the class's methods. ``state`` is a dict or (dict, slots)."""
     attributes, slots = state if isinstance(state, tuple) else (state, {})
     if attributes:
         vars(value).update(attributes)
@@ -233,6 +249,7 @@ class Placeholder:
         raise TypeError(f"an invariant cannot advance {self.text}: keep the values it needs in a node's attribute")
 
     def __getattr__(self, name: str) -> Any:
+        """Offer the methods of a generator, each of which raises the same error as ``next``."""
         if name not in ("send", "throw", "close", "asend", "athrow", "aclose", "__anext__"):
             raise AttributeError(name)
         return self.__next__
@@ -242,14 +259,16 @@ class Placeholder:
 
 
 class _ReadingFreezer(_Freezer):
+    """Pickles a state for an invariant, with a :class:`Placeholder` for each object that cannot be pickled."""
+
     def reducer_override(self, value: Any) -> Any:
         kind = type(value)
         if kind in FRAME_OWNERS:
             return Placeholder, (f"<{kind.__name__} {value.__name__}>",)
         if kind is Wait or kind.__name__ in _WRAPPERS or isinstance(value, _ITERTOOLS):
-            return (
-                (list, (list(value),)) if kind.__name__.startswith("dict") else (Placeholder, (f"<{kind.__name__}>",))
-            )
+            if kind.__name__.startswith("dict"):  # a view, such as `dict_keys`
+                return list, (list(value),)
+            return Placeholder, (f"<{kind.__name__}>",)
         return NotImplemented if value is Placeholder else super().reducer_override(value)
 
 
@@ -257,7 +276,7 @@ def _holds_values(function: types.FunctionType) -> bool:
     """Return whether a function carries values of its own: a closure, or defaults computed at run time."""
     if str(function.__module__).startswith("gostore.") and not is_protocol_library(function.__module__):
         return False
-    is_made_at_run_time = "<" in function.__qualname__
+    is_made_at_run_time = "<" in function.__qualname__  # as in `<lambda>` and `outer.<locals>.inner`
     has_defaults = bool(function.__defaults__ or function.__kwdefaults__ or vars(function))
     return function.__closure__ is not None or (is_made_at_run_time and has_defaults)
 
@@ -268,12 +287,16 @@ def _is_bound_builtin(value: Any) -> bool:
 
 
 class _Thawer(pickle.Unpickler):
+    """Unpickles a node's state, and resolves each call of :func:`constant` in the table ``constants``."""
+
     def __init__(self, file: io.BytesIO, constants: list[Any]) -> None:
         super().__init__(file)
         self._constants = constants
 
     def find_class(self, module: str, name: str) -> Any:
-        return self._constants.__getitem__ if name == "constant" else super().find_class(module, name)
+        if name == constant.__name__:
+            return self._constants.__getitem__
+        return super().find_class(module, name)
 
 
 def constant(place: int) -> Any:
@@ -288,10 +311,12 @@ class _FunctionCode:
     """The constant part of a function: its code and globals, without its closure and default arguments."""
 
     def __init__(self, function: types.FunctionType) -> None:
-        self.code, self.globals = function.__code__, function.__globals__
+        self.code = function.__code__
+        self.globals = function.__globals__
 
     @staticmethod
     def of(function: types.FunctionType, constants: Constants) -> _FunctionCode:
+        """Return the entry of ``constants`` for the code and the globals of ``function``, adding it if it is new."""
         for known in constants.found:
             if (
                 type(known) is _FunctionCode
@@ -305,12 +330,14 @@ class _FunctionCode:
 
 
 def _function(bare: _FunctionCode, name: str, defaults: Any, keyword_defaults: Any, closure: Any) -> types.FunctionType:
+    """Rebuild a pickled function from its shared code and its copied defaults and closure."""
     function = types.FunctionType(bare.code, bare.globals, name, defaults, closure)
     function.__kwdefaults__ = keyword_defaults
     return function
 
 
 def _fill(cell: Any, value: Any) -> None:
+    """Set the content of an unpickled closure cell."""
     cell.cell_contents = value
 
 
@@ -352,6 +379,7 @@ class Frames:
         return name if is_node_module(home) else f"{home}.{name}"
 
     def note_unidentified(self, what: str) -> None:
+        """Record that ``what`` has no complete key, unless something else has been recorded before."""
         self.unidentified = self.unidentified or f"{what}, which cannot be compared"
 
     def key_of(self, value: Any) -> Any:
@@ -374,10 +402,12 @@ class _Keys:
         self._is_in_frame = False
 
     def of(self, value: Any, depth: int) -> Any:
+        """Return the key of ``value``, which is nested ``depth`` levels deep in the state."""
         kind = type(value)
         if kind in EXACT_ATOMS:
             return value
         if kind is bool or kind is float:
+            # `True` and `1.0` equal `1`, but a protocol can tell them apart.
             return kind.__name__, repr(value)
         if depth > DEPTH_MAX:
             raise UncomparableValue(value, f"it is nested more than {DEPTH_MAX} deep")
@@ -388,6 +418,7 @@ class _Keys:
         self._frames.sets += kind is set or kind is frozenset
         if kind not in _MUTABLE and (key := self._without_identity(value, kind, depth)) is not None:
             return key
+        # The value is mutable, so a second reference to it is keyed by the number of the first.
         if id(value) in self._seen:
             return "again", self._seen[id(value)]
         if not (self._is_in_set and _is_record(kind)):
@@ -401,6 +432,7 @@ class _Keys:
         return self._frames.name_of(kind), *self._inside(value, depth)
 
     def _items(self, items: Collection[Any], depth: int) -> Collection[Any]:
+        """Return the keys of ``items``. Atoms are their own keys."""
         return items if EXACT_ATOMS.issuperset(map(type, items)) else [self.of(item, depth) for item in items]
 
     def _without_identity(self, value: Any, kind: type, depth: int) -> Any:
@@ -416,7 +448,9 @@ class _Keys:
             return "same", self._frames.name_of(value)
         if issubclass(kind, enum.Enum):
             return self._frames.name_of(kind), value._value_ if issubclass(kind, enum.Flag) else value._name_
-        return ("sentinel", name) if kind is object and (name := sentinel_name(value)) else None
+        if kind is object and (name := sentinel_name(value)):
+            return "sentinel", name
+        return None
 
     def _members(self, members: Any, depth: int) -> list[Any]:
         """Return the keys of a set's members in a canonical order.
@@ -430,21 +464,24 @@ class _Keys:
             return sorted(members, key=repr)
         was_in_set = self._is_in_set
         self._is_in_set = True
-        seen = len(self._seen)
-        owners = len(self._frames.owners)
+        seen_count = len(self._seen)
+        owner_count = len(self._frames.owners)
         has_identities = False
         keyed = []
-        for member in members:  # The number of an object must not depend on the members that happen to precede it.
+        # The number of an object must not depend on the members that happen to precede it. So key each member alone,
+        # forget the objects that it has numbered, sort, and then number them in that order.
+        for member in members:
             keyed.append((self.of(member, depth), member))
-            while len(self._seen) > seen:
+            while len(self._seen) > seen_count:
                 has_identities = bool(self._seen.popitem())
-            del self._frames.owners[owners:]
+            del self._frames.owners[owner_count:]
         keyed.sort(key=lambda pair: repr(pair[0]))
         keys = [self.of(member, depth) if has_identities else key for key, member in keyed]
         self._is_in_set = was_in_set
         return keys
 
     def _inside(self, value: Any, depth: int) -> Iterator[Any]:
+        """Yield the parts of the key of an object that is not a built-in container, after the name of its class."""
         kind: Any = type(value)
         if issubclass(kind, Request):
             yield from (value.number, value.answered, self.of((value.kind, value.args), depth))
@@ -452,14 +489,14 @@ class _Keys:
         if issubclass(kind, types.FunctionType):
             code = value.__code__  # Two lambdas on one line differ in their columns.
             yield from (code.co_qualname, code.co_firstlineno, code.co_linetable)
-            own = tuple(item for item in vars(value).items() if not item[0].startswith("__"))
-            for part in (value.__defaults__, value.__kwdefaults__, own, *(value.__closure__ or ())):
+            user_attributes = tuple(item for item in vars(value).items() if not item[0].startswith("__"))
+            for part in (value.__defaults__, value.__kwdefaults__, user_attributes, *(value.__closure__ or ())):
                 yield self.of(part, depth)
             return
         if issubclass(kind, types.CellType):
             try:
                 yield self.of(value.cell_contents, depth)
-            except ValueError:
+            except ValueError:  # an empty cell
                 return
             return
         if issubclass(kind, types.MethodType):
@@ -470,6 +507,7 @@ class _Keys:
         if (parts := self._suspended(value, kind, depth)) is not None:
             yield from parts
             return
+        # An ordinary object consists of its attributes, in any order.
         if uses_default_pickling(kind):
             attributes = getattr(value, "__dict__", None)
             if attributes is not None and not defines_slots(kind) and not issubclass(kind, _CONTAINERS):
@@ -497,6 +535,7 @@ class _Keys:
         return None
 
     def _itertool(self, value: Any, depth: int) -> Iterable[Any]:
+        """Return the key parts of an iterator of ``itertools``. If they are incomplete, record that."""
         if not isinstance(value, _TRANSPARENT_ITERTOOLS):
             try:
                 return tuple(self._reduced(value, depth))
@@ -528,6 +567,7 @@ class _Keys:
             self._is_in_frame = was_in_frame
 
     def _wait(self, wait: Wait, depth: int) -> Iterator[Any]:
+        """Yield the key parts of a pending call, quorum or sleep, and of the task that awaits it."""
         self._frames.owners.append(wait)
         yield from (
             wait.method,
@@ -558,6 +598,7 @@ class _Keys:
         if isinstance(parts, str):
             yield parts
             return
+        # A reduction is (function, arguments), optionally followed by the state, list items and dictionary items.
         function, arguments, *state = parts
         self._visited.append(parts)  # keep visited objects alive, so that their ids are not reused
         yield getattr(function, "__qualname__", "")
@@ -578,7 +619,11 @@ def _is_record(cls: type) -> bool:
 
 def _has_finalizer(value: Any) -> bool:
     """Return whether a value, or one of its items, is a coroutine, a generator or a wait."""
-    items = value.values() if type(value) is dict else value if type(value) in (list, tuple) else (value,)
+    items: Iterable[Any] = (value,)
+    if type(value) is dict:
+        items = value.values()
+    elif type(value) in (list, tuple):
+        items = value
     return any(type(item) in FRAME_OWNERS or type(item) is Wait for item in items)
 
 
@@ -593,13 +638,12 @@ def uses_default_pickling(cls: Any) -> bool:
 
 @functools.lru_cache(maxsize=10_000)
 def defines_slots(cls: type) -> bool:
+    """Return whether ``cls`` or one of its bases stores attributes in ``__slots__``."""
     return any(vars(base).get("__slots__") for base in cls.__mro__)
 
 
 def attribute_at_fault(held: dict[str, Any], test: Callable[[Any], object]) -> str:
-    """Return the name of the first attribute in ``held`` for which ``test`` raises :class:`UncomparableValue`, or
-    "".
-    """
+    """Return the first name in ``held`` for whose value ``test`` raises :class:`UncomparableValue`, or ""."""
     for name, value in held.items():
         try:
             test(value)

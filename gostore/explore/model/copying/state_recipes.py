@@ -56,19 +56,21 @@ class SimulatedPast(NamedTuple):
 
     @classmethod
     def of(cls, history: InputHistory, life: int) -> SimulatedPast:
+        """Return a snapshot of the ``history`` of a simulated node in its incarnation ``life``."""
         return cls(history.peers, history.saved, life, history.rng_state, (*history.inputs,), (*history.reads,))
 
     def replay(self, core: Core, answers: FixedRandom) -> None:
         """Give the inputs to a core that has not started, whose generator ``answers`` repeats the node's numbers."""
         core.set_peers(self.peers)
-        core.saved, core.life = self.saved, self.life
+        core.saved = self.saved
+        core.life = self.life
         answers.original = rng = _generator(self.rng_state)
         answers.gauss_next = self.rng_state[2]
         try:
             for callback, *args in self.inputs:
                 if isinstance(rng, FixedRandom):  # the simulation has replayed a counterexample
                     rng.begin()
-                if callback == "request":
+                if callback == "request":  # The history has the request's arguments in serialized form.
                     args[2] = tuple(unpack(args[2]))
                 getattr(core, callback)(*args)
             while core.is_writing:
@@ -100,6 +102,7 @@ def checksum_of(batches: Iterable[list[Action]]) -> int:
 
 
 def _generator(state: Any) -> random.Random:
+    """Return a random generator in the ``state`` that ``getstate()`` has returned, of either class."""
     if state[0] == FixedRandom.STATE:
         return FixedRandom(*state[1])
     rng = random.Random(0)

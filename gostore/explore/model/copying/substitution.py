@@ -28,6 +28,7 @@ class Substitution:
     def __init__(self, stand_in: Callable[[Any, str], Any]) -> None:
         self._stand_in = stand_in
         self._replaced: dict[int, tuple[Any, Any]] = {}
+        """Maps the ``id`` of each visited object to (object, replacement). The object keeps its ``id`` in use."""
 
     def apply(self, value: Any, where: str = "") -> Any:
         """Return ``value`` with the stand-ins in place. Mutable containers and objects are modified."""
@@ -35,12 +36,13 @@ class Substitution:
             return self._stand_in(value, where)
         if id(value) not in self._replaced:
             other = self._stand_in(value, where)
-            self._replaced[id(value)] = value, other
+            self._replaced[id(value)] = value, other  # This entry ends the recursion if the value contains itself.
             if other is value:
                 self._replaced[id(value)] = value, self._with_parts_replaced(value, type(value), where)
         return self._replaced[id(value)][1]
 
     def _with_parts_replaced(self, value: Any, kind: type, where: str) -> Any:
+        """Return ``value``, of the type ``kind``, with stand-ins for its items and attributes."""
         if isinstance(value, tuple):
             parts = [self.apply(part, where) for part in value]
             return value if all(map(operator.is_, parts, value)) else tuple.__new__(kind, parts)
@@ -50,14 +52,19 @@ class Substitution:
                     value[key] = other
         elif kind is Request:
             value.args = self.apply(value.args, where)
+
+        # Only the user's own objects have attributes that belong to the state.
         if kind not in _HOLDERS and (is_foreign(kind.__module__) or isinstance(value, type | enum.Enum)):
             return value
         state: Any = object.__getstate__(value)
         in_dict, in_slots = state if type(state) is tuple else (state, {})
         attributes = {**(in_dict or {}), **in_slots}
         for name, part in attributes.items():
-            if (other := self.apply(part, where or f"{kind.__name__}.{name}")) is not part:
-                is_frozen = getattr(getattr(kind, "__dataclass_params__", None), "frozen", False)
-                value = copy.copy(value) if is_frozen else value  # It may be a constant that all states share.
-                object.__setattr__(value, name, other)
+            other = self.apply(part, where or f"{kind.__name__}.{name}")
+            if other is part:
+                continue
+            dataclass_options = getattr(kind, "__dataclass_params__", None)
+            if getattr(dataclass_options, "frozen", False):
+                value = copy.copy(value)  # It may be a constant that all states share.
+            object.__setattr__(value, name, other)
         return value
