@@ -48,6 +48,7 @@ class AgreementRules(Rules):
         return state
 
     def after(self, state: GlobalState, step: Step) -> GlobalState:
+        """Return the global state that follows ``step``. The first conflict is reported only if it lasts."""
         return self._confirmed(lambda rules: Rules.after(rules, state, step))
 
     @property
@@ -99,6 +100,7 @@ class AgreementRules(Rules):
         client_states = self.clients.states
 
         def choose(state: FairState) -> Step | None:
+            """Choose a random step. A timer expires only occasionally, or if nothing else can happen."""
             steps = model.urgent_steps(state)
             timers_may_overtake = next(step_numbers) % TIMER_EVERY == 0
             if timers_may_overtake or not steps:

@@ -147,14 +147,14 @@ def combined(runs: list[Accesses]) -> Accesses:
 
 def _is_watchable(cls: Any) -> bool:
     """Return whether this search has loaded ``cls`` and its bases, and they store attributes as usual."""
-    return (
-        (is_node_module(cls.__module__) or _is_private_copy(cls))
-        and all(is_node_module(base.__module__) or is_protocol_code(base.__module__) for base in cls.__mro__[1:-1])
-        and cls.__getattribute__ is object.__getattribute__
-        and cls.__setattr__ is object.__setattr__
-        and uses_default_pickling(cls)
-        and not defines_slots(cls)
-    )
+    is_loaded_by_search = is_node_module(cls.__module__) or _is_private_copy(cls)
+    if not is_loaded_by_search:
+        return False
+    bases = cls.__mro__[1:-1]  # without the class itself and `object`
+    if not all(is_node_module(base.__module__) or is_protocol_code(base.__module__) for base in bases):
+        return False
+    has_default_access = cls.__getattribute__ is object.__getattribute__ and cls.__setattr__ is object.__setattr__
+    return has_default_access and uses_default_pickling(cls) and not defines_slots(cls)
 
 
 def _is_private_copy(cls: type) -> bool:

@@ -53,6 +53,7 @@ class BroadcastMonitor(DeliveryMonitor):
         self._missing: dict[Logs, str] = {}
 
     def asked(self, known: Any, request: int) -> Any:
+        """Add a broadcast request to the log of its node."""
         if request not in self.asks:
             return known
         known = self._added(known, self.asks[request].node, ("request", request))
@@ -62,6 +63,7 @@ class BroadcastMonitor(DeliveryMonitor):
         return known
 
     def replied(self, known: Any, request: int, ok: bool, data: bytes, waiting: tuple[int, ...]) -> Any:
+        """Update the entry of a broadcast request in its node's log, and check the logs."""
         self._record_reply(request, completed=ok)
         if request not in self.asks:
             return known
@@ -79,10 +81,12 @@ class BroadcastMonitor(DeliveryMonitor):
         return self._checked_logs((*known[:node], tuple(log), *known[node + 1 :]))
 
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
+        """Add a delivery to the log of ``node``, and check the logs."""
         self.observed.delivered = True
         return self._checked_logs(self._added(known, node, ("deliver", data)))
 
     def crashed(self, known: Any, node: int) -> Any:
+        """Add a crash to the log of ``node``, if the property depends on crashes."""
         # The checks of order ignore crashes, and a second crash in a row adds nothing.
         if self._is_ordered or known[node][-1:] == (_CRASH,):
             return known
@@ -135,12 +139,14 @@ class BroadcastMonitor(DeliveryMonitor):
         return self._missing.get(known, "")
 
     def after_crash_stop(self, crashed: tuple[int, ...]) -> BroadcastMonitor:
+        """Return a copy of this monitor for which the nodes ``crashed`` need not deliver anything."""
         monitor = copy.copy(self)
         monitor._stopped = crashed
         monitor._missing = {}
         return monitor
 
     def scope(self) -> str:
+        """Return a clause that says which parts of the property the check and the search leave out, or ""."""
         clauses = [unchecked_part(self.name, self.byzantine), self._scope_of_search()]
         return ", and ".join(clause for clause in clauses if clause)
 

@@ -87,6 +87,7 @@ def watch_calls(rules: Rules, path: Iterable[tuple[tuple[int, ...], Sequence[int
     calls = (call_id(rules.nodes.messages[number].data) for _, in_flight, _ in states for number in in_flight)
     if all(call is None or call.number < 2 * RECURRENCES for call in calls):
         return  # Renumbering rebuilds suspended callbacks, which is too slow to do for a few calls.
+    # Pair each renumbered state with its original node states, and count the originals of each.
     variants = set()
     for nodes, in_flight, rest in states:
         new_nodes, new_messages = renumbered(rules.nodes, nodes, in_flight)

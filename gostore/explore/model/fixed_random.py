@@ -90,6 +90,7 @@ class DrawChooser(Protocol):
 
 def _range_of(method: str, args: tuple[Any, ...]) -> range:
     """Return the integers that a method of the generator can return for these arguments."""
+    # An argument that is not a plain integer, such as a symbol, matches no case.
     match method, *(arg if type(arg) is int else None for arg in args):
         case "randint", int(low), int(high):
             return range(low, high + 1)
@@ -180,7 +181,8 @@ class FixedRandom(Random):
             draw, symbol = self.chooser.choose(size, self.ids, can_be_id=can_be_id, is_seed=is_seed)
         elif self._position < len(self._script):
             draw = self._script[self._position]
-            draw = draw % size if draw >= 0 else draw
+            if draw >= 0:  # A negative draw is a code, not an index.
+                draw %= size
             self._position += 1
         elif self.kind in KINDS and not self._script:
             draw = UNIQUE if can_be_id else _IN_SEQUENCE
@@ -198,10 +200,12 @@ class FixedRandom(Random):
         if code != _IN_SEQUENCE:  # LOWEST or HIGHEST
             offset = (self.place + 1) * _APART
             return offset if code == LOWEST else 1.0 - offset
-        self._drawn = drawn = self._drawn + 1
+        self._drawn += 1
+        drawn = self._drawn
         # Only the first draw of a sequence is extreme, so that a loop that retries for a different number terminates.
         if drawn == 1 and self.kind in _FIRST:
             return abs(_FIRST[self.kind] - self.place * _APART)
+        # Each node reads the fixed sequence from a position of its own.
         return _ROW[(drawn * 7 + drawn // 256 + self.place * 37) % 256]
 
     def next_id_ranks(self) -> int:
@@ -241,6 +245,7 @@ class FixedRandom(Random):
 
     @_shown
     def getrandbits(self, k: int) -> Any:
+        """Return an integer of ``k`` random bits, or a symbol for it."""
         return self._integer(1 << k, k) if self.original is None else self.original.getrandbits(k)
 
     def _randbelow(self, n: int) -> Any:
@@ -286,4 +291,6 @@ class FixedRandom(Random):
 
 def _spread(count: int, tick: int) -> int:
     """Return a pseudo-random value from the part ``tick`` of ``range(count)``."""
-    return tick * count // TICKS + Random(tick).randrange(count // TICKS)
+    part_start = tick * count // TICKS
+    part_size = count // TICKS
+    return part_start + Random(tick).randrange(part_size)

@@ -190,6 +190,7 @@ class Rules:
             return self.is_pruned(state.nodes)
 
         def is_true() -> bool:
+            """Evaluate the user's predicate. It does not apply to a transient state."""
             if self.is_transient(state.nodes):
                 return False
             if with_messages is not None:
@@ -197,7 +198,8 @@ class Rules:
             return prune is not None and prune(self.objects(state.nodes))
 
         # The messages are a part of the key only if the predicate reads them.
-        key = "prune", state.nodes, with_messages and state.messages
+        messages_read = None if with_messages is None else state.messages
+        key = "prune", state.nodes, messages_read
         if (key, state.time) not in self._pruned:
             self._pruned[key, state.time] = all(self.results(state, key, is_true))
         return self._pruned[key, state.time]
@@ -411,7 +413,7 @@ class Rules:
         state = self.nodes.states[current.nodes[node]]
         has_budget = self.has_timer_budget(current, node)
         for index in state.due():
-            name = state.timers[index][0]
+            name, _ = state.timers[index]
             is_allowed = has_budget or state.is_instant(name)
             if is_allowed and (self.timing is None or self.timing.is_due(self, current, node, index)):
                 yield Step(StepKind.TIMER, node, name)
@@ -424,6 +426,7 @@ class Rules:
         must_drain = self.has_final_crashes and self.timing is not None
         if self.rounds is None and (must_drain or not self.network.is_lossy):
             yield from (Step(StepKind.LOSE, node, message) for message in self._arriving(state, node))
+        # A network without losses still loses the messages that the crashed node had not yet transmitted.
         if not self.network.is_lossy and not self.steering.has_lossy_queues:
             yield from self._unsent_losses(state, node)
 
@@ -524,7 +527,7 @@ class Rules:
     def outcome(self, current: GlobalState, step: Step) -> Outcome:
         """Return the outcome of ``step`` at its node: the next state, messages, replies and printed text."""
         state = current.nodes[step.node]
-        if step.kind in (StepKind.CRASH, StepKind.LOSE, StepKind.WAIT):
+        if step.kind in (StepKind.CRASH, StepKind.LOSE, StepKind.WAIT):  # These run no callback.
             return Outcome(self.nodes.crash(state) if step.kind == StepKind.CRASH else state, ())
         if step.kind == StepKind.START:
             return self.nodes.start(step.node, step.draws)
@@ -809,7 +812,11 @@ def cuts_in(steps: Iterable[Step]) -> int:
 def opening_of(starts: Iterable[Step]) -> list[Step]:
     """Put first starts of different nodes into the order of the nodes, and let each list the earlier ones."""
     ordered = sorted(starts, key=lambda step: step.node)
-    return [step._replace(what=tuple(map(_start_entry, ordered[:count]))) for count, step in enumerate(ordered)]
+    opening = []
+    for count, step in enumerate(ordered):
+        earlier = tuple(map(_start_entry, ordered[:count]))
+        opening.append(step._replace(what=earlier))
+    return opening
 
 
 def _start_entry(step: Step) -> tuple[int, ...]:

@@ -487,6 +487,7 @@ class _Searched:
     uses: IdUses
 
     def __contains__(self, item: Any) -> bool:
+        """Evaluate ``item in container``, and check whether the value of an ID has decided the result."""
         is_found = item in self.container
         # The text of an ID equals itself, whatever its value. A number might have hit a table of constants.
         if not is_found or type(self.container) not in (list, set, dict) or type(item) is not str:
@@ -559,6 +560,7 @@ class _Source:
         return self.uses.hooks[COMPUTED](self.value) % self.uses.hooks[COMPUTED](other)
 
     def __format__(self, specification: str) -> str:
+        """Format the ID. The text must show the whole of it."""
         return str(self.uses.note_text(None, self.value, format(self.value, specification)))
 
     __add__ = _deriving(operator.add)

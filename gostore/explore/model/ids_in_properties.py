@@ -119,6 +119,7 @@ class PropertyIdUses(IdUses):
         watched = super()._called(self._with_hooks(function))
         owner = getattr(function, "__self__", None)
         if isinstance(owner, set | frozenset):
+            # `pop` cannot be given another order, so popping from a set of IDs is reported at once.
             if function.__name__ == "pop" and self._iterated(owner) is not owner:
                 self._report(SET_OF_IDS)
         elif kind_of_call(function) in (CallKind.ITERATING, CallKind.ORDERING) and function not in _UNORDERED_CALLS:
@@ -139,6 +140,7 @@ class PropertyIdUses(IdUses):
         return function
 
     def _iterated(self, items: Any) -> Any:
+        """Hook for the iterable of a loop. It also puts a set of IDs into the present order."""
         return self._reordered(super()._iterated(items))
 
     def _reordered(self, items: Any) -> Any:

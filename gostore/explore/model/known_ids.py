@@ -107,7 +107,9 @@ class PossibleIds(KnownIds):
         return True
 
     def __contains__(self, value: object) -> bool:
+        """Return whether ``value`` is a large number, or text that may contain an ID."""
         return abs(value) >= SMALL_MAX if type(value) is int else super().__contains__(value)
 
     def _begins_at(self, text: str, start: int) -> bool:
+        """Return whether several hexadecimal digits, or a known ID, begin at the index ``start`` of ``text``."""
         return bool(_MANY_DIGITS.match(text, start)) or super()._begins_at(text, start)

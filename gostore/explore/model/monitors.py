@@ -232,17 +232,17 @@ class LinearizabilityMonitor(RequestMonitor):
 
     def _is_uncertain_holder(self, release: Call, others: tuple[int, ...]) -> bool:
         """Return whether the client of a lock's ``release`` has an acquire among the unanswered requests ``others``."""
+        if release.kind != "release":
+            return False
         pending = (self._open[other] for other in others)
-        return release.kind == "release" and any(
-            call.kind == "acquire" and call.argument == release.argument for call in pending
-        )
+        return any(call.kind == "acquire" and call.argument == release.argument for call in pending)
 
     def _is_rejected(self, request: int, data: bytes) -> bool:
         """Return whether a successful reply means that the operation was rejected, as False does for a lock."""
         model = self._model
-        return isinstance(model, BuiltinModel) and model.rejected(
-            replace(self.operations[request], result=unpack(data))
-        )
+        if not isinstance(model, BuiltinModel):
+            return False
+        return model.rejected(replace(self.operations[request], result=unpack(data)))
 
     def _fitting(
         self, explanation: PartialLinearization, request: int, call: Call | None, others: tuple[int, ...]
@@ -322,8 +322,10 @@ def _initial_states(model: Model, initial: Any) -> list[State]:
     """Return the states in which the model may start. As in ``gs.check``, an unknown value may be any empty one."""
     if initial is not FROM_HISTORY and initial is not MODELS_OWN:
         return [with_initial_value(model, initial).initial]
-    empty = EMPTY if initial is FROM_HISTORY and isinstance(model, ValueReportingModel) else ()
-    return [model.initial, *(with_initial_value(model, value).initial for value in empty)]
+    states = [model.initial]
+    if initial is FROM_HISTORY and isinstance(model, ValueReportingModel):
+        states += [with_initial_value(model, value).initial for value in EMPTY]
+    return states
 
 
 def _operations(
@@ -351,6 +353,7 @@ class DeliveryMonitor(PropertyMonitor):
         self._results: dict[DeliveryState, str] = {}
 
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
+        """Append ``data`` to the deliveries of ``node``, and return the new state or a :class:`Rejection`."""
         per_node = dict(known)
         per_node[node] = (*per_node.get(node, ()), data)
         updated = tuple(sorted(per_node.items()))
@@ -408,6 +411,7 @@ class AgreementMonitor(DeliveryMonitor):
         return AgreementMonitor(self._names, Observations(conflicts_last=False))
 
     def inherit(self, known: Any, late_nodes: Collection[str]) -> None:
+        """Count the simulation's deliveries ``known`` as observed, and exempt its ``late_nodes``."""
         self.late_nodes = frozenset(late_nodes)
         self.observed.deliveries.add(known)
         self.observed.learners.update(dict(known))
@@ -454,6 +458,7 @@ class AgreementMonitor(DeliveryMonitor):
         return self._at_end[known]
 
     def scope(self) -> str:
+        """Return a clause that says in which executions, and for which nodes, missing deliveries were checked."""
         scope = "missing deliveries were checked only in executions without message loss and crashes"
         silent = [name for node, name in enumerate(self._names) if node not in self.observed.learners]
         return f"nodes that never deliver are exempt ({', '.join(silent)}), and {scope}" if silent else scope
@@ -498,14 +503,22 @@ class AgreementMonitor(DeliveryMonitor):
 
     def _open_difference(self, ends: Collection[DeliveryState]) -> str:
         """Describe a difference between delivering nodes that none of the final states ``ends`` resolves; else ""."""
-        agreed = {frozenset(_value_sets(end).items()) for end in ends if not self._violation_in(end)}
+        # Many ends differ only in the order of their deliveries.
+        distinct_ends = {frozenset(_value_sets(end).items()) for end in ends if not self._violation_in(end)}
+        agreeing_ends = [dict(items) for items in distinct_ends]
+
+        def leads_to(
+            known_sets: Mapping[int, frozenset[FrozenValue]], end: Mapping[int, frozenset[FrozenValue]]
+        ) -> bool:
+            return all(values <= end.get(node, frozenset()) for node, values in known_sets.items())
+
         for known in sorted(self.observed.deliveries):
             difference = self._violation_in(known)
             if not difference:
                 continue
-            # The difference is resolved if every node still has its values at some end at which the nodes agree.
-            sets = _value_sets(known).items()
-            if not any(all(values <= end.get(node, set()) for node, values in sets) for end in map(dict, agreed)):
+            # The difference is resolved if the nodes agree at some end that includes these deliveries.
+            known_sets = _value_sets(known)
+            if not any(leads_to(known_sets, end) for end in agreeing_ends):
                 return difference
         return ""
 

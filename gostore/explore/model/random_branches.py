@@ -110,6 +110,7 @@ class Probe:
 
     @property
     def has_symbols(self) -> bool:
+        """Whether the callback has received a symbol in this run."""
         return bool(self._draws)
 
     def symbolic_draws(self) -> list[Draw]:
@@ -163,9 +164,11 @@ class Probe:
     def _path_with(self, index: int, cell: Cell) -> Path:
         """Return the path of the choices that this run has made so far, but with ``cell`` for the draw ``index``."""
         cells = self._cells[:DRAWS_MAX]
+        # The cell of a draw with a symbol has shrunk with each comparison so far.
         for position, draw in self._draws.items():
             cells[position] = cells[position]._replace(low=draw.low, high=draw.high)
         cells[index] = cell
+        # The draws that this run has not reached yet keep their cells.
         return *cells, *self._path[len(cells) :]
 
     def replacements(self, batches: Batches) -> list[Path]:
@@ -215,8 +218,9 @@ class Probe:
         ranges = []
         for draw in self._draws.values():
             for function in draw.timers:
-                low, high = sorted(round(function(value), 9) for value in (draw.low, draw.high - 1))
-                ranges.append((float(function(draw.value)), float(low), float(high)))
+                # The function is monotone, so it has its extremes at the two ends of the cell.
+                shortest, longest = sorted(round(function(value), 9) for value in (draw.low, draw.high - 1))
+                ranges.append((float(function(draw.value)), float(shortest), float(longest)))
         return tuple(ranges)
 
     def close(self) -> None:
@@ -225,6 +229,7 @@ class Probe:
 
 
 def _has_failed(batches: Batches) -> bool:
+    """Return whether the callback with these actions has raised an exception."""
     return any(isinstance(action, Failed) for batch in batches for action in batch)
 
 

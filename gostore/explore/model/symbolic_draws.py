@@ -201,12 +201,14 @@ class Symbol:
         return float(self._function(self._draw.value))
 
     def __hash__(self) -> int:
-        # `random.Random.seed` hashes its argument, and all its later numbers depend on the result. That method is
-        # recognized by its name, because a simulation replaces the function and its code while it runs.
+        """Return the hash of the plain number. That counts as a use as an ID, except for seeding a generator."""
+        # `random.Random.seed` hashes its argument, and all its later numbers depend on the result. A simulation
+        # replaces that method while it runs, so its code object is no reliable sign of it, unlike its standard name.
         is_seed = sys._getframe(1).f_code.co_name == "seed"
         return hash(self.plain(Use.COMPUTED if is_seed else Use.NAMED))
 
     def __eq__(self, other: object) -> bool:
+        """Test for equality, and split off the values with the other result unless the draw is a unique ID."""
         draw = self._draw
         # The range is too small for an ID, so two comparisons split off the equal values.
         if _is_number(other) and draw.high - draw.low < NAMES_MIN:
@@ -220,10 +222,12 @@ class Symbol:
         return self != 0
 
     def __round__(self, digits: int | None = None) -> Any:
+        """Round to a plain integer or, with ``digits``, to another symbol."""
         rounded = self.mapped(lambda number: round(number, digits))
         return rounded.plain(Use.NAMED) if digits is None else rounded
 
     def __floordiv__(self, other: Any) -> Any:
+        """Return the plain quotient. Dividing the symbol first may leave so few results that all are explored."""
         if not _is_number(other):
             return self.plain(Use.COMPUTED) // other
         return self.mapped(lambda number: number // other).plain(Use.COMPUTED)
@@ -244,6 +248,7 @@ class Symbol:
         return getattr(self.plain(use), name)
 
     def __reduce_ex__(self, protocol: Any) -> tuple[Any, ...]:
+        """Pickle or copy the plain number, which counts as a use as an ID."""
         number = self.plain(Use.NAMED)
         return type(number), (number,)
 

@@ -123,14 +123,17 @@ def _stack_integers(owner: Any) -> tuple[int, ...]:
     the top of the stack.
     """
     word_bytes = struct.calcsize("P")
-    start = id(owner) + type(owner).__basicsize__
-    end = id(owner) + owner.__sizeof__()
-    words = memoryview(ctypes.string_at(id(owner), end - id(owner))).cast("P").tolist()
+    slots_start = id(owner) + type(owner).__basicsize__
+    slots_end = id(owner) + owner.__sizeof__()
+    memory = ctypes.string_at(id(owner), slots_end - id(owner))
+    words = memoryview(memory).cast("P").tolist()
     header_words = type(owner).__basicsize__ // word_bytes
-    tops = [word for word in words[:header_words] if start <= word <= end]
-    if len(tops) != 1:
+
+    stack_pointers = [word for word in words[:header_words] if slots_start <= word <= slots_end]
+    if len(stack_pointers) != 1:
         raise UnreadableFrame
-    slots = words[header_words : (tops[0] - id(owner)) // word_bytes]
+    stack_top = (stack_pointers[0] - id(owner)) // word_bytes
+    slots = words[header_words:stack_top]
     return tuple(slot >> 2 for slot in slots if slot & _INTEGER_TAG == _INTEGER_TAG)
 
 
@@ -142,6 +145,7 @@ def _sort_slots(
     next_slot = 0
     live: list[tuple[str, Any]] = []
     dead: list[Any] = []
+    # Only variables that have a value occupy a slot, in the order of their names.
     for index, name in enumerate(code.co_varnames):
         is_cell = name in code.co_cellvars
         if name not in variables:

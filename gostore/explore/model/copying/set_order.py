@@ -127,6 +127,7 @@ class WatchedSet(_Watched, set[Any], metaclass=_Builtin):
     """A set that iterates and pops in the order of the current probe."""
 
     def pop(self) -> Any:
+        """Remove and return the member that is first in the order of the current probe."""
         if not self:
             return super().pop()
         member = OrderProbe.current.arranged(self)[0]

@@ -84,6 +84,7 @@ def _unordered_operands(nodes: list[ast.AST]) -> set[ast.AST | None]:
                 unordered.add(operand)
             case ast.Call(ast.Attribute(value=operand, attr=method)) if method in _UNORDERED_METHODS:
                 unordered.add(operand)
+            # The result of a set operation passes its use on to the operands. Parents come first, so that use is known.
             case ast.BinOp(left, ast.BitAnd() | ast.BitOr() | ast.BitXor() | ast.Sub(), right) if node in unordered:
                 unordered.update((left, right))
     return unordered

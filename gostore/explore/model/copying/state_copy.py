@@ -246,6 +246,7 @@ class Placeholder:
         return self
 
     def __next__(self, *_: object) -> NoReturn:
+        """Raise an error that says why an invariant cannot advance the original object."""
         raise TypeError(f"an invariant cannot advance {self.text}: keep the values it needs in a node's attribute")
 
     def __getattr__(self, name: str) -> Any:
@@ -262,6 +263,7 @@ class _ReadingFreezer(_Freezer):
     """Pickles a state for an invariant, with a :class:`Placeholder` for each object that cannot be pickled."""
 
     def reducer_override(self, value: Any) -> Any:
+        """Replace coroutines, generators and similar objects by placeholders, and pickle the rest as usual."""
         kind = type(value)
         if kind in FRAME_OWNERS:
             return Placeholder, (f"<{kind.__name__} {value.__name__}>",)
