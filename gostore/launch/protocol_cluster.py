@@ -51,8 +51,10 @@ from gostore.recordings.input_log import delete_input_logs, read_input_logs
 from gostore.recordings.recording import Recording
 from gostore.system.process.signals import SIGVTALRM
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, check_number
+from gostore.testbed.event_subscriptions import Subscription
 from gostore.testbed.graph_cluster import SET_GRAPH, Announcement
-from gostore.testbed.protocol_cluster import ProtocolCluster, attributes_in, unwrap_reply
+from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
+from gostore.testbed.protocol_status import attributes_in
 from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.run_records import ClientRequest
 from gostore.testbed.state_history import StateHistory, history_of_recording
@@ -112,7 +114,7 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         self._unbegun: set[str] = set()
         """The nodes whose process may be running, but whose protocol has not started."""
         self._graph_lock = asyncio.Lock()
-        self._subscriptions.append(("messages", ("message",), -1.0))
+        self._subscriptions.append(Subscription("messages", ("message",), -1.0))
         if unknown := [node for node in self._others_run if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
         if self._given_names and set(self._given_names) != set(self.nodes):
@@ -242,9 +244,9 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     def _datagram_lifetime_s(self, missing: int) -> float:
         """Return how long a datagram may still arrive if the nodes have sent ``missing`` more than they received."""
-        if not missing and not self._recent_faults:  # duplicates and restarts can balance the counts by chance
+        if not missing and not self._fault_log.recent:  # duplicates and restarts can balance the counts by chance
             return 0.0
-        delays = [arguments for (kind, arguments), _ in self._recent_faults if kind == "delay"]
+        delays = [fault.arguments for fault in self._fault_log.recent if fault.kind == "delay"]
         return LOSS_S + sum(float(one["delay_s"] + one.get("jitter_s", 0.0)) for one in delays)
 
     async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> list[str]:

@@ -107,6 +107,7 @@ class Machine:
             self._exit(node, f"was ended by {type(error).__name__}: {error}")
 
     async def _serve(self, node: SimNode) -> None:
+        """Start the node, and run it until it ends by itself."""
         self.on_start(node)
         app = self.app = Node(self._configure(self), node.env)
         node.loop.hold(app)  # keep it alive after a crash, when the next process replaces ``self.app``
@@ -119,6 +120,7 @@ class Machine:
         self._exit(node, f"ended with status {app.status}")
 
     def _exit(self, node: SimNode, why: str) -> None:
+        """Record that the process has ended without being killed, wake those who await its start, and stop it."""
         self.life = ProcessState.CRASHED
         self.why = why
         self.started.set()
@@ -141,7 +143,8 @@ class SimCluster(SimulatedCluster, Testbed):
         for reserved in _RESERVED:
             if reserved in (settings or {}):
                 raise ConfigError(f"{reserved}: the simulation sets it for each node; remove it from your settings")
-        world = options.world(nodes=[f"n{number}" for number in range(1, nodes + 1)])
+        names = [f"n{number}" for number in range(1, nodes + 1)]
+        world = options.world(nodes=names)
         has_services = (settings or {}).get("services") or any(slot.startswith(SERVICE_PREFIX) for slot in policies)
         runner_class = _CapturingRunner if has_services else SimRunner
         runner = runner_class(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
@@ -159,8 +162,8 @@ class SimCluster(SimulatedCluster, Testbed):
         self._machines: dict[str, Machine] = {}
         self._copies = ClusterCopies(self.sim)
         self.faults = SimFaults(self)
-        for number in range(1, nodes + 1):
-            self._add_machine(f"n{number}", {})
+        for name in names:
+            self._add_machine(name, {})
 
     def _of(self, name: str) -> Machine:
         return self._machines[name]
@@ -168,16 +171,20 @@ class SimCluster(SimulatedCluster, Testbed):
     # node configuration
 
     def _add_machine(self, name: str, settings: Mapping[str, Any]) -> Machine:
+        """Create the record and the handle of a node, which does not start yet. Raises :class:`ConfigError`."""
+        # The simulation holds `configure`, which therefore uses these locals instead of keeping the cluster alive.
         cluster = self.name
         secret = self._secret
         common = self._settings
         addresses = self.sim.net.hosts
 
         def configure(machine: Machine) -> NodeConfig:
-            new = {"cls": {"arrival_s": 0.0}} if machine.new else {}
+            node_settings = _merged(common, machine.settings)
+            if machine.new:
+                node_settings = _merged(node_settings, {"cls": {"arrival_s": 0.0}})
             return NodeConfig.from_dict(
                 {
-                    **_merged(_merged(common, machine.settings), new),
+                    **node_settings,
                     "name": machine.name,
                     "cluster": cluster,
                     "secret": secret,
@@ -198,6 +205,7 @@ class SimCluster(SimulatedCluster, Testbed):
     # start and stop
 
     async def _boot(self) -> None:
+        """Connect the client, start all nodes, and wait for them. The others join through the first node."""
         env = self.sim.client().env
         env.codec = self._codec
         self._record_faults(env, lambda: asyncio.get_running_loop().time())
@@ -205,8 +213,13 @@ class SimCluster(SimulatedCluster, Testbed):
         self._connection = Connection(
             env, cluster=self.name, secret=self._secret, host=self.sim.client().address, direct=False
         )
-        usable = weakref.WeakMethod(self._answers)
-        self._connection.is_usable = lambda name: bool((method := usable()) and method(name))
+        weak_answers = weakref.WeakMethod(self._answers)  # the connection must not keep the cluster alive
+
+        def is_usable(name: str) -> bool:
+            answers = weak_answers()
+            return answers is not None and answers(name)
+
+        self._connection.is_usable = is_usable
         await self._connection.open()
         first, *others = self._machines.values()
         self._power_on(first, (), new=True)
@@ -216,6 +229,7 @@ class SimCluster(SimulatedCluster, Testbed):
             await self._wait_started(machine)
 
     def _power_on(self, machine: Machine, join: tuple[str, ...], *, new: bool = False) -> None:
+        """Start a node's process, which joins through the addresses ``join``. See :attr:`Machine.new` for ``new``."""
         machine.join = join
         machine.new = new
         machine.life = ProcessState.STARTING
@@ -232,9 +246,15 @@ class SimCluster(SimulatedCluster, Testbed):
         self._connection.started(machine.name, Address(node.address, PORT, PORT))
 
     def _joinable(self, name: str) -> str:
+        """Return the address through which another node can join at this one."""
         return f"{self.sim.node(name).address}:{PORT}"
 
+    def _join_addresses(self, name: str) -> tuple[str, ...]:
+        """Return the addresses of all nodes other than ``name``, through which it can join the cluster."""
+        return tuple(self._joinable(other) for other in self._machines if other != name)
+
     async def _wait_started(self, machine: Machine) -> None:
+        """Wait until a node has started. Raises :class:`Timeout`, or :class:`ConfigError` if it has failed."""
         try:
             async with asyncio.timeout(self.start_timeout_s):
                 await machine.started.wait()
@@ -242,7 +262,7 @@ class SimCluster(SimulatedCluster, Testbed):
             end = self._log_end(machine.name)
             raise Timeout(f"{machine.name} does not answer {self.start_timeout_s:g} s after its start{end}") from None
         if machine.life is ProcessState.CRASHED:
-            self._unseen_failures.receipt(machine.name).is_read = True
+            self._unseen_failures.receipt(machine.name).is_read = True  # the following error reports it
             raise ConfigError(f"{machine.name} {machine.why}{self._log_end(machine.name)}")
 
     async def _shut_down(self) -> None:
@@ -256,12 +276,13 @@ class SimCluster(SimulatedCluster, Testbed):
     # observing the nodes from outside the simulation
 
     def _on_start(self, node: SimNode) -> None:
+        """Prepare a new process before its node starts: its codec, the user's classes, and the subscriptions."""
         node.env.codec = self._codec
         python = node.env.python
         shared = self._shared_classes
         node.env.python = lambda: {**python(), ORIGINALS: shared}
-        for _, categories, rate in self._subscriptions:
-            self._listen(node, categories, rate)
+        for subscription in self._subscriptions:
+            self._listen(node, subscription.categories, subscription.messages_per_s)
 
     async def _follow(self, name: str) -> None:
         """Do nothing, because a simulated node's events are subscribed to at its start, before it publishes any."""
@@ -278,6 +299,10 @@ class SimCluster(SimulatedCluster, Testbed):
         self._listen(self.sim.client(), ("message",), -1.0)
 
     def _listen(self, node: SimNode, categories: Sequence[str], messages_per_s: float) -> None:
+        """Copy a process's events of these categories to the journal.
+
+        At most ``messages_per_s`` message events are copied per second. A negative number means all.
+        """
         journal = weakref.ref(self.events)
         sim = self.sim.scheduler
         next_message_s = 0.0
@@ -288,7 +313,8 @@ class SimCluster(SimulatedCluster, Testbed):
                 if sim.now < next_message_s or not messages_per_s:
                     return
                 next_message_s = sim.now + 1 / messages_per_s
-            if (events := journal()) is not None:
+            events = journal()
+            if events is not None:
                 token = current_output.set(None)  # What a subscriber prints is not the output of a service.
                 try:
                     events.append(_serialized_copy(event))
@@ -300,6 +326,7 @@ class SimCluster(SimulatedCluster, Testbed):
         node.env.events.subscribe(hear, categories)
 
     async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
+        """Call an ``admin`` function of each node that can answer, without a message and in no virtual time."""
         answers: dict[str, dict[str, Any] | GoStoreError] = {}
         for name, machine in self._machines.items():
             if not machine.life.answers:
@@ -329,7 +356,7 @@ class SimCluster(SimulatedCluster, Testbed):
         machine = self._machines[name]
         if machine.life.alive:
             self._kill_node(name)
-        self._power_on(machine, tuple(self._joinable(other) for other in self._machines if other != name))
+        self._power_on(machine, self._join_addresses(name))
         await self._wait_started(machine)
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
@@ -338,10 +365,10 @@ class SimCluster(SimulatedCluster, Testbed):
         number = len(self._machines) + 1
         while name is None or name in self._machines:
             name = f"n{number}"
-            number = number + 1
+            number += 1
         machine = self._add_machine(name, settings)
         await cover_new_nodes(self.faults)
-        self._power_on(machine, tuple(self._joinable(other) for other in self._machines if other != name))
+        self._power_on(machine, self._join_addresses(name))
         await self._wait_started(machine)
         return name
 
@@ -353,6 +380,7 @@ class SimCluster(SimulatedCluster, Testbed):
         self.nodes.remove(name)
 
     def _on_exit(self, name: str, why: str) -> None:
+        """Tell the client's connection that a node's process has ended."""
         if self._connection is not None:
             self._connection.ended(name)
 
@@ -373,6 +401,7 @@ class SimCluster(SimulatedCluster, Testbed):
         return f"http://{self.sim.node(name).address}:{machine.app.rest.port}"
 
     def _run_copy(self, running: bool) -> None:
+        """Start or stop a second cluster that runs on copies of this cluster's disks."""
         if running:
             self._copies.start(self._machines, PORT)
         else:
@@ -403,7 +432,7 @@ class SimCluster(SimulatedCluster, Testbed):
             node = self.sim.nodes.get(name)
             if node is None:
                 continue
-            serving = machine.app is not None and machine.life.alive and machine.life is not ProcessState.STARTING
+            is_serving = machine.life.alive and machine.life is not ProcessState.STARTING
             states[name] = {
                 "life": str(machine.life),
                 "incarnation": node.incarnation,
@@ -411,7 +440,7 @@ class SimCluster(SimulatedCluster, Testbed):
                 "ready": node.loop.ready,
                 "clock_offset_s": round(node.clock.offset_s(), 6),
                 "unsynced": node.disk.unsynced(),
-                "status": _call_admin(machine.app, "status") if serving and machine.app is not None else None,
+                "status": _call_admin(machine.app, "status") if is_serving and machine.app is not None else None,
             }
         return states
 
@@ -444,10 +473,14 @@ class SimCluster(SimulatedCluster, Testbed):
 
 
 def _merged(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
+    """Merge nested settings into a new dictionary. Where both have a value, that of ``over`` is taken."""
     merged = dict(base)
     for key, value in over.items():
         below = merged.get(key)
-        merged[key] = _merged(below, value) if isinstance(below, Mapping) and isinstance(value, Mapping) else value
+        if isinstance(below, Mapping) and isinstance(value, Mapping):
+            merged[key] = _merged(below, value)
+        else:
+            merged[key] = value
     return merged
 
 
@@ -458,7 +491,7 @@ def _call_admin(app: Node, function: str) -> Any:
     """
     coroutine = getattr(app.admin, function)(None)
     try:
-        coroutine.send(None)
+        coroutine.send(None)  # runs it until it returns or first suspends
     except StopIteration as end:
         return end.value
     coroutine.close()

@@ -109,15 +109,13 @@ def simulate_hosts(
     for package in packages:
         check_private_package(package)
     options = SimOptions(
-        choose_seed(seed),
-        name,
-        net,
-        processor,
-        None,
-        60.0,
-        virtual_s_max,
-        callbacks_max,
-        latency,
+        seed=choose_seed(seed),
+        name=name,
+        net=net,
+        processor=processor,
+        virtual_s_max=virtual_s_max,
+        callbacks_max=callbacks_max,
+        latency=latency,
         regions=regions,
         bandwidth=bandwidth,
     )
@@ -137,9 +135,11 @@ class ProgramFaults(HostFaults):
     """The fault injector of simulated hosts. A network fault may also name the machine of the test code."""
 
     def _node(self, node: Any) -> str:
+        """Validate a name in a network fault. Besides the hosts, it may be the machine of the test code."""
         return str(node) if node == self._cluster.sim.net.client else super()._node(node)
 
     async def _machine(self, kind: str, node: Any, arguments: dict[str, Any]) -> None:
+        """Inject a fault into a host's process or disk. The machine of the test code is rejected here."""
         await super()._machine(kind, super()._node(node), arguments)
 
 
@@ -188,18 +188,25 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         return self._hosts[name]
 
     def _add_host(self, name: Any, program: Any) -> None:
+        """Validate a host's name and program, and create its record and its handle. It does not start yet."""
         if not isinstance(name, str) or not name or name == "localhost" or name in self.sim.nodes:
             raise ConfigError(f"a host needs an unused name other than 'localhost', got {name!r:.100}")
         if not isinstance(program, Host):
             check_function(f"host {name!r}", program)
-        used = modules_used_by(getattr(program, "target", program)) if self._has_private_modules else ()
-        if shared := next(filter(self.sim.scheduler.modules.is_listed, used), None):
+        if self._has_private_modules:
+            self._refuse_shared_module(name, program)
+        self._hosts[name] = _HostRecord(program)
+        self.nodes.add(NodeHandle(self, self._runner, name))
+
+    def _refuse_shared_module(self, name: str, program: Any) -> None:
+        """Raise :class:`ConfigError` if a host's function uses this program's own copy of a private module."""
+        used = modules_used_by(getattr(program, "target", program))
+        shared = next(filter(self.sim.scheduler.modules.is_listed, used), None)
+        if shared:
             raise ConfigError(
                 f"private_modules cannot give host {name!r} its own {shared!r}, because its function uses the copy "
                 f"that is already imported; pass gs.Host('{shared}:main'), or import the module inside the function"
             )
-        self._hosts[name] = _HostRecord(program)
-        self.nodes.add(NodeHandle(self, self._runner, name))
 
     # processes
 
@@ -212,12 +219,14 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         await self._wait_started(list(self._hosts))
 
     async def _wait_started(self, names: list[str]) -> None:
+        """Give the programs of these hosts time to start, and more while one is still preparing its files."""
         for _ in range(STARTUP_WAITS_MAX):
             await self.sleep(STARTUP_S)
             if not any(cast("HostNode", self.sim.node(name)).is_preparing_files() for name in names):
                 return
 
     def _power_on(self, name: str) -> None:
+        """Start or restart a host, and run its program as a new process."""
         record = self._hosts[name]
         record.life = ProcessState.RUNNING
         record.has_finished = False
@@ -234,7 +243,8 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         journal = self.events
 
         def append(event: Event) -> None:
-            process, scheduler.process = scheduler.process, None  # an observer is no part of the host
+            process = scheduler.process
+            scheduler.process = None  # an observer is no part of the host
             try:
                 journal.append(event)
             except Exception as error:
@@ -290,12 +300,16 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         """Return at once, because only a program's own clients can tell whether it is ready."""
 
     async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
+        """Return the statistics or the status of each host that has been started. Its disk's syncs count as saves."""
         replies: dict[str, dict[str, Any] | GoStoreError] = {}
-        for name in (name for name in self._hosts if name in self.sim.nodes):
+        for name in self._hosts:
+            if name not in self.sim.nodes:
+                continue
             node = self.sim.node(name)
             figures = {"saves": node.disk.coverage["syncs"]}
-            replies[name] = figures if function == "statistics" else {"life": node.incarnation, "figures": figures}
-            self._learn(name, {"life": node.incarnation, "figures": figures})
+            status = {"life": node.incarnation, "figures": figures}
+            replies[name] = figures if function == "statistics" else dict(status)
+            self._learn(name, status)
         return replies
 
     # failures
@@ -312,16 +326,21 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
     def explain(self, sentence: str, time_s: float | None = None, about: Iterable[Any] = (), **options: Any) -> Any:
         """Draw the events that led to a failure. A lone wrong operation is shown with the last update of its key."""
         facts = list(about)
-        if len(facts) == 1 and isinstance(wrong := facts[0], Operation):
+        if len(facts) == 1 and isinstance(facts[0], Operation):
+            wrong = facts[0]
             earlier = self.history.operations[: wrong.id]
-            facts += [other for other in earlier if other.key == wrong.key and other.kind != wrong.kind][-1:]
+            updates = [other for other in earlier if other.key == wrong.key and other.kind != wrong.kind]
+            facts += updates[-1:]
         return super().explain(sentence, time_s, facts, **{"events_max": DIAGRAM_ROWS, **options})
 
-    # the parts of a protocol's cluster that need a protocol class
+    # The parts of a protocol's cluster that need a protocol class. Views and the fault search accept any
+    # ProtocolCluster, and checks and schedules look methods such as ask up by name, so they exist and raise an error.
 
+    # As for the store, the predicate of eventually() receives the cluster, because hosts have no protocol objects.
     _wait_for_predicate = Cluster._wait_for_predicate
 
     def _refuse(self, what: str) -> NoReturn:
+        """Raise :class:`NotSupported` for the feature ``what``, which only a protocol class can offer."""
         raise NotSupported(
             f"{what} needs a protocol class (gs.simulate); test hosts through clients of your own in cluster.run(...), "
             f"and repeat a run with its seed, {self.seed!r}"
@@ -365,6 +384,7 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
 
 
 def _on_exit(record: _HostRecord, node: SimNode, error: BaseException | None) -> None:
+    """Record the end of a host's program, and publish its exception if it has raised one."""
     record.life = ProcessState.STOPPED if error is None else ProcessState.CRASHED
     record.has_finished = error is None
     if error is not None:
@@ -379,7 +399,7 @@ def _failure_facts(error: BaseException) -> dict[str, Any]:
         error = error.exceptions[0]
     modules = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)]
     frames = traceback.extract_tb(error.__traceback__)
-    own = [frame for frame, module in zip(frames, modules, strict=True) if not is_library(module)]
-    frame = (own or frames)[-1]
+    user_frames = [frame for frame, module in zip(frames, modules, strict=True) if not is_library(module)]
+    frame = user_frames[-1] if user_frames else frames[-1]
     message = describe_user_error(error)[:ERROR_CHARACTERS]
     return {"callback": frame.name, "error": message, "line": frame.lineno or 0, "text": frame.line or ""}

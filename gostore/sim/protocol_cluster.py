@@ -2,16 +2,21 @@
 
 There is no RPC endpoint and no store, so a run takes milliseconds. A message is either one datagram of the simulated
 network (``channels="lossy"``) or one entry in a reliable queue.
+
+:class:`SimProtocolCluster` starts and stops the nodes, changes their membership, and sends clients' requests. Other
+modules of this package do the rest: ``protocol_process`` connects one node to the simulator, ``protocol_runner``
+advances the simulation, ``input_logs`` logs the inputs for a recording, and ``protocol_traffic`` accounts for messages.
+
+In a small cluster, every node is told of each join and departure. In a large one, that would take quadratic time, so
+the nodes *pull* the membership instead: they look it up in one shared table when they read it.
 """
 
 from __future__ import annotations
 
 import asyncio
-import logging
 import warnings
-from collections import Counter
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import Context
 from dataclasses import replace
 from functools import partial
@@ -41,50 +46,48 @@ from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import GraphNodes
 from gostore.protocol.topology import NetworkxGraph, Topology, peers_for, topology_in
-from gostore.protocol.value_classes import table_of
+from gostore.protocol.value_classes import ClassTable, table_of
 from gostore.protocol.values import pack, unpack
-from gostore.recordings.memory_input_log import MemoryInputLog
 from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import Recording
 from gostore.sim import determinism_guard
 from gostore.sim.base import SimOptions, SimulatedCluster, weak_method_callback
 from gostore.sim.client_requests import ClientRequests, InFlightSimRequest
-from gostore.sim.client_runner import SimRunner, _run_by_hand
-from gostore.sim.direct_driver import expose_datagrams
+from gostore.sim.client_runner import _run_by_hand
 from gostore.sim.edge_links import links_of_edges, move_nodes, set_edge_links
 from gostore.sim.faults import ProtocolFaults
 from gostore.sim.fifo_channels import ReliableChannels
 from gostore.sim.handles import SimHandle
 from gostore.sim.idle_attributes import warn_of_idle_attributes
+from gostore.sim.input_logs import InputLogs, is_too_large_to_log
 from gostore.sim.intervention_log import InterventionLog
 from gostore.sim.invariant_log import InvariantLog
 from gostore.sim.invariant_watchers import InvariantWatchers
 from gostore.sim.link_history import LinkHistory, SendPosition
-from gostore.sim.net import NetConfig
 from gostore.sim.protocol_machine import ProtocolMachine, ProtocolWorld
-from gostore.sim.protocol_packets import PORT, Parts, SimProtocolMessage
+from gostore.sim.protocol_packets import Parts, SimProtocolMessage
 from gostore.sim.protocol_process import (
     MessageRouting,
     NodeWire,
     ProtocolNodeRecord,
     deliver,
 )
+from gostore.sim.protocol_runner import ProtocolRunner
+from gostore.sim.protocol_traffic import copies_under_way, full_buffer_warning, network_statistics
 from gostore.sim.quiescence import wait_quiet
 from gostore.sim.rounds import SynchronousChannels
 from gostore.sim.running_instances import RunningInstances
 from gostore.sim.service_time import ServiceTimes, ServingWire
 from gostore.sim.unready_nodes import UnreadyNodes
-from gostore.sim.world import SimNode, World
+from gostore.sim.world import SimNode
 from gostore.tab_completion import hidden_members
 from gostore.testbed.base import READY_TIMEOUT_S
 from gostore.testbed.graph_cluster import SET_GRAPH, Announcement
 from gostore.testbed.protocol_cluster import ProtocolCluster, unwrap_reply
 from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.run_records import ClientRequest
-from gostore.testbed.state_history import InputLog, history_of_logs
 from gostore.usercode.runtime.error_reports import leave_to_debugger
 from gostore.usercode.runtime.module_isolation import on_shared
-from gostore.usercode.runtime.output_capture import ROUTING
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 
 if TYPE_CHECKING:
@@ -93,30 +96,6 @@ if TYPE_CHECKING:
 NODES_MAX: Final = 100_000
 OUTSIDE_CLIENT: Final = "the caller"
 """The name of the machine that runs the user's calls if a node is called ``client``."""
-NOTED_MAX: Final = 100_000
-"""A simulation stops logging inputs for a recording after this many callbacks. Each takes about 200 bytes."""
-NOTED_NODES_MAX: Final = 100
-"""A simulation with more nodes than this does not log inputs, so it cannot produce a recording."""
-
-_NO_LOG: Final = MemoryInputLog(0, active=False)
-
-
-class _Runner(SimRunner):
-    """Runs a simulation with limits on the nodes' memory and CPU time, as they share this process with other code."""
-
-    def __init__(self, bounds: ResourceLimits, world: World, **limits: Any) -> None:
-        super().__init__(world, **limits)
-        self._bounds = bounds
-        self.around: Callable[[], AbstractContextManager[None]] = nullcontext
-        self.warning = ""
-        """A warning to issue outside the simulation, where showing it cannot affect the run."""
-
-    def _drive(self, *args: Any) -> None:
-        with self.around(), self._bounds.applied(), ROUTING:
-            super()._drive(*args)
-        if warning := self.warning:
-            self.warning = ""
-            warnings.warn(warning, RuntimeWarning, stacklevel=1)
 
 
 @hidden_members(
@@ -147,7 +126,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     """A simulated cluster that runs the user's protocol. :func:`gostore.sim.simulate` creates it."""
 
     faults: ProtocolFaults
-    _sim_runner: _Runner
+    _sim_runner: ProtocolRunner
+    _table: NodeTable
+    """The names of all nodes that the cluster has had, which the nodes share."""
     _peers_are_pulled = False
     """Whether nodes fetch the membership when they read it, instead of being told of each change."""
     _in_flight_at_end: int
@@ -164,16 +145,15 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         names = names_of(program, given) if roles is None else roles.names
         role_names = tuple(roles.roles if roles else ())
+        role_programs: Sequence[Runnable] = roles.programs if roles else ()
         world = options.world(
             partial(ProtocolWorld, weak_method_callback(self._start_node)), topology or names, role_names
         )
         if world.net.client in (*names, *role_names):
             world.net.client = OUTSIDE_CLIENT
-        classes = table_of((program, *others.values(), *(roles.programs if roles else ())))
-        world.net.message_of = lambda packet: without_address(
-            unpack(cast(SimProtocolMessage, packet).parts[4], classes)
-        )
-        runner = _Runner(
+        classes = table_of((program, *others.values(), *role_programs))
+        world.net.message_of = _message_reader(classes)
+        runner = ProtocolRunner(
             ResourceLimits(nodes), world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max
         )
         world.net.shuffle_ties()
@@ -190,20 +170,26 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         """Creates a cluster with the same code and seed, which :attr:`interventions` can lead through the same run."""
         self.interventions = InterventionLog(world.scheduler, world.net.durations)
         self.invariant_log = InvariantLog(self.interventions)
-        self.protocol, self.channels = program.name, channels
-        self.classes, self._roles = classes, roles
+        self.protocol = program.name
+        self.channels = channels
+        self.classes = classes
+        self._roles = roles
         self._seed = self.history.seed = world.seed
         program, others, self._programs_end = open_programs(program, others)
         self._program = program
         self._places: dict[str, ProtocolNodeRecord] = {}
+        """The record of each present node, which outlives its restarts."""
         self._removed: dict[str, Runnable] = {}
+        """The protocol code of each node that has left."""
         self._removed_counters: dict[str, NodeCounters] = {}
         self._unready = UnreadyNodes(self._places)
         self._shared_labels: dict[str, bytes] = {}
         """The serialized labels of all nodes, once the nodes share the membership."""
         self._requests = ClientRequests(world, self._places)
-        given = options.service_time
-        self._service_times = None if given is None else ServiceTimes(given, topology or names, role_names, world.net)
+        service_time = options.service_time
+        self._service_times = (
+            None if service_time is None else ServiceTimes(service_time, topology or names, role_names, world.net)
+        )
         self._begin_recording(nodes)
         self.unsaved = 0
         """The number of times that a node was killed while it was still saving a value."""
@@ -215,14 +201,18 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self.invariants: list[Invariant] = []
         """The functions that were passed to :meth:`always`."""
         self.faults = ProtocolFaults(cast(Any, self))
-        self._connect_nodes(topology, (program, *others.values(), *(roles.programs if roles else ())))
+        self._connect_nodes(topology, (program, *others.values(), *role_programs))
+        self._add_initial_places(names, others)
+
+    def _add_initial_places(self, names: Iterable[str], others: Mapping[str, Runnable]) -> None:
+        """Create the records of the first nodes. Those in ``others`` run their own code instead of the protocol."""
+        program = self._program
         for name in names:
             self._add_place(name, others.get(name, program))
         # A program's services run on separate machines. They do not count as nodes, so no faults are injected into
         # them.
-        self._places |= {
-            name: ProtocolNodeRecord(name, service) for name, service in auxiliary_programs(program).items()
-        }
+        for name, service in auxiliary_programs(program).items():
+            self._places[name] = ProtocolNodeRecord(name, service)
         self._table = NodeTable(self._places)
         if unknown := [node for node in others if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
@@ -254,8 +244,10 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def wire_of(self, place: ProtocolNodeRecord, node: SimNode) -> NodeWire:
         """Create the :class:`NodeWire` that connects a newly started node's protocol code to the simulator."""
-        sample = self._service_times and self._service_times.of(place.name)
-        return ServingWire(self, place, node, sample) if sample else NodeWire(self, place, node)
+        draw_service_time = self._service_times and self._service_times.of(place.name)
+        if draw_service_time:
+            return ServingWire(self, place, node, draw_service_time)
+        return NodeWire(self, place, node)
 
     def step_within(self, context: Callable[[], AbstractContextManager[None]]) -> None:
         """Run the simulation inside the context manager ``context()`` from now on, entering it whenever time advances.
@@ -265,6 +257,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         self._sim_runner.around = context
 
     def _add_place(self, name: str, program: Runnable) -> ProtocolNodeRecord:
+        """Create the record and the handle of a node, which does not start yet."""
         record = self._places[name] = ProtocolNodeRecord(name, program)
         record.figures = self._removed_counters.pop(name, record.figures)  # a node of a graph may return
         self.interventions.counters[name] = record.figures
@@ -284,6 +277,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         await self._wait_started(list(self._places.values()))
 
     def _power_on(self, record: ProtocolNodeRecord) -> None:
+        """Start the machine of a node. The simulation then calls :meth:`_start_node` on it."""
         record.life = ProcessState.STARTING
         record.driver = None
         record.has_started = False
@@ -307,9 +301,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     async def wait_ready(self, timeout_s: float = READY_TIMEOUT_S) -> None:
         """Wait until every running node can be used. Raises :class:`Timeout`."""
-        is_large = self._running and len(self._places) >= SHARED_FROM  # a status takes a kilobyte for each node
-        if not is_large or any(record.life is not ProcessState.RUNNING for record in self._places.values()):
-            await super().wait_ready(timeout_s)
+        # A status takes a kilobyte for each node, so a large cluster whose nodes all run is not polled.
+        is_large = self._running and len(self._places) >= SHARED_FROM
+        if is_large and all(record.life is ProcessState.RUNNING for record in self._places.values()):
+            return
+        await super().wait_ready(timeout_s)
 
     async def _shut_down(self) -> None:
         if not self._sim_runner.over:
@@ -327,23 +323,29 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def _choose_membership_mode(self) -> bool:
         """Decide whether the nodes are told of a join or departure, or read the shared table, as in a large cluster.
 
-        Return whether they do the latter and have done so before, so that nobody needs to be told.
+        Return True if they read the table and did so before this change, so that no node needs to be told.
         """
         was_pulled = self._peers_are_pulled
-        is_large = len(self._places) > NOTED_NODES_MAX and not self._noting
         # An input log, a sandbox and an external program must be told of each change.
-        self._peers_are_pulled = is_large and (
-            was_pulled or all(isinstance(program, Program) for program in self.programs().values())
-        )
-        return was_pulled and is_large
+        if not is_too_large_to_log(len(self._places)) or self._input_logs.is_active:
+            self._peers_are_pulled = False
+            return False
+        if not was_pulled:
+            self._peers_are_pulled = all(isinstance(program, Program) for program in self.programs().values())
+        return was_pulled
 
     def _meet(self) -> None:
         """Tell the nodes of a cluster without a graph that one has joined or left."""
         was_pulled = self._peers_are_pulled
-        if not self._choose_membership_mode():
+        all_read_the_table = self._choose_membership_mode()
+        if not all_read_the_table:
             self._announce_membership(was_pulled=was_pulled)
 
     def _announce_membership(self, *, was_pulled: bool) -> None:
+        """Give each running node its new peers, or switch it to the shared table.
+
+        ``was_pulled`` says whether the nodes have read that table until now.
+        """
         for record in self._places.values():
             if record.driver is None or record.wire is None:
                 continue
@@ -356,11 +358,16 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def _first_peers(self, record: ProtocolNodeRecord) -> tuple[str, ...]:
         """Return the peers of a starting node, with the departed nodes unless it finds them in the shared table."""
-        shares_table = isinstance(record.program, Program) and not self._noting and self.topology is None
-        has_had_no_link = self.topology is not None and record.wire is None
-        return self._peers_of(record.name, () if shares_table or has_had_no_link else self._table.departed())
+        if self.topology is None:
+            reads_table = isinstance(record.program, Program) and not self._input_logs.is_active
+            needs_departed = not reads_table
+        else:
+            needs_departed = record.wire is not None  # before its first start, a node has had no link to any of them
+        departed = self._table.departed() if needs_departed else ()
+        return self._peers_of(record.name, departed)
 
     def _peers_of(self, name: str, departed: tuple[str, ...] = ()) -> tuple[str, ...]:
+        """Return the peers of a node in the form that its core takes. ``departed`` names nodes that have left."""
         others = () if self.topology else self._table.besides(name)
         peers = peers_for(name, others, self.topology, self.channels, departed)
         if self._peers_are_pulled and (graph := on_graph(peers)) is not None:
@@ -370,44 +377,56 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     # changes of the graph
 
     async def _change_graph(self, change: GraphChange, announcement: Announcement | None) -> None:
+        """Validate a change of the graph, apply it at one virtual instant, and wait for the joining nodes to start."""
         before = self._checked_topology(SET_GRAPH)
         after = before.changed(change)
         if len(after) > NODES_MAX:
             raise BadRequest(f"there are {NODES_MAX} nodes already")
         links = links_of_edges(self.sim.net, ((*ends, data) for ends, data in change.working.items()))
-        nodes = (node.attributes for node in change.nodes.values())
-        warn_of_idle_attributes(nodes, change.working.values(), self.sim.net, self._sources)
+        node_attributes = (node.attributes for node in change.nodes.values())
+        warn_of_idle_attributes(node_attributes, change.working.values(), self.sim.net, self._sources)
         move_nodes(self.sim.net, change.nodes)
         # Everything is valid. Nothing below lets a node run or time pass, until the nodes are told.
         for name in change.left:
             self._retire(name)
         self._set_topology(after)
         set_edge_links(self.sim.net, after, change.links(), links)
+        self._update_link_history(change, before, after)
+        if announcement is not None:
+            self._publish_fault(*announcement)
+        joined = [await self._admit(name) for name in change.joined(before)]
+        self._post_new_peers(change, before, members_changed=bool(joined or change.left))
+        await asyncio.sleep(0)  # the callbacks that were just posted come first, at this same instant
+        await self._wait_started(joined)
+
+    def _update_link_history(self, change: GraphChange, before: Topology, after: Topology) -> None:
+        """Record a change of the links. The history begins when the first link ends, as no message is lost earlier."""
         if change.left or change.failed or change.removed:
             self.mail.link_history = self.mail.link_history or LinkHistory(before)
         if self.mail.link_history is not None:
             self.mail.link_history.follow(change, before, after, self._send_position_of)
-        if announcement is not None:
-            self._publish_fault(*announcement)
-        joined = [await self._admit(name) for name in change.joined(before)]
-        told: Iterable[str] = change.affected(before)
-        if (joined or change.left) and not self._share_membership(change):
-            told = self._places
-        for name in told:
-            if (driver := self._places[name].driver) is not None:
+
+    def _post_new_peers(self, change: GraphChange, before: Topology, *, members_changed: bool) -> None:
+        """Schedule a callback with the new peers at each running node that must learn of a change of the graph."""
+        to_tell: Iterable[str] = change.affected(before)
+        if members_changed and not self._share_membership(change):
+            to_tell = self._places
+        for name in to_tell:
+            driver = self._places[name].driver
+            if driver is not None:
                 self.sim.node(name).loop.post_at_once(SimHandle((driver.meet, self._peers_of(name)), Context()))
-        await asyncio.sleep(0)  # the callbacks that were just posted come first, at this same instant
-        await self._wait_started(joined)
 
     def _share_membership(self, change: GraphChange) -> bool:
         """Return the result of :meth:`_choose_membership_mode`, and update the labels that the nodes then share."""
         was_shared = self._choose_membership_mode()
         if self._peers_are_pulled:
             labels = self.sim.net.placement.labels
-            self._shared_labels.update({name: pack(labels[name]) for name in (change.nodes if was_shared else labels)})
+            outdated = change.nodes if was_shared else labels
+            self._shared_labels.update({name: pack(labels[name]) for name in outdated})
         return was_shared
 
     def _send_position_of(self, name: str) -> SendPosition:
+        """Return a mark that separates the messages that a node has sent so far from its later ones."""
         if name not in self.sim.nodes:  # it is about to join
             return SendPosition(self.sim.now, 0)
         return cast(ProtocolMachine, self.sim.nodes[name]).mark_send_position()
@@ -419,6 +438,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return self._highest_of_role.values()
 
     def _note_graph(self, graph: Topology | Callable[[int], NetworkxGraph | None]) -> None:
+        """Log the argument of ``set_graph``, so that the run can be repeated."""
         if isinstance(graph, Topology):
             self.interventions.graph_size += len(graph) + sum(map(len, graph.successors.values()))
         self.interventions.add(SET_GRAPH, {"graph": graph})
@@ -428,7 +448,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return {"region": placement.regions.get(name), "bandwidth": placement.bandwidths.get(name)}
 
     def _is_recorded(self) -> bool:
-        return self._noting
+        return self._input_logs.is_active
 
     def _fail_run(self, error: Exception) -> None:
         self.sim.scheduler.fail(error)
@@ -456,10 +476,16 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return name
 
     def _name_to_add(self, name: str | None, settings: Mapping[str, Any]) -> str:
+        """Validate the settings of ``add_node``, and return ``name`` or the next free one."""
         settings = {key: value for key, value in settings.items() if key not in ("region", "bandwidth")}
         name = self._new_name(name, settings, self._highest_of_role.values() if name is None else self._table.known)
+        if name is None:
+            return self._table.free_name()
+        # Only on a graph does a departed node return to its machine. Elsewhere, its name stays taken.
         returns_to_graph = self.topology is not None and name in self.topology.departed
-        return self._table.free_name() if name is None or (name in self.sim.nodes and not returns_to_graph) else name
+        if name in self.sim.nodes and not returns_to_graph:
+            return self._table.free_name()
+        return name
 
     async def _join_with(
         self, name: str, node: GraphNode, links: Mapping[Ends, Attributes], settings: Mapping[str, Any]
@@ -472,7 +498,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     async def _admit(self, name: str) -> ProtocolNodeRecord:
         """Make a node a member, and power it on."""
-        program = self._removed.pop(name, None) or (self._roles.program_of(name) if self._roles else self._program)
+        program = self._removed.pop(name, None)  # a node that returns runs its earlier code
+        if program is None:
+            program = self._roles.program_of(name) if self._roles else self._program
         record = self._add_place(name, program)
         await cover_new_nodes(self.faults, name)
         self._table.join(name)
@@ -508,7 +536,8 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def _kill_node(self, name: str, *, power: bool = False) -> None:
         driver = self._places[name].driver
-        self.unsaved += driver is not None and driver.saves
+        if driver is not None:
+            self.unsaved += driver.saves
         if (wire := self._places[name].wire) is not None:
             wire.discard_unread()
         super()._kill_node(name, power=power)
@@ -523,21 +552,37 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             record.driver.end()
             if self._reliable is not None:
                 self._reliable.sender_died(self.sim.net.hosts[record.name])
-            record.failed_app = record.driver.core.app if error is not None and hasattr(record.driver, "core") else None
-        record.life, record.driver = life, None
+            # The object of a class that has raised stays readable through instances().
+            has_failed_object = error is not None and hasattr(record.driver, "core")
+            record.failed_app = record.driver.core.app if has_failed_object else None
+        record.life = life
+        record.driver = None
         self._instances.note_end(record.name)
-        for watcher in self._crash_watchers:
-            if (place := self._places.get(watcher)) and place.driver is not None:
-                self._post(watcher, place.driver.notice_crashes)
-        # its frames would retain memory that the other nodes need
+        self._notify_crash_watchers()
+        # The frames of a MemoryError would retain memory that the other nodes need.
         if error is not None and not isinstance(error, MemoryError):
             record.raised = error.__traceback__
             leave_to_debugger(error)
+        self._fail_requests_to(record, has_raised=error is not None)
+
+    def _notify_crash_watchers(self) -> None:
+        """Let each running node that has called ``me.watch`` look for crashed peers."""
+        for name in self._crash_watchers:
+            watcher = self._places.get(name)
+            if watcher is not None and watcher.driver is not None:
+                self._post(name, watcher.driver.notice_crashes)
+
+    def _fail_requests_to(self, record: ProtocolNodeRecord, *, has_raised: bool) -> None:
+        """Fail the pending requests to a node that has ended. The error is indefinite: they may have had effect."""
         for number, request in list(self._requests.pending.items()):
-            if request.node == record.name:
-                why = self._failure_of(record.name) if life is ProcessState.CRASHED else f"{record.name} was killed"
-                failure = Unavailable(f"no answer to {request.kind}: {why}", definite=False)
-                self._requests.fail(number, failure if error is None else failure.with_traceback(record.raised))
+            if request.node != record.name:
+                continue
+            has_crashed = record.life is ProcessState.CRASHED
+            reason = self._failure_of(record.name) if has_crashed else f"{record.name} was killed"
+            failure = Unavailable(f"no answer to {request.kind}: {reason}", definite=False)
+            if has_raised:
+                failure = failure.with_traceback(record.raised)
+            self._requests.fail(number, failure)
 
     async def _restart_node(self, name: str) -> None:
         record = self._places[name]
@@ -555,6 +600,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             raise BadRequest(error.message) from None
 
     def _note_request(self, node: str, request: ClientRequest, options: Mapping[str, Any]) -> None:
+        """Log a client's request, so that the run can be repeated."""
         try:
             data = pack(list(request.args), self.classes)
         except (TypeError, ValueError):
@@ -564,6 +610,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         )
 
     async def _ask(self, request: ClientRequest, node: str, timeout_s: float, region: str | None = None) -> Any:
+        """Send a request to a node once, from a client in ``region``, and return the reply."""
         operation, identity, kind, args = request
         record = self._places.get(node)
         if record is None:  # between two attempts
@@ -584,9 +631,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         return unwrap_reply(node, kind, ok, unpack(answer, self.classes))
 
     def _post(self, node: str, function: Callable[..., None], *args: Any) -> None:
+        """Schedule ``function(*args)`` as a callback on the event loop of a node."""
         self.sim.node(node).loop.post(SimHandle((function, *args), Context()))
 
     def _plan_faults(self, profile: FaultKinds | None, max_down: int | None) -> FaultPlan:
+        """Return the arguments for random faults, with defaults from the fault model that the class assumes."""
         if self.origin is None:
             return super()._plan_faults(profile, max_down)
         assumed = assumptions_of(self.origin.protocol)
@@ -610,16 +659,14 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     # recording
 
     def _begin_recording(self, nodes: int) -> None:
+        """Prepare the collection of the nodes' events and, unless there are too many ``nodes``, of their inputs."""
         self._model_bus = Events("", stamp=int, time_s=partial(getattr, self.sim.scheduler, "now"))
         self._model_bus.subscribe(self.events.append)
         self._shown = True
         """Whether this run keeps the data for diagrams and recordings. :meth:`disable_recording` turns that off."""
         self.misses_notes = False
         """Whether a recording was requested even though :meth:`disable_recording` had disabled it."""
-        self._notes: list[InputLog] = []
-        self.events.states = partial(history_of_logs, self._notes)
-        self._noting = nodes <= NOTED_NODES_MAX
-        """Whether inputs are still being logged for a recording. Logging stops if the run is too large or too long."""
+        self._input_logs = InputLogs(self.sim, self.events, nodes)
         self.sim.scheduler.on_collect = weak_method_callback(self._limit_memory)
 
     def noted(self, place: ProtocolNodeRecord, life: int) -> RecordingProtocol:
@@ -627,13 +674,9 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
         ``life`` is the node's incarnation (start count).
         """
-        if len(self._places) > NOTED_NODES_MAX:
-            self._stop_noting()
-        if not self._noting:
-            return RecordingProtocol(place.program, _NO_LOG, float)
-        notes = MemoryInputLog(life)
-        self._notes.append((place.name, notes, place.program))
-        return RecordingProtocol(place.program, notes, self.sim.node(place.name).loop.time)
+        if is_too_large_to_log(len(self._places)):
+            self._input_logs.discard()
+        return self._input_logs.wrap(place, life)
 
     def disable_recording(self) -> None:
         """Stop logging the nodes' inputs, from which a run is replayed and the debugger computes their states.
@@ -641,22 +684,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         The run stays the same, but is faster.
         """
         self._shown = False
-        self._stop_noting()
+        self._input_logs.discard()
 
     def _limit_memory(self) -> None:
+        """Bound the journal and the input logs. The scheduler calls this from time to time."""
         self.events.trim()
-        if self._noting and sum(record.figures.callbacks for record in self._places.values()) >= NOTED_MAX:
-            self._noting = False
-            for _, notes, _ in self._notes:
-                notes.stop(keep=True)
-            reason = f"a simulation logs only its first {NOTED_MAX:,} callbacks"
-            self.events.states = partial(history_of_logs, self._notes, self.sim.now, reason)
-
-    def _stop_noting(self) -> None:
-        self._noting = False
-        for _, notes, _ in self._notes:
-            notes.stop()
-        self._notes.clear()
+        self._input_logs.limit_length(self._places.values())
 
     async def recording(self) -> Recording:
         """Return a recording of this run; see :meth:`~gostore.testbed.protocol_cluster.ProtocolCluster.recording`.
@@ -666,15 +699,11 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         if not self._shown:
             self.misses_notes = True
             raise NotSupported("this simulation keeps no input log; run it again without disable_recording()")
-        if not self._noting:
-            raise NotSupported(
-                f"a simulation is recorded up to {NOTED_NODES_MAX} nodes and {NOTED_MAX:,} callbacks, and this one has "
-                f"more: reproduce it from its seed, gs.simulate(..., seed={self.seed!r})"
-            )
+        self._input_logs.check_complete()
         attributes = {name: dict(attributes_of(app)) for name, app in self.instances().items()}
         sources = {name: program.source for name, program in self.original_programs().items()}
-        notes = [remembered.file(name) for name, remembered, _ in self._notes]
-        return recording_of(self, notes, self.sim.now, sources, attributes)
+        files = [log.file(name) for name, log, _ in self._input_logs.logs]
+        return recording_of(self, files, self.sim.now, sources, attributes)
 
     def original_programs(self) -> dict[str, Runnable]:
         """Return the user's protocol code of every node, including the removed ones."""
@@ -683,6 +712,7 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     # inspecting nodes
 
     async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
+        """Return the statistics of all nodes, or the status of those that can answer, without sending a message."""
         replies: dict[str, dict[str, Any] | GoStoreError] = {}
         for name, record in self._places.items():
             if function == "statistics":
@@ -733,40 +763,32 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         The messages in the receive buffer of a paused or busy node precede those in the network. The copies of a
         duplicated message count as one. A message whose link has failed is left out, unless its round is ending.
         """
-        return [
-            (sender, to, label, data)
-            for sender, to, (_, stamp, sent_s, label, data) in dict.fromkeys(self._copies_under_way())
-            if not self.mail.is_lost(sender, to, sent_s, stamp) or self.is_within_round
-        ]
-
-    def _copies_under_way(self) -> list[tuple[str, str, Parts]]:
-        expose_datagrams(self.sim.net)
-        carrier = self.mail.carrier
-        packets = [] if carrier is None else carrier.waiting()
-        packets += self.sim.net.waiting(PORT)  # with a carrier, these are the messages of nodes to themselves
-        wires = self._wires()
-        messages = [(sender, name, parts) for name, wire in wires.items() for sender, parts in wire.unread_messages()]
-        messages += [
-            (source.name, target.name, cast(SimProtocolMessage, data).parts) for source, target, data in packets
-        ]
+        messages = []
+        for sender, receiver, parts in dict.fromkeys(self._copies_under_way()):
+            _, stamp, sent_s, label, data = parts
+            if not self.mail.is_lost(sender, receiver, sent_s, stamp) or self.is_within_round:
+                messages.append((sender, receiver, label, data))
         return messages
 
+    def _copies_under_way(self) -> list[tuple[str, str, Parts]]:
+        return copies_under_way(self.sim.net, self.mail, self._wires())
+
     def _other_statistics(self) -> list[dict[str, Any]]:
-        net = self.sim.net
-        dropped = Counter(net.drops) + net.discarded
-        dropped["down"] += dropped.pop("no such port", 0)
+        """Return the statistics of the removed nodes and of the network."""
         in_flight = self._in_flight_at_end if self._sim_runner.over else len(self._copies_under_way())
-        network = {"duplicated": net.duplicated, "in_flight": in_flight, "dropped": dict(sorted((+dropped).items()))}
-        return [*(counters.statistics() for counters in self._removed_counters.values()), network]
+        removed = [counters.statistics() for counters in self._removed_counters.values()]
+        return [*removed, network_statistics(self.sim.net, in_flight)]
 
     def sent_messages(self) -> list[tuple[str, str, str, bytes]]:
         """Return the messages of :meth:`under_way`, followed by those that leave as soon as a save is on disk."""
-        held_back = [(name, action) for name, driver in self.drivers().items() for action in driver.core.held_back()]
-        return [*self.under_way(), *((name, *action) for name, action in held_back if isinstance(action, Send))]
+        held_back: list[tuple[str, str, str, bytes]] = []
+        for sender, driver in self.drivers().items():
+            held_back += [(sender, *action) for action in driver.core.held_back() if isinstance(action, Send)]
+        return self.under_way() + held_back
 
     def messages_in_flight(self) -> list[MessageInFlight]:
         """Return ``(sender, receiver, value)`` for each message that was sent, and is neither delivered nor lost."""
-        packed = [(sender, to, data) for sender, to, _, data in self.sent_messages()]
+        packed = [(sender, receiver, data) for sender, receiver, _, data in self.sent_messages()]
         return describe_in_flight(packed, self.classes, is_fifo=self.channels in ("fifo", LOSSY_FIFO, SYNCHRONOUS))
 
     @property
@@ -785,9 +807,12 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
     def unhandled_requests(self) -> list[tuple[str, str]]:
         """Return the node and the kind of each request that is on its way to its node, or in its receive buffer."""
         requests = [(request.node, request.kind) for _, request in self._requests.in_flight()]
-        return requests + [(name, kind) for name, wire in self._wires().items() for kind in wire.unread_requests()]
+        for name, wire in self._wires().items():
+            requests += [(name, kind) for kind in wire.unread_requests()]
+        return requests
 
     def _wires(self) -> dict[str, NodeWire]:
+        """Return the wire of each running node, by name."""
         return {name: record.wire for name, record in self._places.items() if record.driver and record.wire}
 
     def always(self, function: Invariant | Sequence[Invariant]) -> None:
@@ -813,13 +838,16 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
 
     def watch_invariants(self, invariants: Invariants, stride: int = 1) -> None:
         """Evaluate ``invariants`` after every ``stride`` callbacks of the nodes, as :meth:`always` does."""
-        self._watchers.add(invariants, 1 if self.channels == SYNCHRONOUS else stride)
+        if self.channels == SYNCHRONOUS:
+            stride = 1  # invariants are evaluated only between rounds anyway
+        self._watchers.add(invariants, stride)
 
     async def _node_objects(self) -> dict[str, Any]:
         return self.running_instances()
 
     @contextmanager
     def _after_callbacks(self, observer: Callable[[Mapping[str, Any]], None], stride: int = 1) -> Iterator[None]:
+        """Call ``observer`` with the nodes' objects every ``stride`` callbacks in this block."""
         watcher = Invariants([observer], names=(), on_skip=lambda skipped: None)
         self.watch_invariants(watcher, stride)
         try:
@@ -838,23 +866,18 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
             self._watchers.check(self.messages_in_flight)
 
     def _on_drop(self, reason: str, source: int, target: int, data: bytes) -> None:
+        """Publish a ``drop`` event for a message that the network has dropped. Its hosts are numbered from 1."""
         hosts = self.sim.net.in_order
-        if reason == "buffer full" and self.sim.net.drops[reason] == 1:
-            self._warn_of_full_buffer(hosts[target - 1].name)
         sender = hosts[source - 1].name
-        number = cast(SimProtocolMessage, data).parts[0]
+        receiver = hosts[target - 1].name
+        is_first_overflow = reason == "buffer full" and self.sim.net.drops[reason] == 1
+        if is_first_overflow and (warning := full_buffer_warning(self.sim, receiver)):
+            self._sim_runner.warning = warning
+        message_number = cast(SimProtocolMessage, data).parts[0]
+        send_event = (sender, -message_number)  # the id of a send event holds the negated number of its message
         self.sim.node(sender).env.events.publish(
-            "drop", cause=(sender, -number), peer=hosts[target - 1].name, reason=reason, bytes=len(data)
+            "drop", cause=send_event, peer=receiver, reason=reason, bytes=len(data)
         )
-
-    def _warn_of_full_buffer(self, node: str) -> None:
-        is_chosen = self.sim.net.config.receive_buffer_bytes != NetConfig().receive_buffer_bytes
-        if not is_chosen and not logging.getLogger("gostore.protocol").disabled:  # a grader silences its nodes
-            self._sim_runner.warning = (
-                f"the receive buffer of {node} was full at {self.sim.now:.3f} s, so messages are being dropped; "
-                'totals()["dropped"] counts them. To keep them, use channels="reliable" or '
-                "net=gostore.sim.net.NetConfig(receive_buffer_bytes=...)"
-            )
 
     # queries of the testbed
 
@@ -862,6 +885,16 @@ class SimProtocolCluster(SimulatedCluster, ProtocolCluster):
         if self.process_state(name) is ProcessState.CRASHED:
             return "ended by an exception in its class"
         return super().why_ended(name)
+
+
+def _message_reader(classes: ClassTable) -> Callable[[bytes], Any]:
+    """Return a function that extracts from a packet the value that was sent, for a user's latency function."""
+
+    def message_of(packet: bytes) -> Any:
+        _, _, _, _, data = cast(SimProtocolMessage, packet).parts
+        return without_address(unpack(data, classes))
+
+    return message_of
 
 
 def _forgive(error: Exception) -> None:

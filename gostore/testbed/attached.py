@@ -20,8 +20,9 @@ from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.faults import Link, LinkFault
 from gostore.faults.injector import cover_new_nodes
 from gostore.system.platforms import machine_time_s
-from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S
+from gostore.testbed.base import STATUS_TIMEOUT_S
 from gostore.testbed.run_records import PRINTED_MAX
+from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S
 from gostore.testbed.store_cluster import Testbed
 from gostore.testbed.transport_faults import TransportFaults, send_link_faults
 
@@ -94,7 +95,7 @@ class AttachedCluster(Testbed):
         if connection is None:
             return
         if self.faults.active:
-            self._running = True
+            self._running = True  # stop() has cleared this, but only a running cluster can send the heals
             try:
                 await self.faults.heal()
             except GoStoreError as error:
@@ -112,6 +113,7 @@ class AttachedCluster(Testbed):
         self._take_members(status)
 
     def _take_members(self, status: Mapping[str, Any]) -> None:
+        """Update :attr:`nodes` from the membership view in a node's status, unless a newer view is known."""
         connection = self._connection
         if connection is None or status["epoch"] < self._opinions.epoch:
             return
@@ -119,40 +121,49 @@ class AttachedCluster(Testbed):
         for member, facts in status["members"].items():
             self._opinions.hear(member, status["epoch"], facts["state"])
             self._note_return(member)
-            if self._lives.setdefault(member, facts["incarnation"]) != facts["incarnation"]:
-                self._lives[member] = facts["incarnation"]
-                self._follow_again(member)
+            self._note_incarnation(member, facts["incarnation"])
             self._rest_ports[member] = facts["rest_port"]
             if facts["state"] == "left":
                 if member in self.nodes:
                     self.nodes.remove(member)
             elif member not in self.nodes:
-                self.nodes.add(NodeHandle(self, self._runner, member))
-                self._follow_again(member)
-                if self.faults.active:
-                    connection.env.tasks.start(self._cover_new_nodes(), name=f"faults of {member}")
+                self._add_member(member, connection)
+
+    def _note_incarnation(self, member: str, incarnation: int) -> None:
+        """Resubscribe to the events of a member that has restarted, because its new process has no subscriptions."""
+        followed = self._lives.setdefault(member, incarnation)
+        if followed != incarnation:
+            self._lives[member] = incarnation
+            self._follow_again(member)
+
+    def _add_member(self, member: str, connection: Connection) -> None:
+        """Add the handle of a new member, collect its events, and extend the active faults to it."""
+        self.nodes.add(NodeHandle(self, self._runner, member))
+        self._follow_again(member)
+        if self.faults.active:
+            connection.env.tasks.start(self._cover_new_nodes(), name=f"faults of {member}")
 
     async def _cover_new_nodes(self) -> None:
+        """Extend the active faults to new nodes. This runs as a background task, so an error is only logged."""
         try:
             await cover_new_nodes(self.faults)
         except GoStoreError as error:
             self._connected().env.log.warning("the active faults may not affect a new node: %s", error)
 
     def _on_event(self, event: Event) -> None:
+        """Follow the changes of the membership, and look up the address of each new member."""
         super()._on_event(event)
         if self._connection is None or event.kind != "member":
             return
         member = event.data["member"]
         self._note_return(member)
-        unknown = member not in self.nodes and member not in self._asked_about
-        if unknown and self._opinions.state_of(member) not in _GONE:
+        is_unknown = member not in self.nodes and member not in self._asked_about
+        if is_unknown and self._opinions.state_of(member) not in _GONE:
             self._asked_about[member] = None
             self._connection.env.tasks.start(self._meet(member, event.node), name=f"meet {member}")
 
     def _note_return(self, member: str) -> None:
-        """Resubscribe to the events of a member that is back online: it may be a new process, which has no
-        subscriptions yet.
-        """
+        """Resubscribe to the events of a member that is back online, because it may be a new process."""
         if self._opinions.state_of(member) in _GONE:
             self._away[member] = None
         elif member in self._away:
@@ -160,6 +171,7 @@ class AttachedCluster(Testbed):
             self._follow_again(member)
 
     def _follow_again(self, name: str) -> None:
+        """Start a task that subscribes to the events of a node."""
         if self._connection is not None and name in self.nodes:
             self._connection.env.tasks.start(self._follow(name), name=f"follow {name}")
 
@@ -170,13 +182,14 @@ class AttachedCluster(Testbed):
         """
         on_faulty_links = {name for link in self.faults.links() for name in link}
         to_query = [name for name in self._away if name in on_faulty_links or name in self._cut_off]
-        self._cut_off = list(successful_statuses(await self._ask_nodes(to_query, "status", STATUS_TIMEOUT_S)))
+        replies = await self._ask_nodes(to_query, "status", STATUS_TIMEOUT_S)
+        self._cut_off = list(successful_statuses(replies))
         return await super()._look()
 
-    async def _meet(self, member: str, teller: str) -> None:
+    async def _meet(self, member: str, reporter: str) -> None:
         """Learn the address of a newly joined ``member`` by requesting the status of the node that reported it."""
         try:
-            self._learn(teller, await self.call(teller, "admin", "status"))
+            self._learn(reporter, await self.call(reporter, "admin", "status"))
         except GoStoreError:
             pass  # the next event, or the next status, reports it again
         finally:

@@ -21,6 +21,8 @@ PARTS_MAX: Final = 12
 """Maximum number of items of a collection that the preview of a value shows."""
 
 _COLLECTIONS: Final = (list, tuple, set, frozenset, dict)
+_PSEUDO_ATTRIBUTES: Final = (SAVED, TIMERS, AWAITING)
+"""The parts of a node's state that the observer reports like attributes, although its object does not have them."""
 
 
 class AttributeChange(NamedTuple):
@@ -39,27 +41,31 @@ class AttributeChange(NamedTuple):
 def attribute_changes(history: StateHistory, events: Iterable[Event]) -> list[AttributeChange]:
     """Return what each of the first :data:`CALLBACKS_MAX` callbacks of a run has changed."""
     history.advance(CALLBACKS_MAX - history.replayed)
-    by_node: dict[str, list[Event]] = {}
+    events_by_node: dict[str, list[Event]] = {}
     for event in events:
-        by_node.setdefault(event.node, []).append(event)
-    texts: dict[str, dict[str, str]] = {}
+        events_by_node.setdefault(event.node, []).append(event)
+    texts_by_node: dict[str, dict[str, str]] = {}
     changes = []
     for change in history.changes[:CALLBACKS_MAX]:
-        apply_splices(own := texts.setdefault(change.node, {}), change.splices)
-        values = {
-            name: own[name] for name, *_ in change.splices if name in own and name not in (SAVED, TIMERS, AWAITING)
-        }
-        earlier = bisect_right(by_node.get(change.node, ()), change.time_s, key=lambda event: event.time_s)
-        seq = by_node[change.node][earlier - 1].seq if earlier else 0
+        texts = texts_by_node.setdefault(change.node, {})
+        apply_splices(texts, change.splices)
+        changed_names = [name for name, _, _, _ in change.splices if name not in _PSEUDO_ATTRIBUTES]
+        values = {name: texts[name] for name in changed_names if name in texts}  # a deleted attribute has no text
+        seq = _latest_seq(events_by_node.get(change.node, []), change.time_s)
         changes.append(AttributeChange(change.node, change.time_s, seq, values))
     return changes
 
 
+def _latest_seq(events: list[Event], time_s: float) -> int:
+    """Return the sequence number of the last of a node's events up to ``time_s``, or 0 if there is none."""
+    count = bisect_right(events, time_s, key=lambda event: event.time_s)
+    return events[count - 1].seq if count else 0
+
+
 def preview_value(value: Any) -> str:
     """Return a short preview of a value. A large collection is shown by its length and its first items."""
-    if isinstance(value, _COLLECTIONS) and len(value) > PARTS_MAX:
-        first_items = short(
-            list(islice(value.items() if isinstance(value, dict) else value, PARTS_MAX)), CHARACTERS - 8
-        )
-        return f"{len(value)}: {first_items}"
-    return short(value, CHARACTERS)
+    if not isinstance(value, _COLLECTIONS) or len(value) <= PARTS_MAX:
+        return short(value, CHARACTERS)
+    items: Iterable[Any] = value.items() if isinstance(value, dict) else value
+    first_items = short(list(islice(items, PARTS_MAX)), CHARACTERS - 8)  # leaves room for the length
+    return f"{len(value)}: {first_items}"

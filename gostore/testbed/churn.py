@@ -31,22 +31,19 @@ class Churn(SyncTwins):
     """Churn that runs in the background until :meth:`stop`, or until its cluster stops. ``cluster.churn`` starts it."""
 
     def __init__(self, cluster: Cluster, names: Sequence[str], session_s: Any, downtime_s: Any, fault: str) -> None:
-        if fault not in FAULTS:
-            raise ConfigError(f"fault = {fault!r:.60}: expected one of {', '.join(FAULTS)}")
-        if fault == "replace" and not hasattr(cluster, "protocol"):
-            raise NotSupported("churn replaces only the nodes of a protocol; use fault='lose_disk'")
-        if fault == "power_cut" and cluster.backend != "simulation":
-            raise NotSupported(f"churn with {fault} needs a simulation; use fault='kill'")
+        _check_fault(cluster, fault)
         if isinstance(session_s, int | float) and session_s <= 0:
             raise ConfigError(f"session_s = {session_s!r}: expected seconds above 0")
         self._session_s = waiting_time_of(session_s, "session_s", "node", cluster.nodes.label_of)
         self._downtime_s = waiting_time_of(downtime_s, "downtime_s", "node", cluster.nodes.label_of)
-        self._cluster, self._runner, self._fault = cluster, cluster._runner, fault
+        self._cluster = cluster
+        self._runner = cluster._runner
+        self._fault = fault
         self._rng: Random = cluster._new_rng("churn")
         self._up = len(names)
-        self._changes: list[tuple[float, str, str, int]] = []
-        self._sleepers: dict[asyncio.Future[None], None] = {}
-        self._kept: set[str] = set()
+        self._changes: list[tuple[float, str, str, int]] = []  # the rows of table()
+        self._sleepers: dict[asyncio.Future[None], None] = {}  # an ordered set with one future for each waiting task
+        self._kept: set[str] = set()  # killed nodes that are removed only when their successor has joined
         topology = cluster.nodes.topology
         self._positions = NodePositions(topology) if fault == "replace" and topology is not None else None
         self._is_stopping = False
@@ -75,6 +72,7 @@ class Churn(SyncTwins):
     stop_sync = sync_twin(stop)
 
     async def _run(self, name: str, session_s: float) -> None:
+        """Alternate between sessions and downtimes for one node and its successors. ``session_s`` is the first."""
         try:
             await self._sleep(session_s)
             while not self._is_stopping and name in self._cluster.nodes:
@@ -83,9 +81,8 @@ class Churn(SyncTwins):
                     await self._sleep(self._downtime_s(self._rng, name))
                     name = await self._join(name)
                 await self._sleep(self._session_s(self._rng, name))
-        except (
-            Exception
-        ) as error:  # as a failure of the cluster, it makes verdicts inconclusive and fails a sweep's row
+        except Exception as error:
+            # As a failure of the cluster, the error makes verdicts inconclusive and fails a sweep's row.
             if self._error is None:
                 self._error = error
                 self._cluster._report_exception("the churn", error)
@@ -96,11 +93,14 @@ class Churn(SyncTwins):
         return self._cluster.process_state(name) is ProcessState.RUNNING
 
     async def _leave(self, name: str) -> None:
+        """Take a node down with the churn's fault."""
         self._record(name, "leave", -1)
-        if self._positions is not None and (topology := self._cluster.nodes.topology) is not None:
+        topology = self._cluster.nodes.topology
+        if self._positions is not None and topology is not None:
             self._positions.vacate(topology, name)
         if self._fault != "replace":
-            await getattr(self._cluster.faults, self._fault)(name)
+            inject = getattr(self._cluster.faults, self._fault)
+            await inject(name)
         elif len(self._cluster.nodes) > 1:
             await self._cluster.remove_node(name)
         else:  # a cluster keeps its last node until the successor has joined
@@ -108,6 +108,7 @@ class Churn(SyncTwins):
             await self._cluster.faults.kill(name)
 
     async def _join(self, name: str) -> str:
+        """Bring a node back, or add its successor. Return the name of the node whose session begins."""
         cluster = self._cluster
         if self._fault == "replace":
             successor = await self._add_successor(name)
@@ -115,7 +116,7 @@ class Churn(SyncTwins):
                 self._kept.remove(name)
                 await cluster.remove_node(name)
             name = successor
-        elif name not in cluster.nodes:
+        elif name not in cluster.nodes:  # the user has removed it during its downtime
             return name
         elif cluster.process_state(name) is ProcessState.PAUSED:
             await cluster.faults.resume(name)
@@ -125,15 +126,19 @@ class Churn(SyncTwins):
         return name
 
     async def _add_successor(self, name: str) -> str:
+        """Add a node with the role of the node ``name`` and, on a graph, in its position. Return the new name."""
         role = self._cluster._role_of(name)
         settings: dict[str, Any] = {} if role is None else {"role": role}
         if self._positions is None:
-            return (await self._cluster.add_node(**settings)).name
+            successor = await self._cluster.add_node(**settings)
+            return successor.name
         return await cast("GraphCluster", self._cluster)._succeed(name, self._positions, settings)
 
     def _record(self, name: str, change: str, difference: int) -> None:
+        """Add a row to the table. ``difference`` is the change of the number of nodes that are up."""
         self._up += difference
-        self._changes.append((self._cluster._time()[0], name, change, self._up))
+        time_s, _ = self._cluster._time()
+        self._changes.append((time_s, name, change, self._up))
 
     async def _sleep(self, seconds: float) -> None:
         """Wait for ``seconds`` or until the churn stops. Cancelling the task instead could interrupt a restart."""
@@ -153,6 +158,7 @@ class Churn(SyncTwins):
             sleeper.set_result(None)
 
     def _wake_all(self) -> None:
+        """End all waits and allow no new ones, so that each task brings its node back and finishes."""
         self._is_stopping = True
         for sleeper in list(self._sleepers):
             self._wake(sleeper)
@@ -160,3 +166,13 @@ class Churn(SyncTwins):
     def _cancel(self) -> None:
         for task in self._tasks:
             task.cancel()
+
+
+def _check_fault(cluster: Cluster, fault: str) -> None:
+    """Raise :class:`ConfigError` for an unknown way to leave, or :class:`NotSupported` if the cluster lacks it."""
+    if fault not in FAULTS:
+        raise ConfigError(f"fault = {fault!r:.60}: expected one of {', '.join(FAULTS)}")
+    if fault == "replace" and not hasattr(cluster, "protocol"):
+        raise NotSupported("churn replaces only the nodes of a protocol; use fault='lose_disk'")
+    if fault == "power_cut" and cluster.backend != "simulation":
+        raise NotSupported(f"churn with {fault} needs a simulation; use fault='kill'")

@@ -10,7 +10,7 @@ from gostore.protocol.roles import Role
 
 
 class ClusterOrigin(NamedTuple):
-    """The user's arguments ``protocol`` and ``others``, and a function that takes them and returns a like cluster."""
+    """The user's arguments ``protocol`` and ``others``, and a function that takes them and builds a new cluster."""
 
     protocol: Any
     others: Any
@@ -26,6 +26,7 @@ class ClusterOrigin(NamedTuple):
 
 
 def _classes_in(given: Any) -> list[type]:
+    """Return the classes in an argument ``protocol`` or ``others``: a class, a role, or a mapping of those."""
     if isinstance(given, Mapping):
         return [cls for value in given.values() for cls in _classes_in(value)]
     if isinstance(given, Role):
@@ -34,6 +35,7 @@ def _classes_in(given: Any) -> list[type]:
 
 
 def _replaced(given: Any, replacements: Mapping[type, type]) -> Any:
+    """Return a copy of an argument ``protocol`` or ``others`` in which some classes are replaced."""
     if isinstance(given, Mapping):
         return {key: _replaced(value, replacements) for key, value in given.items()}
     if isinstance(given, Role):

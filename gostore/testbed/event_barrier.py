@@ -35,15 +35,20 @@ class EventBarrier:
         self._connection = weakref.ref(connection)  # The journal holds this object, and may outlive the cluster.
         self._running = weakref.WeakMethod(running)
         self._flushed_at = (-1, -1)
+        """The numbers of finished calls and of received events at the last flush."""
         self._overdue: dict[str, asyncio.Task[None]] = {}
+        """The flushes that have outlasted :data:`WAIT_S`, by node."""
 
     def catch_up(self, position: Callable[[], int]) -> None:
         """Block until all earlier events have arrived. ``position`` returns the number of events in the journal.
 
         It does nothing on the client thread, which receives the events and so cannot wait for them.
         """
-        if not self._thread.may_block or self._flushed_at == (self._thread.finished_calls, position()):
+        if not self._thread.may_block:
             return
+        if self._flushed_at == (self._thread.finished_calls, position()):
+            return  # the user has observed nothing since the last flush
+        # This is read before the flush, so that a call which finishes meanwhile causes another one.
         calls = self._thread.finished_calls
         flushing = asyncio.run_coroutine_threadsafe(self.flush(), self._thread.loop)
         try:
@@ -59,7 +64,9 @@ class EventBarrier:
         if connection is None or running is None:
             return
         self._overdue = {name: task for name, task in self._overdue.items() if not task.done()}
-        wanted = [name for name in running() if name not in self._overdue and (names is None or name in names)]
+        wanted = [name for name in running() if name not in self._overdue]
+        if names is not None:
+            wanted = [name for name in wanted if name in names]
         tasks = {name: connection.env.tasks.start(_flush(connection, name), name=f"flush {name}") for name in wanted}
         if tasks:
             await asyncio.wait(tasks.values(), timeout=WAIT_S)
@@ -72,6 +79,7 @@ class EventBarrier:
 
 
 async def _flush(connection: Connection, name: str) -> None:
+    """Ask one node to send its buffered events, and wait until it has. An error is only logged."""
     try:
         await connection.call_node(name, "admin", "flush_events")
     except GoStoreError as error:

@@ -22,6 +22,9 @@ CAPTURED: Final = ("message", "db", "write")
 NODE_TIMEOUT_S: Final = 2.0
 """Seconds that a real node has to accept a subscription, and later to deliver its events."""
 
+_ALL_MESSAGES: Final = -1.0
+"""The rate of message events that turns a subscription's sampling off."""
+
 
 class EventCapture:
     """An async context manager that collects events in :attr:`journal`. Use it on the client's event loop.
@@ -49,6 +52,7 @@ class EventCapture:
         self._cancellations: list[Callable[[], None]] = []
 
     async def __aenter__(self) -> Self:
+        """Subscribe to the events of the client and of all nodes."""
         self._receiver.captures[self._name] = self.journal
         self._cancellations = [bus.subscribe(self.journal.append, CAPTURED) for bus in self._buses]
         try:
@@ -59,6 +63,7 @@ class EventCapture:
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        """End all subscriptions."""
         for cancel in self._cancellations:
             cancel()
         del self._receiver.captures[self._name]
@@ -74,8 +79,9 @@ class EventCapture:
         await self._connection.call_node(node, "admin", function, *args, timeout_s=NODE_TIMEOUT_S)
 
     async def _subscribe(self, node: str) -> None:
+        """Subscribe to all captured events of a real node, or note in :attr:`unobserved` why that failed."""
         try:
-            await self._ask(node, "subscribe", self._name, list(CAPTURED), -1.0)
+            await self._ask(node, "subscribe", self._name, list(CAPTURED), _ALL_MESSAGES)
         except BadRequest:
             self.unobserved[node] = "runs an earlier release of GoStore"
         except GoStoreError:
@@ -87,15 +93,17 @@ class EventCapture:
 
     async def _flush(self, node: str) -> None:
         """Ping a node, and wait for the event of the ping's arrival: a node delivers its events in order."""
+        # An invented cause marks the send events of this ping, which in turn are the cause of its arrival.
         marker: EventId = (f"flush of {node}", 0)
         current_cause.set(marker)
         since = self.journal.position
         try:
             await self._ask(node, "ping")
-            pings = {event.id for event in self.journal.of_kind("send", where=lambda event: event.cause == marker)}
+            sends = self.journal.of_kind("send", where=lambda event: event.cause == marker)
+            send_ids = {send.id for send in sends}
 
             def is_ping(event: Event) -> bool:
-                return event.cause in pings
+                return event.cause in send_ids
 
             await self.journal.wait_for("recv", node=node, where=is_ping, since=since, timeout_s=NODE_TIMEOUT_S)
         except Timeout:

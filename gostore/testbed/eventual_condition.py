@@ -45,12 +45,18 @@ class ConditionWait:
             self._noticed.set()
 
     async def run(self, within_s: float, poll_share: float = 0.0) -> float | None:
-        """Return the seconds after which the condition was met, or None if that has not happened ``within_s``."""
+        """Return the seconds after which the condition was met, or None if that has not happened ``within_s``.
+
+        The interval between two polls is at least the share ``poll_share`` of the time waited so far.
+        """
         loop = asyncio.get_running_loop()
         began_s = loop.time()
         poll_s = min(max(POLL_S, within_s / POLLS_MAX), 1.0)
-        while not (self._noticed.is_set() or await self._is_met()):
-            if (left_s := began_s + within_s - loop.time()) <= 1e-9:
+        while not self._noticed.is_set():
+            if await self._is_met():
+                break
+            left_s = began_s + within_s - loop.time()
+            if left_s <= 1e-9:  # allows for rounding errors
                 return None
             poll_s = max(poll_s, poll_share * (loop.time() - began_s))
             with suppress(TimeoutError):

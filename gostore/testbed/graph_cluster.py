@@ -1,4 +1,9 @@
-"""The operations of a protocol cluster that concern its network: links, rounds, quiescence, and results as a graph."""
+"""The operations of a protocol cluster that concern its network: links, rounds, quiescence, and results as a graph.
+
+Every change of the graph takes the same way. A public method validates its arguments, and plans the change as a
+:class:`~gostore.protocol.graph_change.GraphChange`, in which the user's labels have become the names of nodes. The
+backend then applies that in ``_change_graph``.
+"""
 
 from __future__ import annotations
 
@@ -102,6 +107,7 @@ class GraphCluster(Cluster):
         async with self._graph_lock:
             change = self._difference_to(wanted)
             self._note_graph(wanted)
+            # A fixed graph replaces the function of an earlier call, but only if it is accepted.
             before = self.topology
             graph_of_round = self._graph_of_round
             self._graph_of_round = None
@@ -123,16 +129,22 @@ class GraphCluster(Cluster):
 
         The nodes that leave must still receive theirs, so ``take_turns`` first gives them their turn.
         """
+        # Round `rounds + 1` is ending, and the nodes are about to send the messages of the one after it.
         return self._enter_graph_of(self.rounds + 2, take_turns)
 
     async def _enter_graph_of(self, number: int, take_turns: Callable[[Sequence[str]], Awaitable[None]]) -> None:
+        """Change to the graph that the user's function returns for the round ``number``, unless that is None."""
+        if self._graph_of_round is None:
+            return
         try:
-            if self._graph_of_round is not None and (graph := self._graph_of_round(number)) is not None:
-                wanted = _topology_of(graph)
-                async with self._graph_lock:
-                    change = self._difference_to(wanted)
-                    await take_turns(change.left)
-                    await self._change_graph(change, self._announce(change))
+            graph = self._graph_of_round(number)
+            if graph is None:
+                return
+            wanted = _topology_of(graph)
+            async with self._graph_lock:
+                change = self._difference_to(wanted)
+                await take_turns(change.left)
+                await self._change_graph(change, self._announce(change))
         except Exception as error:
             error.add_note(f"The function of set_graph was asked for round {number}, and will not be called again.")
             self._graph_of_round = None
@@ -146,22 +158,24 @@ class GraphCluster(Cluster):
         """Remember the argument of :meth:`set_graph`, if the run can be repeated."""
 
     def _difference_to(self, wanted: Topology) -> GraphChange:
+        """Return the change that turns the present graph into ``wanted``. Raises :class:`BadRequest`."""
         before = self._checked_topology(SET_GRAPH)
         if wanted.is_directed != before.is_directed:
             remedy = "graph.to_directed()" if before.is_directed else "graph.to_undirected()"
             raise BadRequest(f"set_graph: a cluster stays directed or undirected, as it has started; pass {remedy}")
         nodes = {name: GraphNode(wanted.labels[name], wanted.data[name]) for name in wanted}
-        names = dict(zip(nodes, self._names_of(before, list(nodes.values())), strict=True))
-        return difference(before, wanted, names)
+        # `wanted` has named its nodes independently, so its names are translated into those of the cluster.
+        cluster_names = self._names_of(before, list(nodes.values()))
+        return difference(before, wanted, dict(zip(nodes, cluster_names, strict=True)))
 
     def _names_of(self, topology: Topology, nodes: Sequence[GraphNode]) -> list[str]:
         """Return the name of each node: the one that it has or had, or else a new one. Raises :class:`BadRequest`."""
         names: dict[Hashable, str] = {}
-        new = []
+        new_nodes = []
         for node in nodes:
             name = topology.name_of(node.label)
             if name not in topology and name not in topology.departed:
-                new.append(node)
+                new_nodes.append(node)
                 continue
             role = self._role_of(name)
             if role is not None and node.attributes.get("role", role) != role:
@@ -169,8 +183,8 @@ class GraphCluster(Cluster):
             names[node.label] = name
         if len(set(names.values())) < len(names):
             raise BadRequest("the graph has a node twice, under its label and under its name; relabel one of them")
-        if new:
-            names |= self._new_names(new)
+        if new_nodes:
+            names |= self._new_names(new_nodes)
         return [names[node.label] for node in nodes]
 
     def _new_names(self, nodes: Sequence[GraphNode]) -> dict[Hashable, str]:
@@ -181,9 +195,13 @@ class GraphCluster(Cluster):
         return self._checked_topology(SET_GRAPH).has_had_name(name)
 
     def _announce(self, change: GraphChange) -> Announcement:
+        """Return the event that records a change: its size and, if the run has a recording, the change itself."""
         joined = change.joined(self._checked_topology(SET_GRAPH))
-        counts = {"joined": len(joined), "left": len(change.left), "links": sum(1 for _ in change.links())}
-        return Announcement(SET_GRAPH, counts | ({"change": change.to_wire()} if self._is_recorded() else {}))
+        link_count = sum(1 for _ in change.links())
+        arguments: dict[str, Any] = {"joined": len(joined), "left": len(change.left), "links": link_count}
+        if self._is_recorded():
+            arguments["change"] = change.to_wire()
+        return Announcement(SET_GRAPH, arguments)
 
     def _is_recorded(self) -> bool:
         """Return whether the run has a recording, which needs every change of the graph in full."""
@@ -233,12 +251,17 @@ class GraphCluster(Cluster):
         Raises:
             BadRequest: The link is invalid.
         """
-        warn_of_unsendable([plain := copy_attributes(attributes)])
-        await self._change_link("add_link", source, target, **({"attributes": plain} if plain else {}))
+        copied = copy_attributes(attributes)
+        warn_of_unsendable([copied])
+        if copied:
+            await self._change_link("add_link", source, target, attributes=copied)
+        else:
+            await self._change_link("add_link", source, target)
 
     add_link_sync = sync_twin(add_link)
 
     async def _change_link(self, kind: str, source: Hashable, target: Hashable, **more: Any) -> None:
+        """Fail, restore or add a link, as ``kind`` says. ``more`` holds further arguments of that change."""
         async with self._graph_lock:
             topology = self._checked_topology(kind)
             arguments = {"source": self.nodes[source].name, "target": self.nodes[target].name, **more}
@@ -271,19 +294,25 @@ class GraphCluster(Cluster):
             raise BadRequest(f"add_node: the label {label!r} determines the node's name; leave out {name!r}")
         if label in self.nodes:
             raise BadRequest(f"there is a node {label!r} already")
-        self._name_to_add(None, {"role": attributes["role"], **settings} if self._has_role(attributes) else settings)
+        settings_with_role = {"role": attributes["role"], **settings} if self._has_role(attributes) else settings
+        self._name_to_add(None, settings_with_role)  # only to validate them: the name follows from the label
         node = GraphNode(plain_label(label), attributes)
+        # The setting `role` also decides the name, but it does not become an attribute of the node.
         role = {"role": settings["role"]} if "role" in settings else {}
         [name] = self._names_of(topology, [node._replace(attributes={**attributes, **role})])
         return name, node
 
     def _has_role(self, attributes: Attributes) -> bool:
         """Return whether a node's attribute ``role`` selects its class."""
-        return "role" in attributes and self._role_of(next(iter(self.nodes))) is not None
+        if "role" not in attributes:
+            return False
+        any_node = next(iter(self.nodes))
+        return self._role_of(any_node) is not None  # otherwise the cluster has no roles
 
     async def _join_with(
         self, name: str, node: GraphNode, links: Mapping[Ends, Attributes], settings: Mapping[str, Any]
     ) -> None:
+        """Add a node and its links to the graph. Only a backend's override uses the ``settings`` of ``add_node``."""
         change = GraphChange({name: node}, working=links)
         is_bare = node.label == name and not node.attributes and not links  # a replay learns of it from the nodes
         await self._change_graph(change, None if is_bare else self._announce(change))
@@ -308,12 +337,14 @@ class GraphCluster(Cluster):
             await self._change_graph(GraphChange(left=(name,)), None)
 
     def _checked_topology(self, call: str) -> Topology:
+        """Return the graph of the running cluster. Without one, raise an error that names the method ``call``."""
         self._check_running()
         if self.topology is None:
             raise NotSupported(f"{call}: this cluster has no graph; start it on one, such as nx.complete_graph(5)")
         return self.topology
 
     def _set_topology(self, topology: Topology | None) -> None:
+        """Install the present graph, so that handles, faults and events accept its labels."""
         self.first_topology = self.first_topology or topology
         self.nodes.topology = topology
         if topology is not None:
@@ -345,9 +376,11 @@ class GraphCluster(Cluster):
         check_number("timeout_s", timeout_s)
         self._check_running()
         if activities := await self._wait_quiet(timeout_s, timers=timers):
-            more = [f"and {len(activities) - SHOWN_MAX:,} more"] if len(activities) > SHOWN_MAX else []
+            shown = activities[:SHOWN_MAX]
+            if len(activities) > SHOWN_MAX:
+                shown.append(f"and {len(activities) - SHOWN_MAX:,} more")
             raise Timeout(
-                f"the protocol has not settled after {timeout_s:g} s: {'; '.join(activities[:SHOWN_MAX] + more)}. "
+                f"the protocol has not settled after {timeout_s:g} s: {'; '.join(shown)}. "
                 "Raise timeout_s, or use cluster.eventually(...) for a protocol that never rests",
                 activities=activities,
             )
@@ -375,10 +408,13 @@ class GraphCluster(Cluster):
             raise NotSupported(f"wait_rounds: these channels are {self.channels!r}; pass channels={SYNCHRONOUS!r}")
         if type(count) is not int or count < 0:
             raise BadRequest(f"wait_rounds({count!r}): expected a number of rounds, 0 or more")
-        tasks = [*map(asyncio.ensure_future, (self._wait_round(self.rounds + count), self.wait_settled(timeout_s)))]
+        rounds_ended = asyncio.ensure_future(self._wait_round(self.rounds + count))
+        settled = asyncio.ensure_future(self.wait_settled(timeout_s))
+        tasks = [rounds_ended, settled]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            next(task for task in tasks if task.done()).result()
+            finished = rounds_ended if rounds_ended.done() else settled
+            finished.result()  # raises its exception, such as the Timeout of wait_settled
         finally:
             for task in tasks:
                 task.cancel()
@@ -387,19 +423,23 @@ class GraphCluster(Cluster):
     wait_rounds_sync = sync_twin(wait_rounds)
 
     async def _wait_round(self, number: int) -> None:
-        ended = self._round_ended = self._round_ended or asyncio.Event()
+        """Wait until ``number`` rounds have ended in all."""
+        if self._round_ended is None:
+            self._round_ended = asyncio.Event()
+        ended = self._round_ended
         while self.rounds < number:
             ended.clear()
             await ended.wait()
 
     def note_round(self, *, has_ended: bool) -> None:
         """Record that the nodes begin to take their turns of a round, or that all have taken them."""
-        if self._faults_seen is not None:
-            self._faults_seen.publish("round", number=self.rounds + 1, has_ended=has_ended)
+        if self._fault_log.bus is not None:
+            self._fault_log.bus.publish("round", number=self.rounds + 1, has_ended=has_ended)
         self.is_within_round = not has_ended
-        self.rounds += has_ended
-        if has_ended and self._round_ended is not None:
-            self._round_ended.set()
+        if has_ended:
+            self.rounds += 1
+            if self._round_ended is not None:
+                self._round_ended.set()
 
     # results
 
@@ -430,12 +470,11 @@ class GraphCluster(Cluster):
             graph = pointer_graph(topology, objects, edges, hidden)
         else:
             graph = state_graph(topology, objects, hidden)
-            for source, target, _ in topology.edges():
-                messages = sum(sent.get(a, {}).get(b, 0) for a, b in topology.directions(source, target))
-                graph.edges[topology.labels[source], topology.labels[target]]["messages"] = messages
+            _add_message_counts(graph, topology, sent)
         return plain_graph(graph) if plain else graph
 
     def _unlinked_nodes(self) -> Topology:
+        """Return the cluster's nodes as a graph without edges."""
         return Topology.build([(name, name, {}) for name in self.nodes], (), is_directed=False)
 
     def _add_state(self, graph: Any, hidden: HiddenLayers, *, plain: bool) -> Any:
@@ -449,11 +488,14 @@ class GraphCluster(Cluster):
             return graph
         _warn_of_gaps(objects, graph.nodes, "is hidden by")
         with_state = state_graph(self._unlinked_nodes(), objects, hidden)
-        for name, state in (plain_graph(with_state) if plain else with_state).nodes(data=True):
+        if plain:
+            with_state = plain_graph(with_state)
+        for name, state in with_state.nodes(data=True):
             graph.nodes[name].update(state | graph.nodes[name])
         return graph
 
     def _snapshot_graph(self, hidden: HiddenLayers, *, plain: bool) -> Any:
+        """Return the graph of a snapshot, without the attributes and messages of the hidden layers."""
         if not hidden.classes:
             return super().graph(plain=plain)
         snapshot = self.snapshot_sync()
@@ -471,20 +513,35 @@ class GraphCluster(Cluster):
         """Return the running nodes' protocol objects, and how many messages each node has sent to each neighbour."""
 
 
+def _add_message_counts(graph: Any, topology: Topology, sent: Mapping[str, Mapping[str, int]]) -> None:
+    """Give each edge the attribute ``messages``. ``sent[sender][receiver]`` counts the messages in one direction."""
+    for source, target, _ in topology.edges():
+        directions = topology.directions(source, target)
+        count = sum(sent.get(sender, {}).get(receiver, 0) for sender, receiver in directions)
+        graph.edges[topology.labels[source], topology.labels[target]]["messages"] = count
+
+
 def _warn_of_gaps(objects: Mapping[str, Any], own_keys: Mapping[str, Mapping[str, Any]], relation: str) -> None:
-    """Warn of attributes that are missing in the copies of real nodes, or that collide with the graph's own keys."""
+    """Warn of attributes that are missing in the copies of real nodes, or that collide with the graph's own keys.
+
+    ``own_keys`` has those keys and their values for each node. ``relation`` is the verb that says which one wins.
+    """
     gaps = []
     for name, instance in objects.items():
         gaps += [attribute.message for attribute in uncopied_attributes(instance)]
         state = shown_state(instance)
         for key, value in own_keys[name].items():
-            if key in state and not (type(state[key]) is type(value) and state[key] == value):
+            if key not in state:
+                continue
+            is_same = type(state[key]) is type(value) and state[key] == value
+            if not is_same:
                 gaps.append(f"the attribute {key} {relation} the graph's own key {key!r}; rename it to have both")
     for gap in dict.fromkeys(gaps):
         warnings.warn(f"graph: {gap}", RuntimeWarning, stacklevel=3)
 
 
 def _topology_of(graph: object) -> Topology:
+    """Convert the argument of ``set_graph``. Raises :class:`BadRequest` if it is not a graph."""
     if isinstance(graph, Topology):
         return graph
     if not is_graph(graph):

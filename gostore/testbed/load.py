@@ -59,20 +59,14 @@ class LoadOptions:
     retry: bool | float = False
 
     def __post_init__(self) -> None:
-        attempt_timeout_of(self.retry)
+        attempt_timeout_of(self.retry)  # raises if it is invalid
         if (self.rate is None) == (self.clients is None):
             raise ConfigError("load needs either rate= (open loop, per second) or clients= (closed loop)")
         if self.seconds is None and self.count is None:
             raise ConfigError("load needs an end: seconds= or count=")
         if self.rate is not None and self.think_s is not None:
             raise ConfigError("think_s applies only to a closed loop; use clients= instead of rate=")
-        for name in ("seconds", "count", "rate", "clients", "keys", "timeout_s", "skew", "warmup_s"):
-            value = from_numpy_scalar(getattr(self, name))
-            if value is None or (name in ("skew", "warmup_s") and value == 0):
-                continue
-            check_number(name, value)
-            if name in ("count", "clients", "keys") and type(value) is not int:
-                raise ConfigError(f"{name} = {value!r}: expected a whole number")
+        self._check_numbers()
         if self.seconds is not None and self.warmup_s >= self.seconds:
             raise ConfigError(f"warmup_s = {self.warmup_s!r}: expected less than seconds, which includes it")
         if self.skew and self.keys > KEYS_MAX:
@@ -80,11 +74,24 @@ class LoadOptions:
         if isinstance(self.region, list | tuple) and not self.region:
             raise ConfigError("region = []: expected at least one region")
 
+    def _check_numbers(self) -> None:
+        """Raise :class:`ConfigError` unless each numeric option is left out, or has a valid type and sign."""
+        for name in ("seconds", "count", "rate", "clients", "keys", "timeout_s", "skew", "warmup_s"):
+            value = from_numpy_scalar(getattr(self, name))
+            may_be_zero = name in ("skew", "warmup_s")
+            if value is None or (may_be_zero and value == 0):
+                continue
+            check_number(name, value)
+            if name in ("count", "clients", "keys") and type(value) is not int:
+                raise ConfigError(f"{name} = {value!r}: expected a whole number")
+
     def expected_requests(self) -> float:
         """Return the number of requests, as far as it is known in advance."""
         if self.seconds is None:
             return self.count or 0
-        return min(self.count or math.inf, self.clients or self.seconds * (self.rate or 0))
+        # A closed loop sends at least one request per client. How many more depends on the replies.
+        expected = self.clients or self.seconds * (self.rate or 0)
+        return min(self.count or math.inf, expected)
 
 
 class LoadGenerator:
@@ -104,10 +111,11 @@ class LoadGenerator:
         self._joins_seen = cluster._joins
         self._regions = options.region if isinstance(options.region, list | tuple) else [options.region]
         self._think_s = waiting_time_of(0 if options.think_s is None else options.think_s, "think_s", "client")
-        ranks = range(1, options.keys + 1) if options.skew else ()
-        self._weights = list(itertools.accumulate(rank ** -float(options.skew) for rank in ranks))
+        self._weights = _cumulative_zipf_weights(options.keys, options.skew)
         # With separate generators, two protocols get the same arrivals and requests from the same seed.
-        self._timing, self._content, self._routing = (cluster._new_rng("load") for _ in range(3))
+        self._timing = cluster._new_rng("load")
+        self._content = cluster._new_rng("load")
+        self._routing = cluster._new_rng("load")
         self._rows: list[dict[str, Any]] = []
         self._started = 0
         # The clock of uvloop, which runs the clients of real processes, counts only whole milliseconds.
@@ -120,7 +128,8 @@ class LoadGenerator:
         error = None
         try:
             async with asyncio.TaskGroup() as group:
-                for index in range(min(options.clients or 0, options.count or OPERATIONS_MAX)):
+                closed_clients = min(options.clients or 0, options.count or OPERATIONS_MAX)
+                for index in range(closed_clients):
                     group.create_task(self._run_closed_client(index))
                 if options.rate is not None:
                     await self._run_arrivals(group, options.rate)
@@ -131,6 +140,7 @@ class LoadGenerator:
         return self._table()
 
     def _now(self) -> float:
+        """Return the seconds since the load has begun."""
         return self._clock() - self._begin_s
 
     async def _wait_until(self, due_s: float) -> bool:
@@ -141,12 +151,14 @@ class LoadGenerator:
         return due_s < end_s and self._started != self._options.count
 
     async def _run_arrivals(self, group: asyncio.TaskGroup, rate: float) -> None:
+        """Run the open loop: start a new client in ``group`` at each arrival of a Poisson process."""
         due_s = self._timing.expovariate(rate)
         while await self._wait_until(due_s):
             group.create_task(self._send_all(self._draw(self._started), due_s))
             due_s += self._timing.expovariate(rate)
 
     async def _run_closed_client(self, index: int) -> None:
+        """Run one client of the closed loop: send, wait for the reply, think, and repeat."""
         due_s = 0.0
         while await self._wait_until(due_s):
             drawn = self._draw(index)
@@ -155,13 +167,20 @@ class LoadGenerator:
             due_s = self._now() + max(self._think_s(self._timing, drawn["client"]), backoff_s)
 
     def _draw(self, index: int) -> dict[str, Any]:
-        """Draw the key, the node and the requests that client ``index`` sends next."""
+        """Draw the key, the node and the requests that client ``index`` sends next.
+
+        The result has the :data:`ARGUMENTS` that a user's function may take, and the keys ``node`` and ``requests``.
+        """
         self._started += 1
         rng = self._content
         keys = self._options.keys
-        drawn = {
+        if self._weights:
+            [key] = rng.choices(range(keys), cum_weights=self._weights)
+        else:
+            key = rng.randrange(keys)
+        drawn: dict[str, Any] = {
             "rng": rng,
-            "key": rng.choices(range(keys), cum_weights=self._weights)[0] if self._weights else rng.randrange(keys),
+            "key": key,
             "number": self._started,
             "client": f"{self._prefix}{index + 1}",
             "region": self._regions[index % len(self._regions)],
@@ -175,7 +194,7 @@ class LoadGenerator:
     def _draw_node(self, rng: Random) -> str:
         """Return a random running node among the targets, or any target if all are down."""
         cluster = self._cluster
-        if self._joins_seen != cluster._joins:
+        if self._joins_seen != cluster._joins:  # a node has joined, and may be among the targets
             self._joins_seen = cluster._joins
             self._candidates = cluster._select_nodes(self._to, is_strict=False) or self._candidates
 
@@ -183,9 +202,11 @@ class LoadGenerator:
             return name in cluster.nodes and cluster.process_state(name).alive
 
         for _ in range(DRAWS_MAX):
-            if is_up(name := rng.choice(self._candidates)):
+            name = rng.choice(self._candidates)
+            if is_up(name):
                 return name
-        return rng.choice(list(filter(is_up, self._candidates)) or self._candidates)
+        running = [name for name in self._candidates if is_up(name)]
+        return rng.choice(running or self._candidates)
 
     async def _send_all(self, drawn: dict[str, Any], due_s: float) -> str:
         """Send a client's requests one after another until one fails, and return the last outcome."""
@@ -203,6 +224,7 @@ class LoadGenerator:
         return outcome
 
     async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
+        """Send one request, and return its outcome with the reply, or with None if it has failed."""
         cluster = self._cluster
         node = drawn["node"]
         cluster._check_running()
@@ -219,31 +241,50 @@ class LoadGenerator:
             return "unavailable", None
 
     def _table(self) -> pd.DataFrame:
+        """Return the requests after the warm-up as a table, with the throughput among its ``attrs``."""
         warmup_s = self._options.warmup_s
         end_s = min(self._options.seconds or math.inf, self._now())
         rows = [row for row in self._rows if row["time_s"] >= warmup_s]
         table = self._pandas.DataFrame(rows, columns=COLUMNS)
         table["result"] = self._pandas.Series([row["result"] for row in rows], dtype=object)  # keeps integers exact
         # Replies after the end do not count: draining a queue would make an overloaded system seem to keep up.
-        replies = sum(
-            warmup_s <= round(row["time_s"] + row["latency_ms"] / 1000, 9) <= round(end_s, 9) for row in self._rows
-        )
+        # A failed request has the latency NaN, which fails both comparisons.
+        reply_times = (round(row["time_s"] + row["latency_ms"] / 1000, 9) for row in self._rows)
+        replies = sum(warmup_s <= time_s <= round(end_s, 9) for time_s in reply_times)
         table.attrs["throughput"] = replies / (end_s - warmup_s) if end_s > warmup_s else math.nan
         return table
 
 
+def _cumulative_zipf_weights(keys: int, skew: float) -> list[float]:
+    """Return the running sums of the keys' weights, or an empty list if all keys are equally likely."""
+    if not skew:
+        return []
+    return list(itertools.accumulate(rank ** -float(skew) for rank in range(1, keys + 1)))
+
+
 def _as_function(given: Any, where: str) -> Callable[[dict[str, Any]], Any]:
+    """Turn the argument ``where`` of a load into a function of the drawn values.
+
+    A user's function receives only those of the :data:`ARGUMENTS` that it accepts. A fixed request is returned as is.
+    """
     if not callable(given):
-        _requests_in(given)
+        _requests_in(given)  # rejects an invalid request before the load starts
         return lambda _: given
     names = accepted_arguments(given, ARGUMENTS, where)
     return lambda offered: given(**{name: offered[name] for name in names})
 
 
 def _requests_in(given: Any) -> list[tuple[Any, ...]]:
-    requests = [(each,) if isinstance(each, str) else each for each in (given if isinstance(given, list) else [given])]
-    if not requests or not all(isinstance(each, tuple) and each and isinstance(each[0], str) for each in requests):
+    """Return the argument ``request`` as a list of tuples (kind, *args). Raises :class:`BadRequest`."""
+    items = given if isinstance(given, list) else [given]
+    requests = [(item,) if isinstance(item, str) else item for item in items]
+    if not requests or not all(map(_is_request, requests)):
         raise BadRequest(
             f"request = {given!r:.60}: expected 'get', a tuple such as ('put', 'x', 1), or a list of those"
         )
     return requests
+
+
+def _is_request(item: object) -> bool:
+    """Return whether ``item`` is a tuple that begins with the kind of a request."""
+    return isinstance(item, tuple) and len(item) > 0 and isinstance(item[0], str)

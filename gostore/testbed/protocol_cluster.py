@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
 import weakref
 from abc import abstractmethod
 from collections import deque
@@ -15,11 +14,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.check.broadcasts import Restart, Submission
-from gostore.check.history import History, Outcome
+from gostore.check.history import History
 from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.predicates import Invariant, evaluate_predicate, reads_messages, satisfies
 from gostore.client.nodes import ProcessState
-from gostore.client.status.snapshot import SCHEMA_VERSION
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import (
@@ -47,14 +45,17 @@ from gostore.protocol.state_graph import with_graph
 from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
 from gostore.tab_completion import hidden_members
-from gostore.testbed.base import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S_MAX, check_number
+from gostore.testbed.base import STATUS_TIMEOUT_S, check_number
 from gostore.testbed.cluster_origin import ClusterOrigin
 from gostore.testbed.eventual_condition import POLL_SHARE, ConditionWait, callbacks_between
 from gostore.testbed.graph_cluster import GraphCluster
 from gostore.testbed.load import LoadGenerator, LoadOptions
+from gostore.testbed.protocol_status import attributes_in, protocol_snapshot, sum_statistics
 from gostore.testbed.retries import ask_in_turn, attempt_timeout_of
-from gostore.testbed.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414
+from gostore.testbed.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414 - other modules import it from here
 from gostore.testbed.run_records import ClientRequest, RequestRecorder, copy_for_history, show_note
+from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
+from gostore.testbed.submissions import find_submissions
 from gostore.usercode.copied_names import refuse_copied_names
 from gostore.usercode.runtime.error_reports import line_below
 
@@ -204,6 +205,7 @@ class ProtocolCluster(GraphCluster):
         return name
 
     def _new_names(self, nodes: Sequence[GraphNode]) -> dict[Hashable, str]:
+        """Map the labels of joining nodes to names that no node has had. With roles, each name tells the role."""
         if self._roles is None:
             return super()._new_names(nodes)
         # Every engine derives a node's class from its name, so the name follows the role, not the label.
@@ -211,12 +213,14 @@ class ProtocolCluster(GraphCluster):
         highest: dict[str | None, str] = {}
         for name in self._role_names_so_far():
             self._note_highest(name, highest)
-        has_role_name = {node.label for node in nodes if isinstance(node.label, str) and self._role_of(node.label)}
-        for label, attributes in sorted(nodes, key=lambda node: node.label not in has_role_name):
+        # A label such as "server4" is itself a name. These nodes come first, so that no generated name takes theirs.
+        named_labels = {node.label for node in nodes if isinstance(node.label, str) and self._role_of(node.label)}
+        for label, attributes in sorted(nodes, key=lambda node: node.label not in named_labels):
             role = attributes.get("role")
-            if role is None and label not in has_role_name and len(self._roles.roles) > 1:
+            wanted_name = str(label) if label in named_labels else None
+            if role is None and wanted_name is None and len(self._roles.roles) > 1:
                 raise ConfigError(f"the new node {label!r} needs the attribute 'role': {', '.join(self._roles.roles)}")
-            name = self._roles.new_node(str(label) if label in has_role_name else None, role, highest.values())
+            name = self._roles.new_node(wanted_name, role, highest.values())
             names[label] = name
             self._note_highest(name, highest)
         return names
@@ -229,6 +233,7 @@ class ProtocolCluster(GraphCluster):
     def _note_highest(self, name: str, highest: dict[str | None, str]) -> None:
         """Make ``name`` the entry of its role in ``highest``, unless that has a higher number."""
         role = self._role_of(name)
+        # Comparing the lengths first puts "server10" after "server9".
         highest[role] = max(highest.get(role, name), name, key=lambda node: (len(node), node))
 
     # requests
@@ -295,7 +300,9 @@ class ProtocolCluster(GraphCluster):
             if attempt_s is None:
                 result = await send(request, node, timeout_s)
             else:
-                attempt = partial(send, request._replace(args=tuple(copy_for_history(list(args)))))
+                # Each attempt sends a copy, because the caller may modify the arguments between two attempts.
+                copied_args = tuple(copy_for_history(list(args)))
+                attempt = partial(send, request._replace(args=copied_args))
                 result = await ask_in_turn(attempt, node, self._next_to_ask, timeout_s=timeout_s, attempt_s=attempt_s)
         except BaseException as error:
             self.history.raised(operation, error)
@@ -318,8 +325,9 @@ class ProtocolCluster(GraphCluster):
             return node
         names = list(self.nodes)
         programs = self.original_programs()
-        after = names.index(node) + 1 if node in names else 0
-        for name in names[after:] + names[:after]:
+        start = names.index(node) + 1 if node in names else 0  # the node may have been removed
+        rotated = names[start:] + names[:start]
+        for name in rotated:
             is_honest = not is_byzantine(programs.get(name))
             if is_honest and self._role_of(name) == self._role_of(node) and self.process_state(name).alive:
                 return name
@@ -407,6 +415,7 @@ class ProtocolCluster(GraphCluster):
         return None if self._roles is None else role_of(name, tuple(self._roles.roles))
 
     async def _sampled_by(self, function: Callable[[Any], Any]) -> Any:
+        """Return the nodes' objects for the function of :meth:`sample`, or None if one is not available just now."""
         if (nodes := await self._node_objects()) is None:
             return None
         refuse_copied_names(function, nodes)
@@ -418,19 +427,21 @@ class ProtocolCluster(GraphCluster):
 
     def _expects_errors(self) -> bool:
         """Return whether requests may fail without a bug, so that a caller who catches their errors learns nothing."""
-        return bool(self._recent_faults or self._loads)
+        return bool(self._fault_log.recent or self._loads)
 
     def _unanswered(self, node: str, kind: str, timeout_s: float) -> Timeout:
-        why = self._trouble()
+        """Return the error for a request that got no reply in time, with the likely cause if one is known."""
+        message = f"{node} has not answered {kind} after {timeout_s:g} s"
+        cause = self._trouble()
         # The hint searches the journal, which is too slow for the many timeouts of an overload.
-        healthy = (
+        is_healthy = (
             not self._loads
             and not self.faults.active
             and all(self.process_state(name) is ProcessState.RUNNING for name in self.nodes)
         )
-        if not why and healthy and not self.events.of_kind("send", node=node):
-            why = "`return None` in on_request does not send a reply; call request.reply() to reply with None"
-        return Timeout("\n".join(filter(None, (f"{node} has not answered {kind} after {timeout_s:g} s", why))))
+        if not cause and is_healthy and not self.events.of_kind("send", node=node):
+            cause = "`return None` in on_request does not send a reply; call request.reply() to reply with None"
+        return Timeout(f"{message}\n{cause}" if cause else message)
 
     @abstractmethod
     async def _ask(self, request: ClientRequest, node: str, timeout_s: float) -> Any:
@@ -469,21 +480,7 @@ class ProtocolCluster(GraphCluster):
         Args:
             kinds: A mapping whose keys are the kinds of requests that do not count.
         """
-        operations = self.history.operations
-
-        def submitted(positions: Mapping[int, int], *, is_confirmed: bool) -> list[Submission]:
-            pairs = ((operations[number], at) for number, at in list(positions.items()) if number < len(operations))
-            return [
-                Submission(o.argument["node"], tuple(o.argument["args"]), at, o.known, o, is_confirmed or o.known)
-                for o, at in pairs
-                if o.argument["args"] and o.outcome is not Outcome.FAIL and o.kind not in (kinds or {})
-            ]
-
-        submissions = submitted(self._handled, is_confirmed=True)
-        for late in submitted(self._unconfirmed, is_confirmed=False):
-            returned = late.operation.returned if late.acknowledged else math.inf
-            later = (index for index, other in enumerate(submissions) if other.operation.invoked > returned)
-            submissions.insert(next(later, len(submissions)), late)
+        submissions = find_submissions(self.history.operations, self._handled, self._unconfirmed, kinds or {})
         return submissions, list(self._restarts)
 
     async def totals(self, *, hide: Hide = None) -> Report:
@@ -501,7 +498,8 @@ class ProtocolCluster(GraphCluster):
                 ``received`` and ``bytes``, but not out of the other counts.
         """
         rounds = {"rounds": self.rounds} if self.channels == SYNCHRONOUS else {}
-        totals = sum_statistics([*(await self.statistics()).values(), *self._other_statistics()]) | rounds
+        by_node = await self.statistics()
+        totals = sum_statistics([*by_node.values(), *self._other_statistics()]) | rounds
         return self.hidden_layers(hide).visible_totals(totals)
 
     totals_sync = sync_twin(totals)
@@ -612,8 +610,12 @@ class ProtocolCluster(GraphCluster):
     async def _wait_for_predicate(
         self, predicate: Callable[[Any], Any], within_s: float, peek: str | None
     ) -> float | None:
+        """Return the seconds after which the predicate of :meth:`eventually` was true, or None.
+
+        The predicate is polled. Without ``peek``, a simulation also evaluates it after the nodes' callbacks.
+        """
         stride = callbacks_between(len(self.nodes))
-        examined = 0
+        examined = 0  # the most nodes for which `satisfies` has examined the predicate itself
         needs_messages = reads_messages(predicate)
 
         def is_true(nodes: Mapping[str, Any] | None) -> bool:
@@ -629,11 +631,16 @@ class ProtocolCluster(GraphCluster):
             return evaluate_predicate("eventually", predicate, nodes, self.nodes)
 
         async def is_met() -> bool:
-            return is_true(await (self._node_objects() if peek is None else self._replies_to(peek)))
+            if peek is None:
+                return is_true(await self._node_objects())
+            return is_true(await self._replies_to(peek))
 
         wait = ConditionWait(is_met)
-        with self._after_callbacks(partial(wait.notice, is_true), stride) if peek is None else nullcontext():
-            return await wait.run(within_s, POLL_SHARE if stride > 1 else 0.0)
+        poll_share = POLL_SHARE if stride > 1 else 0.0
+        if peek is not None:
+            return await wait.run(within_s, poll_share)
+        with self._after_callbacks(partial(wait.notice, is_true), stride):
+            return await wait.run(within_s, poll_share)
 
     async def _replies_to(self, peek: str) -> dict[str, Any]:
         """Return each running node's reply to the request ``peek``, or None if it refuses or does not reply at once."""
@@ -645,7 +652,8 @@ class ProtocolCluster(GraphCluster):
                 return None
 
         names = [name for name in self.nodes if self.process_state(name).alive]
-        return dict(zip(names, await asyncio.gather(*map(reply_of, names)), strict=True))
+        replies = await asyncio.gather(*map(reply_of, names))
+        return dict(zip(names, replies, strict=True))
 
     @abstractmethod
     async def _node_objects(self) -> dict[str, Any] | None:
@@ -658,44 +666,55 @@ class ProtocolCluster(GraphCluster):
         return nullcontext()
 
     def _joins_late(self, node: str) -> bool:
+        """Return whether a starting node was added after the first request or delivery, and may have missed some."""
         # The initial nodes start one after another, so one of them may deliver before the others have started.
         is_added = bool(self._initial_nodes) and node not in self._initial_nodes
         return is_added and bool(self.history or self._delivered)
 
     def _on_event(self, event: Event) -> None:
-        if event.kind == "node_started" and (event.data["incarnation"] > 1 or self._joins_late(event.node)):
-            self.late_nodes.add(event.node)
-        if event.kind == "node_started" and event.data["incarnation"] > 1:
-            self._restarts.append(Restart(event.node, self._delivered_total))
-        if event.kind == "request":
-            self._handled.setdefault(event.data["operation"], self._delivered_total)
-            self._unconfirmed.pop(event.data["operation"], None)
-        if event.kind == "deliver":
-            if len(self._delivered) == self._delivered_total == self._delivered.maxlen:
+        """Update the records of deliveries, requests, starts and failures, and show a node's output."""
+        kind = event.kind
+        if kind == "deliver":
+            is_first_overflow = len(self._delivered) == self._delivered_total == self._delivered.maxlen
+            if is_first_overflow:
                 _log.warning("more than %s deliveries: the oldest are dropped", f"{self._delivered_total:,}")
             self._delivered.append(Delivery(event.node, event.data["value"], event.time_s, event))
             self._delivered_total += 1
-        if event.kind == "note":
+        elif kind == "request":
+            operation_id = event.data["operation"]
+            self._handled.setdefault(operation_id, self._delivered_total)  # of several attempts, the first counts
+            self._unconfirmed.pop(operation_id, None)
+        elif kind == "node_started":
+            is_restart = event.data["incarnation"] > 1
+            if is_restart or self._joins_late(event.node):
+                self.late_nodes.add(event.node)
+            if is_restart:
+                self._restarts.append(Restart(event.node, self._delivered_total))
+        elif kind == "note":
             self.printed = show_note(event, self.printed)
-        if event.kind == "node_failed":
-            data = event.data
-            failure = Failure(
-                event.node,
-                data["callback"],
-                data["error"],
-                data["line"],
-                data["text"],
-                event.time_s,
-                self._seed,
-                event,
-            )
-            self._failures.append(failure)
-            self._unseen_failures.add(str(failure), _cause_of(failure))
-            _log.error("%s", failure)
+        elif kind == "node_failed":
+            self._record_failure(event)
+
+    def _record_failure(self, event: Event) -> None:
+        """Record and log the exception that a ``node_failed`` event reports."""
+        failure = Failure(
+            node=event.node,
+            callback=event.data["callback"],
+            error=event.data["error"],
+            line=event.data["line"],
+            text=event.data["text"],
+            time_s=event.time_s,
+            seed=self._seed,
+            event=event,
+        )
+        self._failures.append(failure)
+        self._unseen_failures.add(str(failure), _cause_of(failure))
+        _log.error("%s", failure)
 
     async def stop(self) -> None:
         """Stop all nodes. Calling it again has no effect."""
         if self._running:
+            # No event announces a process that has died without an exception, so this is the last chance to warn.
             for report in self._unreported_failures().values():
                 if not self._unseen_failures.receipt(report).is_read:
                     self._unseen_failures.add(report)
@@ -715,12 +734,19 @@ class ProtocolCluster(GraphCluster):
         return {name: f"{name} {self.why_ended(name)}" for name in crashed if name not in reported}
 
     def _trouble(self) -> str:
+        """Describe the first exception that the protocol class has raised, or return an empty string."""
         return str(self._failures[0]) if self._failures else ""
 
     def _track_report(self, error: GoStoreError, *, is_seen: bool) -> None:
-        """Count the failure that ``error`` quotes, if any, as seen: now, or when the caller reads the message."""
-        quoted = next((failure for failure in reversed(self._failures) if str(failure) in error.message), None)
-        causes: list[Hashable] = [] if quoted is None else [_cause_of(quoted)]
+        """Give ``error`` the receipt of the node failure that its message quotes, if it quotes one.
+
+        That failure then counts as seen: at once with ``is_seen``, and otherwise when the caller reads the message.
+        """
+        causes: list[Hashable] = []
+        for failure in reversed(self._failures):
+            if str(failure) in error.message:
+                causes.append(_cause_of(failure))
+                break
         for name, report in self._unreported_failures().items():
             if report in error.message or f"{name} does not run: it {self.why_ended(name)}" in error.message:
                 causes.append(report)
@@ -736,7 +762,10 @@ class ProtocolCluster(GraphCluster):
 
     def _failure_of(self, node: str) -> str:
         """Describe the latest exception that a node raised, or return an empty string if it raised none."""
-        return next((str(failure) for failure in reversed(self._failures) if failure.node == node), "")
+        for failure in reversed(self._failures):
+            if failure.node == node:
+                return str(failure)
+        return ""
 
     # snapshots
 
@@ -744,84 +773,16 @@ class ProtocolCluster(GraphCluster):
         return silent(statuses)
 
     async def _look(self) -> dict[str, Any]:
-        return self._take(successful_statuses(await self._ask_all("status", STATUS_TIMEOUT_S)))
+        replies = await self._ask_all("status", STATUS_TIMEOUT_S)
+        return protocol_snapshot(self, successful_statuses(replies))
 
     def _recall(self) -> dict[str, Any]:
-        return self._take({})
-
-    def _take(self, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
-        time_s, started_ms = self._time()
-        nodes = [self._describe(name, fresh) for name in self.nodes]
-        return {
-            "version": SCHEMA_VERSION,
-            "kind": "protocol",
-            "protocol": self.protocol,
-            "channels": self.channels,
-            "name": self.name,
-            "world": self.backend,
-            "time_s": round(time_s, 3),
-            "started_ms": started_ms,
-            "running": self._running,
-            "nodes": nodes,
-            "arcs": [],
-            "groups": [],
-            "links": self._links(),
-            "messages": messages_of(self._statuses.values()),
-            "delivered": sum(node["counters"].get("delivered", 0) for node in nodes),
-        }
-
-    def _describe(self, name: str, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
-        life = self.process_state(name)
-        status = self._statuses.get(name, {})
-        counters = status.get("figures", {})
-        return {
-            "name": name,
-            "state": "online" if life.alive else "offline",
-            "alive": life.alive,
-            "paused": life is ProcessState.PAUSED,
-            "stale": life.answers and name not in fresh,
-            "incarnation": status.get("life", 0),
-            "pid": self.pid_of(name),
-            "protocol": status.get("protocol", self.protocol),
-            "attributes": status.get("attributes", []),
-            "delivered": status.get("delivered", []),
-            "counters": {key: counters[key] for key in ("sent", "received", "saves", "delivered") if key in counters},
-        }
-
-
-def attributes_in(statuses: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, str]]:
-    """Extract the attributes of each node's protocol object from the statuses that the nodes reported."""
-    return {name: dict(status["attributes"]) for name, status in statuses.items() if "attributes" in status}
+        return protocol_snapshot(self, {})
 
 
 def _cause_of(failure: Failure) -> tuple[int, str]:
     """Return a key that is equal for the failures that one bug causes on different nodes."""
     return failure.line, failure.callback
-
-
-def messages_of(statuses: Any) -> list[dict[str, Any]]:
-    """Return the message counts of each message type, summed over all nodes, most frequent type first."""
-    totals = sum_statistics(status.get("figures", {}) for status in statuses)["messages"]
-    rows = [{"type": label, **row} for label, row in totals.items()]
-    return sorted(rows, key=lambda row: (-row["sent"], row["type"]))
-
-
-def sum_statistics(figures: Any) -> dict[str, Any]:
-    """Sum the nested statistics dictionaries of several nodes, counter by counter. ``bytes_max`` is their maximum."""
-    total: dict[str, Any] = {"messages": {}, "requests": {}}
-    bytes_max = 0
-    for node_statistics in figures:
-        _add(total, node_statistics)
-        bytes_max = max(bytes_max, node_statistics.get("bytes_max", 0))
-    return total | {"bytes_max": bytes_max}
-
-
-def _add(total: dict[str, Any], more: Mapping[str, Any]) -> None:
-    for key, value in more.items():
-        if isinstance(value, Mapping):
-            _add(total.setdefault(key, {}), value)
-        else:
-            total[key] = total.get(key, 0) + value
 
 
 def unwrap_reply(node: str, kind: str, ok: bool, value: Any) -> Any:

@@ -38,48 +38,71 @@ def recording_of(
     """
     notes = tuple(notes)
     logged_nodes = {file.node for file in notes}
-    names = tuple(dict.fromkeys([*cluster.nodes, *sorted(logged_nodes)]))
-    if (topology := cluster.first_topology) is not None:  # the changes of its links are among the faults
-        names = topology.with_nodes(dict.fromkeys([*topology, *names]))
+    names = _node_names(cluster, logged_nodes)
     ended = {name: cluster.why_ended(name) for name in cluster.nodes if cluster.process_state(name) in _ENDED}
-    happened = [
-        ExternalEvent(event.time_s, event.node, event.kind, _plain({**event.data, **_cause(event)}))
-        for event in cluster.events.recent(len(cluster.events), kinds=HAPPENED)
-        if event.time_s <= until_s and (event.kind != "fault" or event.node == TESTBED)
-    ]  # fmt: skip
-    asked = [operation for operation in cluster.history if (operation.invoked_s or 0.0) <= until_s]
+    external_events = _external_events(cluster, until_s)
+    operations = [operation for operation in cluster.history if (operation.invoked_s or 0.0) <= until_s]
+    source_texts = {name: (sources[name].name, sources[name].source) for name in names if name in sources}
+    requests = tuple(_request(operation, until_s) for operation in operations)
+    missing_logs = {name: NO_NOTES for name in names if name not in logged_nodes}
+    final_attributes = {name: dict(values) for name, values in attributes.items()}
+    versions = {"gostore": sys.modules["gostore"].__version__, "python": sys.version.split()[0]}
+    named_requests = tuple(index for index, operation in enumerate(operations) if operation.argument.get("named"))
     return Recording(
-        cluster.protocol, cluster.channels, names,
-        {name: (sources[name].name, sources[name].source) for name in names if name in sources}, until_s,
-        tuple(_request(operation, until_s) for operation in asked),
-        tuple(sorted(happened, key=lambda one: one.time_s)), ended,
-        dict.fromkeys([name for name in names if name not in logged_nodes], NO_NOTES),
-        {name: dict(values) for name, values in attributes.items()},
-        {"gostore": sys.modules["gostore"].__version__, "python": sys.version.split()[0]}, notes,
-        tuple(index for index, operation in enumerate(asked) if operation.argument.get("named")),
-        cluster.request_ids.base,
+        cluster.protocol, cluster.channels, names, source_texts, until_s, requests, external_events, ended,
+        missing_logs, final_attributes, versions, notes, named_requests, cluster.request_ids.base,
     )  # fmt: skip
 
 
 _ENDED: Final = (ProcessState.STOPPED, ProcessState.KILLED, ProcessState.CRASHED)
 
 
+def _node_names(cluster: ProtocolCluster, logged_nodes: Iterable[str]) -> tuple[str, ...]:
+    """Return the present nodes and those that have left a log; on a graph, as the topology at the start."""
+    names = tuple(dict.fromkeys([*cluster.nodes, *sorted(logged_nodes)]))
+    topology = cluster.first_topology  # the changes of its links are among the faults
+    if topology is None:
+        return names
+    return topology.with_nodes(dict.fromkeys([*topology, *names]))
+
+
+def _external_events(cluster: ProtocolCluster, until_s: float) -> tuple[ExternalEvent, ...]:
+    """Return the events up to ``until_s`` that do not follow from the nodes' inputs, in order of time."""
+    events = []
+    for event in cluster.events.recent(len(cluster.events), kinds=HAPPENED):
+        is_reported_by_node = event.kind == "fault" and event.node != TESTBED
+        if event.time_s <= until_s and not is_reported_by_node:
+            data = _plain({**event.data, **_cause(event)})
+            events.append(ExternalEvent(event.time_s, event.node, event.kind, data))
+    return tuple(sorted(events, key=lambda external: external.time_s))
+
+
 def _request(operation: Operation, until_s: float) -> RecordedRequest:
-    argument = operation.argument
-    known = operation.returned_s is not None and operation.returned_s <= until_s
+    """Return a request as it was known at ``until_s``. If it returned later, its outcome is "info" (unknown)."""
+    invocation = (
+        str(operation.process),
+        operation.argument["node"],
+        operation.kind,
+        _packed(operation.argument["args"]),
+        operation.invoked,
+        operation.invoked_s or 0.0,
+    )
+    has_returned = operation.returned_s is not None and operation.returned_s <= until_s
+    if not has_returned:
+        return RecordedRequest(*invocation, "info", _packed(None), "", None, None)
+    result = _packed(operation.result)
     return RecordedRequest(
-        str(operation.process), argument["node"], operation.kind, _packed(argument["args"]), operation.invoked,
-        operation.invoked_s or 0.0, operation.outcome.value if known else "info",
-        _packed(operation.result if known else None), operation.error if known else "",
-        operation.returned if known else None, operation.returned_s if known else None,
-    )  # fmt: skip
+        *invocation, operation.outcome.value, result, operation.error, operation.returned, operation.returned_s
+    )
 
 
 def _cause(event: Event) -> dict[str, Any]:
+    """Return the cause of an event as an entry for its data, if it has one."""
     return {} if event.cause is None else {"cause": event.cause}
 
 
 def _packed(value: Any) -> bytes:
+    """Serialize a value or, if that is impossible, a short text that describes it."""
     try:
         return pack(value)
     except (TypeError, ValueError):  # the request was rejected because this value cannot be serialized
@@ -87,6 +110,7 @@ def _packed(value: Any) -> bytes:
 
 
 def _plain(value: Any) -> Any:
+    """Convert a value to nested dictionaries, lists and scalars. Any other object becomes its text."""
     if isinstance(value, Mapping):
         return {str(name): _plain(item) for name, item in value.items()}
     if isinstance(value, list | tuple | set | frozenset):

@@ -40,16 +40,19 @@ async def ask_in_turn(
     """
     clock = asyncio.get_running_loop().time
     deadline_s = clock() + timeout_s
+    shortest_wait_s = min(PAUSE_S, timeout_s)
     indefinite: GoStoreError | None = None
     while True:  # Each pass takes at least PAUSE_S, so the deadline bounds their number.
         began_s = clock()
+        wait_s = min(attempt_s, deadline_s - began_s)
         try:
-            return await attempt(node, max(min(attempt_s, deadline_s - began_s), min(PAUSE_S, timeout_s)))
+            return await attempt(node, max(wait_s, shortest_wait_s))
         except (RequestFailed, Timeout, Unavailable) as error:
             latest = error
         if not latest.definite:
             indefinite = latest
-        if max(clock(), began_s + PAUSE_S) + PAUSE_S > deadline_s:
+        next_attempt_s = max(clock(), began_s + PAUSE_S)
+        if next_attempt_s + PAUSE_S > deadline_s:  # too little time is left for another attempt
             if indefinite is not None and indefinite is not latest:
                 raise indefinite from latest
             raise latest

@@ -1,4 +1,4 @@
-"""What clusters of protocols and of services do alike: record clients' requests, and show the nodes' output."""
+"""Records clients' requests and shows the nodes' output, for clusters of protocols and of services alike."""
 
 from __future__ import annotations
 
@@ -46,9 +46,11 @@ class RequestRecorder:
         return operation
 
     def release(self, operation: Operation) -> None:
+        """Record that a request has ended, so that its client's name can be used again."""
         self._busy.pop(operation.process, None)
 
     def _free_client(self, node: str) -> str:
+        """Return the first of the names ``node``, ``node/2``, ... that has no request outstanding."""
         name = node
         number = 1
         while name in self._busy:
@@ -59,6 +61,7 @@ class RequestRecorder:
 
 def copy_for_history(value: Any) -> Any:
     """Return a deep copy of a value, which the client may later modify, or the value if it cannot be copied."""
+    # Two fast paths avoid deepcopy: immutable scalars, and flat lists of them.
     if type(value) in ATOMS:
         return value
     if type(value) is list and ATOMS.issuperset(map(type, value)):

@@ -35,7 +35,10 @@ def import_pandas() -> Any:
 async def take_samples(
     cluster: Cluster, function: Callable[[Any], Any], seconds: float, every_s: float
 ) -> pd.DataFrame:
-    """Implement :meth:`gostore.testbed.base.Cluster.sample`."""
+    """Call ``function`` now and every ``every_s`` for ``seconds``, and return one row for each result.
+
+    See :meth:`gostore.testbed.base.Cluster.sample`.
+    """
     if not callable(function):
         raise ConfigError(f"sample({function!r:.60}): expected a function, such as lambda nodes: len(nodes)")
     if not seconds / every_s < SAMPLES_MAX:
@@ -44,19 +47,31 @@ async def take_samples(
     loop = asyncio.get_running_loop()
     begin_s = loop.time()
     rows = []
-    for number in range(math.floor(round(seconds / every_s, 9)) + 1):
+    intervals = math.floor(round(seconds / every_s, 9))  # without rounding, 0.3 / 0.1 would give 2
+    for number in range(intervals + 1):
         # The nominal time is the same in every run, so that a plot can average runs.
         time_s = round(number * every_s, 9)
         await asyncio.sleep(max(0.0, begin_s + time_s - loop.time()))
         is_missed = loop.time() > begin_s + time_s + every_s
-        subject = None if is_missed else await cluster._sampled_by(function)
-        result = None if subject is None else function(subject)
-        rows.append({"time_s": time_s, **_columns_of(await result if inspect.isawaitable(result) else result)})
+        result = None if is_missed else await _take_sample(cluster, function)
+        rows.append({"time_s": time_s, **_columns_of(result)})
     await asyncio.sleep(max(0.0, begin_s + seconds - loop.time()))
     return pandas.DataFrame(rows)
 
 
+async def _take_sample(cluster: Cluster, function: Callable[[Any], Any]) -> Any:
+    """Return the result of ``function`` for the cluster's present state, or None if that is not available."""
+    subject = await cluster._sampled_by(function)
+    if subject is None:
+        return None
+    result = function(subject)
+    if inspect.isawaitable(result):
+        return await result
+    return result
+
+
 def _columns_of(result: Any) -> dict[Any, Any]:
+    """Return the cells of a sample's row: the fields of a record or mapping, or else the one column ``value``."""
     if result is None:
         return {}
     if dataclasses.is_dataclass(result) and not isinstance(result, type):

@@ -28,6 +28,8 @@ HISTORY_BYTES_MAX: Final = 128 * 1024 * 1024
 """The estimated memory at which the history is discarded, so that an application can make any number of calls."""
 
 OPERATION_BYTES: Final = 600
+"""The estimated memory of one operation in the history, apart from its arguments and its result."""
+
 OFFLINE_POLL_S: Final = 0.25
 
 
@@ -35,7 +37,8 @@ class ServiceClient:
     """Calls the services of one cluster. ``given`` has their classes by name, as far as this program knows them."""
 
     def __init__(self, cluster: Testbed, given: Mapping[str, type]) -> None:
-        self._cluster = proxy = weakref.proxy(cluster)  # An unreferenced cluster must stop at once.
+        proxy = weakref.proxy(cluster)  # An unreferenced cluster must stop at once.
+        self._cluster = proxy
         self._given = given
         self.classes = ClientClasses(self._value_classes)
         self.history = History(MODEL, now=lambda: proxy._time()[0])
@@ -48,6 +51,7 @@ class ServiceClient:
         return [Program.of(cls) for cls in self._given.values()]
 
     def _value_classes(self) -> list[type]:
+        """Return the user's classes of typed values, in which replies arrive."""
         if not self._given:  # The services were started by name, or by another program.
             return value_classes_in(vars(sys.modules["__main__"]).values(), ())
         return [cls for program in self._programs for cls in program.user_classes()]
@@ -56,7 +60,9 @@ class ServiceClient:
     def shared_classes(self) -> dict[str, object]:
         """The enums and other classes that simulated nodes take from this program, by their unambiguous names."""
         pairs = [pair for program in self._programs for pair in program.shared_classes.items()]
-        return {name: cls for name, cls in pairs if all(one is cls for other, one in pairs if other == name)}
+        classes: dict[str, object] = dict(pairs)
+        ambiguous = {name for name, cls in pairs if cls is not classes[name]}
+        return {name: cls for name, cls in classes.items() if name not in ambiguous}
 
     def copy_of(self, service: str, packed: dict[str, Any]) -> Any:
         """Rebuild a service's object from the attributes that its node has sent."""
@@ -70,20 +76,24 @@ class ServiceClient:
         """Return a function that makes this call, given a node and a timeout. Raises :class:`BadRequest`."""
         keywords = remote_keywords(keywords)
         method = getattr(self._given.get(service), function, None)
-        if client is not None and method and "client" in list(inspect.signature(method).parameters)[1 + len(args) :]:
-            keywords["client"] = client  # Otherwise the function would silently use its default.
+        if client is not None and method:
+            unfilled = list(inspect.signature(method).parameters)[1 + len(args) :]  # those after self and args
+            if "client" in unfilled:
+                keywords["client"] = client  # Otherwise the function would silently use its default.
         rpc = encode_call(function, args, keywords, self.classes)
         # The history has the arguments as the service receives them, or a written tuple would never be read.
         args, keywords = as_received([args, keywords], self.classes)
         kind = f"{service}.{function}" if len(self._cluster.services) > 1 else function
-        return partial(self._call, [service, *rpc], kind, self._positional(service, function, args, keywords), client)
+        recorded_args = self._positional(service, function, args, keywords)
+        return partial(self._call, [service, *rpc], kind, recorded_args, client)
 
     def _positional(self, service: str, function: str, args: Sequence[Any], keywords: Mapping[str, Any]) -> list[Any]:
         """Return a call's arguments for the history. Keywords without a known position come last, as a dictionary."""
         if keywords and (method := getattr(self._given.get(service), function, None)) is not None:
             with suppress(TypeError):  # The node will refuse the call.
                 bound = inspect.signature(method).bind(None, *args, **keywords)
-                args, keywords = bound.args[1:], bound.kwargs
+                args = bound.args[1:]  # without the None that stands for self
+                keywords = bound.kwargs
         return [*args, dict(keywords)] if keywords else list(args)
 
     @property
@@ -93,6 +103,10 @@ class ServiceClient:
     async def _call(
         self, rpc: list[Any], kind: str, args: list[Any], client: str | None, node: str, timeout_s: float | None
     ) -> Any:
+        """Send the encoded call ``rpc`` to a node, and return its result.
+
+        The history records it as an operation of ``client`` with this ``kind`` and these ``args``.
+        """
         connection = self._cluster._connected()
         operation = self._recorder.invoke(self.history, node, kind, args, client)
         try:
@@ -112,11 +126,13 @@ class ServiceClient:
                 self.history.operations.clear()
 
     async def call_owner(self, key: str, request: Callable[[str, float], Awaitable[Any]], timeout_s: float) -> Any:
+        """Call ``request(node, seconds)`` for the owner of ``key``, or for the next owner if that one is down."""
         return await route_to_owner(self, key, request, timeout_s, may_repeat=False)
 
     # for route_to_owner
 
     async def owners(self, key: str) -> list[str]:
+        """Return the owners of a key on the ring whose processes can answer, in order of preference."""
         owners = (await self._cluster.locate(key))["owners"]
         return [name for name in owners if self._cluster.process_state(name).answers]
 
@@ -124,6 +140,7 @@ class ServiceClient:
         await self._cluster.call(name, "admin", "ping", timeout_s=timeout_s)
 
     async def wait_offline(self, name: str) -> None:
+        """Wait until the cluster has declared a node offline, or the node has left."""
         while True:
             await asyncio.sleep(OFFLINE_POLL_S)
             if self._cluster._opinions.state_of(name) in ("offline", "left"):

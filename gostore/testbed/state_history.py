@@ -14,7 +14,7 @@ import math
 import random
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from functools import partial
-from itertools import pairwise
+from itertools import chain, pairwise
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
@@ -93,10 +93,11 @@ class StateHistory:
         """Maps a node to the time from which its state is unknown, and the reason."""
         self.replayed = 0
         """The number of inputs whose changes have been computed."""
-        self._is_faithful, self._sources = is_faithful, sources or {}
-        self._texts: dict[str, dict[str, str]] = {}
+        self._is_faithful = is_faithful
+        self._sources = sources or {}
+        self._texts: dict[str, dict[str, str]] = {}  # node -> attribute -> its present text
         self._nodes: dict[str, _NodeReplay] = {}
-        self._loaded: dict[int, Runnable] = {}
+        self._loaded: dict[int, Runnable] = {}  # the fresh copy of each program, by the original's id
         self._characters = 0
 
     @property
@@ -115,7 +116,9 @@ class StateHistory:
                     return
                 self.replayed = index + 1
                 step = self.inputs[index]
-                if self._is_known(step) and (reason := self._replay(index, step)):
+                if not self._is_known(step):
+                    continue
+                if reason := self._replay(index, step):
                     self.gaps[step.node] = step.time_s, reason
 
     def end(self, reason: str) -> None:
@@ -126,7 +129,11 @@ class StateHistory:
         self.replayed = len(self.inputs)
 
     def _is_known(self, step: RecordedStep) -> bool:
-        return step.node not in self.gaps or step.time_s < self.gaps[step.node][0]
+        """Return whether a step precedes the time from which its node's state is unknown."""
+        if step.node not in self.gaps:
+            return True
+        unknown_from_s, _ = self.gaps[step.node]
+        return step.time_s < unknown_from_s
 
     def add(
         self, node: str, time_s: float, observation: Observation, *, is_start: bool = False, index: int = -1,
@@ -138,18 +145,23 @@ class StateHistory:
         """
         texts = self._texts.setdefault(node, {})
         changed = observation.changed
+        if is_start:  # the text None deletes each attribute of the previous incarnation that was not observed
+            changed = dict.fromkeys(texts) | changed
         splices: list[Splice] = []
-        for name, text in (dict.fromkeys(texts) | changed if is_start else changed).items():
+        for name, text in changed.items():
             if text is None:
                 texts.pop(name, None)
                 splices.append((name, 0, 0, text))
             elif text != texts.get(name):
-                splices.append(splice := _splice(name, texts.get(name, ""), text))
-                self._characters += len(splice[3] or "")
+                splice = _splice(name, texts.get(name, ""), text)
+                splices.append(splice)
+                _, _, _, inserted = splice
+                self._characters += len(inserted or "")
                 texts[name] = text
         large = [action.data for action in actions if type(action) is Send and len(action.data) > LARGE_BYTES]
         self._characters += sum(map(len, large))
-        self.changes.append(StateChange(node, time_s, index, splices, *observation[1:], large))
+        _, removed, lines, timer = observation
+        self.changes.append(StateChange(node, time_s, index, splices, removed, lines, timer, large))
 
     def with_inputs(self, logged: Callable[[], StateHistory]) -> StateHistory:
         """Return this history, whose changes were added as they happened, with the inputs of ``logged()``."""
@@ -164,17 +176,22 @@ class StateHistory:
             return f"its input log ends here: {step.what[0]}"
         try:
             if is_start:
-                if (program := self._program_of(step)) is None:
+                program = self._program_of(step)
+                if program is None:
                     return "it runs an external program or a part of the grader, not a protocol class"
                 self._nodes[step.node] = _NodeReplay(program, step)
             node = self._nodes[step.node]
-            if node.core.failed or (actions := node.take(step)) is None:
+            if node.core.failed:
+                return ""
+            actions = node.take(step)
+            if actions is None:
                 return ""
             observation = node.latest()
         except Exception as error:  # loading the user's source may raise anything, and a sandbox may have ended
             return f"its class could not be run again: {error}"
         # A checksum of 0 also stands for a callback during which the process was killed.
-        if self._is_faithful and step.did[0] not in (0, recorder.checksum_actions(actions, node.core)):
+        recorded_checksum = step.did[0]
+        if self._is_faithful and recorded_checksum not in (0, recorder.checksum_actions(actions, node.core)):
             return "its class is not deterministic: it diverges when the same inputs are replayed"
         self.add(step.node, step.time_s, observation, is_start=is_start, index=index, actions=actions)
         return ""
@@ -186,8 +203,10 @@ class StateHistory:
             return program if getattr(program, "is_observable", False) else None
         if id(program) not in self._loaded:
             fresh: Runnable = Program(program.source)  # it shares no imported module with a cluster that still runs
-            if not start.what[4]["virtual"] and start.node in self._sources:
-                fresh = with_recorded_constants(fresh, self._sources[start.node][1])
+            _, _, _, _, facts, *_ = start.what
+            if not facts["virtual"] and start.node in self._sources:  # the node was a real process
+                _, recorded_source = self._sources[start.node]
+                fresh = with_recorded_constants(fresh, recorded_source)
             self._loaded[id(program)] = fresh
         return self._loaded[id(program)]
 
@@ -196,22 +215,27 @@ class _NodeReplay:
     """One incarnation of a node that takes its recorded inputs again, under an observer."""
 
     def __init__(self, program: Runnable, start: RecordedStep) -> None:
-        life, peers, saved, state, facts, *copied = start.what
+        # `checkpoint` is empty unless the log begins with a copy of a node that was already running.
+        life, peers, saved, rng_state, facts, *checkpoint = start.what
         self._time_s = start.time_s
         self._reads = RecordedReads(lambda: self._time_s)
         self._reads.left.extend(start.did[1])
         self.core = program.core(
             start.node, peers_from_wire(peers), life=life,
-            rng=random.Random(0) if state is None else restored_state(state),
+            rng=random.Random(0) if rng_state is None else restored_state(rng_state),
             clock=self._reads.clock(facts), saved=saved, note=lambda text: None,
         )  # fmt: skip
         recorder.send_as_recorded(self.core, facts)
-        self._timers: dict[str | bytes, Hashable] = {}
-        if copied:
-            vars(self.core)["start"] = partial(self._resume, *copied)
+        self._timers: dict[str | bytes, Hashable] = {}  # the name of each timer, by its key in the log
+        if checkpoint:  # starting this core restores the copy, instead of running on_start
+            vars(self.core)["start"] = partial(self._resume, *checkpoint)
         self.latest = observe(self.core, program)
 
     def _resume(self, app: Any, is_writing: bool, waiting: Any, timers: Any, *_: Any) -> list[Action]:
+        """Restore a running node from a checkpoint, and return the actions that set its timers again.
+
+        ``app`` is its copied object, and ``waiting`` holds the actions that wait for a save to reach the disk.
+        """
         core = self.core
         held = [_HELD_BACK[kind](*parts) for kind, *parts in waiting]
         core.resume(lambda cls: restore_app(app, core, ModuleVariables(cls), int), is_writing, held)
@@ -229,16 +253,19 @@ class _NodeReplay:
             case recorder.BEGUN | recorder.COPY:
                 actions = core.start()
             case recorder.MESSAGE:
-                actions = core.message(what[0], what[2])
+                sender, _, data = what[:3]
+                actions = core.message(sender, data)
             case recorder.TIMER:
                 actions = core.timer(self._timers[what[0]])
             case recorder.REQUEST:
-                actions = core.request(what[0], what[2], tuple(unpack_foreign(what[3])))
+                number, _, kind, packed_args = what[:4]
+                actions = core.request(number, kind, tuple(unpack_foreign(packed_args)))
             case recorder.SAVED:
                 actions = core.written()
             case recorder.MET:
-                actions = core.meet(peers := peers_from_wire(what[0]))
-                if on_graph(peers) is None:
+                peers = peers_from_wire(what[0])
+                actions = core.meet(peers)
+                if on_graph(peers) is None:  # only a change of links runs a callback
                     return None
             case _:
                 core.refuse(what[0])
@@ -255,7 +282,9 @@ def observe(core: Core, program: Runnable) -> Callable[[], Observation]:
     The proxy of a core in a sandbox process has its own method for this.
     """
     remote: Callable[[], Callable[[], Observation]] | None = getattr(core, "observe", None)
-    return CallbackObserver(core, program.source.filename).latest if remote is None else remote()
+    if remote is not None:
+        return remote()
+    return CallbackObserver(core, program.source.filename).latest
 
 
 def history_of_logs(logs: Sequence[InputLog], until_s: float = math.inf, reason: str = "") -> StateHistory:
@@ -263,26 +292,38 @@ def history_of_logs(logs: Sequence[InputLog], until_s: float = math.inf, reason:
 
     ``until_s`` is the time at which the nodes have stopped logging, for the given ``reason``.
     """
-    steps: dict[str, list[RecordedStep]] = {}
+    steps_by_node: dict[str, list[RecordedStep]] = {}
     for node, log, _ in logs:
-        own = steps.setdefault(node, [])
-        for entry, following in pairwise([*log.entries(), (-1,)]):
-            if entry[0] != recorder.DID:
-                did = following[1:3] if following[0] == recorder.DID else (0, ())
-                own.append(tuple.__new__(RecordedStep, (entry[1], node, entry[0], entry[2:], did, ())))
-    inputs = sorted((step for own in steps.values() for step in own), key=attrgetter("time_s"))
+        steps_by_node.setdefault(node, []).extend(_steps_in(node, log))
+    inputs = sorted(chain.from_iterable(steps_by_node.values()), key=attrgetter("time_s"))
     history = StateHistory(inputs, {node: program for node, _, program in logs})
     if reason:
-        history.logged_until_s, history.gaps = until_s, dict.fromkeys(steps, (until_s, reason))
+        history.logged_until_s = until_s
+        history.gaps = dict.fromkeys(steps_by_node, (until_s, reason))
     return history
+
+
+def _steps_in(node: str, log: MemoryInputLog) -> list[RecordedStep]:
+    """Return the inputs in a log, each with the checksum and the reads that a following ``DID`` entry records."""
+    steps = []
+    end_marker = (-1,)  # an entry of no kind, so that the last input also has a following one
+    for entry, following in pairwise([*log.entries(), end_marker]):
+        kind = entry[0]
+        if kind == recorder.DID:
+            continue
+        time_s = entry[1]
+        did = following[1:3] if following[0] == recorder.DID else (0, ())
+        # This is faster than calling the class, which matters for a long log.
+        steps.append(tuple.__new__(RecordedStep, (time_s, node, kind, entry[2:], did, ())))
+    return steps
 
 
 def _with_request_id(step: RecordedStep, ids: Mapping[int, RequestId]) -> RecordedStep:
     """Add the identity to a request's step. A recording does not store it, because its history determines it."""
     if step.kind != recorder.REQUEST or step.what[1] not in ids:
         return step
-    number, operation, *rest = step.what
-    return step._replace(what=(RequestNumber(number, ids[operation]), operation, *rest))
+    number, operation, *kind_and_args = step.what
+    return step._replace(what=(RequestNumber(number, ids[operation]), operation, *kind_and_args))
 
 
 def history_of_recording(recording: Recording, programs: Mapping[str, Runnable]) -> StateHistory:
@@ -305,22 +346,33 @@ def apply_splices(texts: dict[str, str], splices: Iterable[Splice]) -> None:
 
 
 def _splice(name: str, old: str, new: str) -> Splice:
+    """Return the change from ``old`` to ``new``, which keeps their common prefix and suffix unless one is short."""
     shorter = min(len(old), len(new))
     if shorter < 32:
         return name, 0, 0, new
-    start = _longest(shorter, lambda low, high: old[low:high] == new[low:high])
-    end = _longest(
-        shorter - start,
-        lambda low, high: old[len(old) - high : len(old) - low] == new[len(new) - high : len(new) - low],
-    )
-    return name, start, end, new[start : len(new) - end]
+
+    def agree_from_start(low: int, high: int) -> bool:
+        return old[low:high] == new[low:high]
+
+    def agree_from_end(low: int, high: int) -> bool:
+        return old[len(old) - high : len(old) - low] == new[len(new) - high : len(new) - low]
+
+    prefix = _longest(shorter, agree_from_start)
+    suffix = _longest(shorter - prefix, agree_from_end)  # the two must not overlap
+    return name, prefix, suffix, new[prefix : len(new) - suffix]
 
 
 def _longest(most: int, agree: Callable[[int, int], bool]) -> int:
-    """Return the greatest length up to ``most`` over which two texts agree, by bisection."""
+    """Return the greatest length up to ``most`` over which two texts agree, by bisection.
+
+    ``agree(low, high)`` compares their characters from the position ``low`` up to, but excluding, ``high``.
+    """
     low = 0
     high = most
     while low < high:
         middle = (low + high + 1) // 2
-        low, high = (middle, high) if agree(low, middle) else (low, middle - 1)
+        if agree(low, middle):  # the first `low` characters are known to agree
+            low = middle
+        else:
+            high = middle - 1
     return low

@@ -30,8 +30,9 @@ from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
 from gostore.tab_completion import hidden_members
 from gostore.testbed import write_following
-from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, UNCAUGHT_MAX, WAIT_STATUS_TIMEOUT_S_MAX, Cluster
+from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, UNCAUGHT_MAX, Cluster
 from gostore.testbed.run_records import show_note
+from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 from gostore.testbed.write_following import NO_VALUE, WRITE_TIMEOUT_S
 from gostore.testbed.write_probe import CONTENT, WriteOutcome, describe_failed_write
 from gostore.trace.followed_write import FollowedWrite
@@ -77,7 +78,10 @@ class Testbed(Cluster):
         """The nodes that responded to the last request for their Raft groups. ``_groups`` holds each node's latest
         report.
         """
-        self._arcs: tuple[Any, list[Any]] = (None, [])
+        self._arcs: list[Any] = []
+        """The token ranges of the ring with their owners, as last fetched."""
+        self._arcs_version: tuple[Any, Any] | None = None
+        """The epoch and the placement policy for which ``_arcs`` was fetched."""
         self._cut_off: Sequence[str] = ()
         """Nodes that the others have declared offline, but that still respond to this program."""
         self._service_classes: dict[str, type] = {}
@@ -91,6 +95,7 @@ class Testbed(Cluster):
         self._opinions.hear_all(status)
 
     def _on_event(self, event: Event) -> None:
+        """Track the membership and the failures of services and policies, and show the services' output."""
         if event.kind == "member":
             self._opinions.hear(event.data["member"], event.data["epoch"], str(event.data["state"]).lower())
         elif event.kind == "note":
@@ -100,8 +105,10 @@ class Testbed(Cluster):
         elif event.kind == "policy_failed":
             self._policy_failures[event.node] = (event.data["name"], event.data["error"])
             note_failure(f"a policy fails at {event.node}: {event.data['error']}")
-        elif event.kind == "policy_installed" and self._policy_failures.get(event.node, ("",))[0] != event.data["name"]:
-            self._policy_failures.pop(event.node, None)
+        elif event.kind == "policy_installed" and event.node in self._policy_failures:
+            failed_policy, _ = self._policy_failures[event.node]
+            if failed_policy != event.data["name"]:  # installing the same policy again repairs nothing
+                del self._policy_failures[event.node]
 
     def state_of(self, name: str) -> str:
         """Return a node's state: ``killed`` or ``paused`` if its process is known to be so, else its membership state.
@@ -119,7 +126,10 @@ class Testbed(Cluster):
     def _trouble(self) -> str:
         """Describe the exception in a policy class (such as placement) that blocks progress; "" if there is none."""
         failing = [name for name in self.nodes if name in self._policy_failures and self.process_state(name).answers]
-        return f"a policy fails at {', '.join(failing)}: {self._policy_failures[failing[0]][1]}" if failing else ""
+        if not failing:
+            return ""
+        _, error = self._policy_failures[failing[0]]
+        return f"a policy fails at {', '.join(failing)}: {error}"
 
     # nodes
 
@@ -146,7 +156,9 @@ class Testbed(Cluster):
 
         def missing(statuses: Statuses) -> Missing:
             reachable = {other: status for other, status in statuses.items() if other not in cut_off}
-            return not_seen(reachable) if len(reachable) > 1 else [(name, "cannot reach any node; heal the network")]
+            if len(reachable) <= 1:
+                return [(name, "cannot reach any node; heal the network")]
+            return not_seen(reachable)
 
         await self.wait_until(missing, f"not every node sees {name} as online", READY_TIMEOUT_S)
 
@@ -164,10 +176,11 @@ class Testbed(Cluster):
         """
 
         def missing(statuses: Statuses) -> Missing:
-            silent = [] if statuses else [(name, self.why_ended(name)) for name in self.nodes]
-            return (
-                wait_conditions.not_settled(statuses, (name for name in self.nodes if name not in statuses)) or silent
-            )
+            down = (name for name in self.nodes if name not in statuses)
+            unmet = wait_conditions.not_settled(statuses, down)
+            if not unmet and not statuses:  # a cluster in which no node runs is not settled either
+                return self._why_each_ended(self.nodes)
+            return unmet
 
         await self.wait_until(missing, "the cluster is not settled", timeout_s)
 
@@ -212,6 +225,7 @@ class Testbed(Cluster):
     # user-defined services
 
     def _keep_service_classes(self, policies: Mapping[str, type]) -> None:
+        """Remember the classes of the user's services, which are among the ``policies``, by service name."""
         for slot, cls in policies.items():
             if slot.startswith(SERVICE_PREFIX):
                 self._service_classes[slot.removeprefix(SERVICE_PREFIX)] = cls
@@ -262,9 +276,10 @@ class Testbed(Cluster):
             if keywords:
                 raise BadRequest(f"{service}.{function} takes no keyword {next(iter(keywords))!r}")
             return await super().call(node, service, function, *args, data=data, timeout_s=timeout_s)
-        if data != b"":
+        if data != b"":  # for a user's service, `data` is a keyword like any other
             keywords["data"] = data
-        return await self._service_client.request(service, function, args, keywords, client)(node, timeout_s)
+        send = self._service_client.request(service, function, args, keywords, client)
+        return await send(node, timeout_s)
 
     call_sync = sync_twin(call)  # type: ignore[arg-type]  # the override accepts more arguments
 
@@ -353,6 +368,7 @@ class Testbed(Cluster):
         raise NotSupported("cannot read services' objects in the nodes' processes: use attributes(), or gs.simulate")
 
     def _chosen_service(self, service: str | None) -> str:
+        """Return the name of the service that is meant. None means the only one. Raises :class:`BadRequest`."""
         if service is None and len(self.services) == 1:
             return self.services[0]
         if service is None or service not in self.services:
@@ -379,10 +395,10 @@ class Testbed(Cluster):
     attributes_sync = sync_twin(attributes)
 
     def _on_service_failure(self, event: Event) -> None:
-        run = "" if (seed := getattr(self, "seed", None)) is None else f" [seed {seed!r}]"
+        """Record and log the exception of a service's task, which a ``task_failed`` event reports."""
         task = event.data["task"].removeprefix(SERVICE_PREFIX)
         time_s = event.time_s - self.events.origin_s
-        report = f"{event.node} failed in {task} at {time_s:.3f} s{run}: {event.data['error']}"
+        report = f"{event.node} failed in {task} at {time_s:.3f} s{self._seed_suffix()}: {event.data['error']}"
         if len(self._uncaught) < UNCAUGHT_MAX:
             self._uncaught[report] = None
             self._unseen_failures.add(report, task)
@@ -427,7 +443,8 @@ class Testbed(Cluster):
             A dictionary with the ``key``, its ``token`` as 16 hexadecimal digits, and the list of its ``owners``.
         """
         text = key if isinstance(key, str) else key.decode()
-        return dict((await self._connected().call("admin", "locate", text, repeatable=True)).value)
+        reply = await self._connected().call("admin", "locate", text, repeatable=True)
+        return dict(reply.value)
 
     locate_sync = sync_twin(locate)
 
@@ -437,7 +454,8 @@ class Testbed(Cluster):
         Args:
             path: The file's path in the cluster.
         """
-        return dict((await self._connected().call("admin", "locate_file", path, repeatable=True)).value)
+        reply = await self._connected().call("admin", "locate_file", path, repeatable=True)
+        return dict(reply.value)
 
     locate_file_sync = sync_twin(locate_file)
 
@@ -455,11 +473,8 @@ class Testbed(Cluster):
         try:
             await self.call(node, "fs", "write", path, data=CONTENT, timeout_s=timeout_s)
         except GoStoreError as error:
-            if (
-                node not in self.nodes
-                or not self.process_state(node).answers
-                or not isinstance(error, Unavailable | Timeout)
-            ):
+            is_node_up = node in self.nodes and self.process_state(node).answers
+            if not is_node_up or not isinstance(error, Unavailable | Timeout):
                 raise
             return describe_failed_write(node, error, await self.snapshot())
         return WriteOutcome(True, f"{node} has written the file.")
@@ -548,33 +563,29 @@ class Testbed(Cluster):
         return self._take(fresh)
 
     def _take(self, fresh: Mapping[str, Any]) -> dict[str, Any]:
-        facts = []
-        for name in self.nodes:
-            life = self.process_state(name)
-            address = self._connection.address(name) if self._connection else None
-            shown = f"{address.host}:{address.tcp_port}" if address else None
-            status = self._statuses.get(name, {})
-            stale = name not in fresh
-            facts.append(
-                NodeFacts(
-                    name,
-                    life.alive or name in self._cut_off,
-                    life is ProcessState.PAUSED,
-                    self.pid_of(name),
-                    shown,
-                    self.rest_url_of(name),
-                    status,
-                    stale,
-                )
-            )
+        """Build a snapshot from each node's latest report. ``fresh`` has the nodes that have just answered."""
+        facts = [self._facts_of(name, is_stale=name not in fresh) for name in self.nodes]
         time_s, started_ms = self._time()
         alive = [name for name in self.nodes if self.process_state(name).answers]
-        groups = merged_groups(self._groups, fresh=[n for n in self._groups_fresh if n in alive], alive=alive)
-        replication = next((answer["replication"] for answer in self._groups.values()), None)
+        fresh_reporters = [name for name in self._groups_fresh if name in alive]
+        groups = merged_groups(self._groups, fresh=fresh_reporters, alive=alive)
+        replication = next((report["replication"] for report in self._groups.values()), None)
         return snapshot(
             facts, name=self.name, world=self.backend, time_s=time_s, started_ms=started_ms, running=self._running,
-            arcs=self._arcs[1], links=self._links(), groups=groups, replication=replication,
+            arcs=self._arcs, links=self._links(), groups=groups, replication=replication,
         )  # fmt: skip
+
+    def _facts_of(self, name: str, *, is_stale: bool) -> NodeFacts:
+        """Return what this program knows of a node: its process, its addresses and its latest status."""
+        life = self.process_state(name)
+        is_alive = life.alive or name in self._cut_off
+        is_paused = life is ProcessState.PAUSED
+        address = self._connection.address(name) if self._connection else None
+        address_text = f"{address.host}:{address.tcp_port}" if address else None
+        status = self._statuses.get(name, {})
+        return NodeFacts(
+            name, is_alive, is_paused, self.pid_of(name), address_text, self.rest_url_of(name), status, is_stale
+        )
 
     async def _refresh_arcs(self, statuses: Mapping[str, dict[str, Any]]) -> None:
         """Update the cached token ranges of the consistent-hashing ring and their owners, if they may have changed.
@@ -585,13 +596,15 @@ class Testbed(Cluster):
         if name is None:
             return
         version = (statuses[name]["epoch"], statuses[name]["placement"])
-        if version == self._arcs[0]:
+        if version == self._arcs_version:
             return
         try:
-            self._arcs = (version, await self._ask_arcs(name))
+            self._arcs = await self._ask_arcs(name)
+            self._arcs_version = version
         except GoStoreError:
             pass  # the node did not respond, or its placement policy raised; the next snapshot retries
 
     async def _ask_arcs(self, name: str) -> list[Any]:
+        """Ask a node for the token ranges of the ring and their owners."""
         reply = await self._connected().call_node(name, "admin", "arcs", timeout_s=STATUS_TIMEOUT_S)
         return list(reply.value)

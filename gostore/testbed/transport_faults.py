@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from gostore.client.connection import Connection
 from gostore.core.errors import GoStoreError
@@ -12,6 +12,15 @@ from gostore.faults import NO_FAULT, Faults, Link, LinkFault
 from gostore.testbed.base import Cluster
 
 LINK_TIMEOUT_S: Final = 5.0
+
+
+class _LinkSetting(NamedTuple):
+    """The fault that ``node`` applies to its messages to ``peer`` (direction "out") or from it ("in")."""
+
+    node: str
+    peer: str
+    direction: str
+    effect: LinkFault
 
 
 class TransportFaults(Faults):
@@ -42,15 +51,20 @@ async def send_link_faults(
     The sender drops, delays and duplicates messages. A blocked link is also configured at the receiver, which may be
     easier to reach.
     """
-    updates: list[tuple[str, str, str, LinkFault]] = []
+    settings: list[_LinkSetting] = []
     for (source, target), effect in links.items():
         cut = LinkFault(drop=1.0) if effect.drop >= 1.0 else NO_FAULT
-        updates += [(source, target, "out", effect), (target, source, "in", cut)]
-    wanted = [update for update in updates if only in (None, update[0]) and (all_tried or answers(update[0]))]
-    results = await asyncio.gather(*(_set_link(connection, *update) for update in wanted), return_exceptions=True)
-    for update, result in zip(wanted, results, strict=True):
-        # Ignore errors from a node that has died meanwhile. A live node must have applied the setting.
-        if isinstance(result, BaseException) and (not isinstance(result, GoStoreError) or answers(update[0])):
+        settings.append(_LinkSetting(source, target, "out", effect))
+        settings.append(_LinkSetting(target, source, "in", cut))
+    if only is not None:
+        settings = [setting for setting in settings if setting.node == only]
+    if not all_tried:
+        settings = [setting for setting in settings if answers(setting.node)]
+    results = await asyncio.gather(*(_set_link(connection, *setting) for setting in settings), return_exceptions=True)
+    for setting, result in zip(settings, results, strict=True):
+        if isinstance(result, GoStoreError) and not answers(setting.node):
+            continue  # only a live node must have applied the setting
+        if isinstance(result, BaseException):
             raise result
 
 

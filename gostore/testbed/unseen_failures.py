@@ -29,10 +29,11 @@ class UnseenFailures:
 
     def add(self, report: str, cause: Hashable = None) -> None:
         """Record a failure, unless a sweep or a grader collects it. Failures of one bug have the same ``cause``."""
-        if not note_failure(report):
-            if self.receipt(cause).is_read:
-                del self._receipts[cause]
-            self._reports[report] = self.receipt(cause)
+        if note_failure(report):
+            return
+        if self.receipt(cause).is_read:
+            del self._receipts[cause]  # having seen the earlier failures with this cause does not cover the new one
+        self._reports[report] = self.receipt(cause)
 
     def receipt(self, cause: Hashable) -> ReadReceipt:
         """Return the receipt that marks the failures with this cause as seen."""
@@ -50,11 +51,15 @@ class UnseenFailures:
         ``error`` is an exception that is ending the cluster's ``with`` block. The reports become its note instead.
         """
         __tracebackhide__ = True  # for pytest
-        reports = [report for report in self.take() if error is None or report.partition("\n")[0] not in str(error)]
+        reports = self.take()
+        if error is not None:  # omit the failures whose first line the exception quotes already
+            reports = [report for report in reports if report.partition("\n")[0] not in str(error)]
         if not reports:
             return
-        more = [f"... and {len(reports) - LISTED_MAX} more failures"] if len(reports) > LISTED_MAX else []
-        listing = "\n".join([*reports[:LISTED_MAX], *more])
+        lines = reports[:LISTED_MAX]
+        if len(reports) > LISTED_MAX:
+            lines.append(f"... and {len(reports) - LISTED_MAX} more failures")
+        listing = "\n".join(lines)
         if error is not None:
             error.add_note(listing)
             return

@@ -39,7 +39,9 @@ def checked_policy(slot: str, cls: type) -> PolicySource:
     """
     if slot.startswith("service:"):
         slot = "service"
-    for owner in [SLOT_OWNERS[slot]] if slot in SLOT_OWNERS else SLOT_OWNERS.values():
+    # Importing a module declares its slot. For any other name, all slots are declared, so that an error can list them.
+    owners = [SLOT_OWNERS[slot]] if slot in SLOT_OWNERS else list(SLOT_OWNERS.values())
+    for owner in owners:
         importlib.import_module(owner)
     source = policy_source(cls)
     load_policy(slot, source)

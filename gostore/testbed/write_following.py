@@ -81,6 +81,7 @@ async def follow_write(
     loop = asyncio.get_running_loop()
     async with capture:
         begun_s = loop.time()
+        # A task has its own context, so only the write's requests get `origin` as their cause.
         error = await asyncio.ensure_future(_perform(plan, origin, timeout_s))
         duration_s = loop.time() - begun_s
         await capture.flush()
@@ -93,9 +94,8 @@ async def follow_write(
     if plan.temporary:
         notes += await _delete_copy(cluster, plan.temporary, error)
     notes += [f"Steps at {node} may be missing: it {why}." for node, why in capture.unobserved.items()]
-    states = {
-        name: str(cluster.process_state(name)) for name in cluster.nodes if not cluster.process_state(name).answers
-    }
+    down = [name for name in cluster.nodes if not cluster.process_state(name).answers]
+    states = {name: str(cluster.process_state(name)) for name in down}
     hops = hops_of(events, plan.subject, error, duration_s, states, shared_clock=cluster.shares_clock)
     return FollowedWrite(plan.subject, hops, error, tuple(notes))
 
@@ -103,6 +103,7 @@ async def follow_write(
 def _check_arguments(
     cluster: Testbed, target: Any, value: Any, container: str | None, via: str | None, timeout_s: float
 ) -> None:
+    """Raise an error if the arguments of ``follow_write`` are invalid, or contradict each other."""
     if not isinstance(target, str) or not target:
         raise BadRequest(f"target = {target!r:.100}: expected a key, or a path that starts with /")
     if via is not None and via not in cluster.nodes:
@@ -115,11 +116,11 @@ def _check_arguments(
 
 
 async def _plan_file(cluster: Testbed, path: str, content: Any, via: str | None) -> _Plan:
+    """Plan the write of a file. Without ``content``, plan one that changes no existing file."""
     fs = cluster.fs
     if content is not NO_VALUE:
         return _Plan(path, lambda: fs.write(path, content, via=via))
-    line = f"A sample file, written to trace the steps of a write to {path}.\n".encode()
-    sample = (line * (SAMPLE_SIZE_BYTES // len(line) + 1))[:SAMPLE_SIZE_BYTES]
+    sample = _sample_content(path)
     try:
         header = await _briefly(fs.header(path))
     except BadRequest:
@@ -132,11 +133,24 @@ async def _plan_file(cluster: Testbed, path: str, content: Any, via: str | None)
         return _Plan(path, lambda: fs.write(path, sample, via=via, if_none_match="*"), note)
     if header["type"] == "inode/directory":
         raise BadRequest(f"{path} is a directory; name a file in it")
-    path = header["path"]
-    copy = f"{path.rpartition('/')[0]}/followed-{cluster._connected().env.rng.getrandbits(32):08x}"
+    return await _plan_copy(cluster, header["path"], header["size"], sample, via)
+
+
+def _sample_content(path: str) -> bytes:
+    """Return :data:`SAMPLE_SIZE_BYTES` of text that tells a reader where the file comes from."""
+    line = f"A sample file, written to trace the steps of a write to {path}.\n".encode()
+    repetitions = SAMPLE_SIZE_BYTES // len(line) + 1
+    return (line * repetitions)[:SAMPLE_SIZE_BYTES]
+
+
+async def _plan_copy(cluster: Testbed, path: str, size: int, sample: bytes, via: str | None) -> _Plan:
+    """Plan the write of a temporary copy beside an existing file, or of ``sample`` if the file cannot be read."""
+    fs = cluster.fs
+    directory, _, _ = path.rpartition("/")
+    copy = f"{directory}/followed-{cluster._connected().env.rng.getrandbits(32):08x}"
     try:
         data = await _briefly(fs.read(path, 0, COPY_SIZE_BYTES_MAX))
-        what = "a temporary copy of " + ("it" if len(data) == header["size"] else f"its first {len(data):,} bytes")
+        what = "a temporary copy of " + ("it" if len(data) == size else f"its first {len(data):,} bytes")
     except GoStoreError:
         data = sample
         what = "a temporary sample file beside it, because the original could not be read"
@@ -147,6 +161,7 @@ async def _plan_file(cluster: Testbed, path: str, content: Any, via: str | None)
 async def _plan_key(
     cluster: Testbed, key: str, value: Any, container: str | None, via: str | None, timeout_s: float
 ) -> _Plan:
+    """Plan the write of a key. Without a ``container``, the key is written in :data:`CONTAINER`."""
     note = ""
     if container is None:
         container = CONTAINER
@@ -162,6 +177,7 @@ async def _plan_key(
 
 
 async def _briefly(request: Awaitable[Any], timeout_s: float = PREPARE_TIMEOUT_S) -> Any:
+    """Await a request, but raise :class:`Timeout` after ``timeout_s``."""
     try:
         async with asyncio.timeout(timeout_s):
             return await request
@@ -181,18 +197,21 @@ async def _perform(plan: _Plan, origin: EventId, timeout_s: float) -> GoStoreErr
 
 async def _wait_for_lagging(journal: Journal, origin: EventId, running: list[str]) -> None:
     """Wait briefly until every running voter has synced the write's last log entry."""
-    for proposal in WriteEvents(journal, origin).of_kind("entry_proposed")[-1:]:
-        with contextlib.suppress(Timeout):
-            for node in (node for node in proposal.data["voters"] if node in running):
-                await journal.wait_for(
-                    "entries_synced", node=node, where=WriteEvents.covers(proposal), since=0,
-                    timeout_s=LAGGING_TIMEOUT_S,
-                )  # fmt: skip
+    proposals = WriteEvents(journal, origin).of_kind("entry_proposed")
+    if not proposals:
+        return
+    proposal = proposals[-1]
+    running_voters = [node for node in proposal.data["voters"] if node in running]
+    with contextlib.suppress(Timeout):
+        for node in running_voters:
+            await journal.wait_for(
+                "entries_synced", node=node, where=WriteEvents.covers(proposal), since=0, timeout_s=LAGGING_TIMEOUT_S
+            )
 
 
 async def _delete_copy(cluster: Testbed, path: str, error: GoStoreError | None) -> list[str]:
     """Delete the temporary file after a write that ended with ``error``. Return a note if the file may remain."""
-    if error is not None and error.definite:
+    if error is not None and error.definite:  # the file was certainly not created
         return []
     with contextlib.suppress(GoStoreError):
         await _briefly(cluster.fs.delete(path))

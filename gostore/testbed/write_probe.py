@@ -37,8 +37,7 @@ def describe_failed_write(node: str, error: GoStoreError, seen: Mapping[str, Any
     """
     voters = len(seen["nodes"])
     reached = voters - sum(link["blocked"] for link in seen["links"] if link["from"] == node)
-    outcome = "Nothing was written" if error.definite else "It is unknown whether the file was written"
-    return WriteOutcome(
-        False if error.definite else None,
-        f"{node} refuses the write: it reaches {reached} of {voters} voters, itself included. {outcome}.",
-    )
+    refusal = f"{node} refuses the write: it reaches {reached} of {voters} voters, itself included."
+    if error.definite:
+        return WriteOutcome(False, f"{refusal} Nothing was written.")
+    return WriteOutcome(None, f"{refusal} It is unknown whether the file was written.")

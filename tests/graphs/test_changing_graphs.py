@@ -7,7 +7,7 @@ import networkx as nx
 import pytest
 
 import gostore as gs
-from gostore.sim import intervention_log, protocol_cluster
+from gostore.sim import input_logs, intervention_log
 
 
 class Reporter:
@@ -39,7 +39,7 @@ def change_both(cluster, graph, rng):
 @pytest.mark.parametrize("large_from", [2, 6, 100])
 @pytest.mark.parametrize("directed", [False, True])
 def test_nodes_see_the_same_changes_as_networkx(monkeypatch, directed, large_from):
-    monkeypatch.setattr(protocol_cluster, "NOTED_NODES_MAX", large_from)
+    monkeypatch.setattr(input_logs, "NOTED_NODES_MAX", large_from)
     graph = nx.relabel_nodes(nx.gnp_random_graph(7, 0.6, seed=1, directed=directed), "v{}".format)
     rng = random.Random(large_from)
     with gs.simulate(Reporter, graph) as cluster:

@@ -11,7 +11,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
-from gostore.sim import intervention_log, protocol_cluster
+from gostore.sim import input_logs, intervention_log
 from gostore.sim.rerun import StepIndex
 
 ENGINES = ["simulate", pytest.param("launch", marks=pytest.mark.slow)]
@@ -50,7 +50,7 @@ def assert_runs_on(cluster, graph):
 @pytest.mark.parametrize("large_from", [2, 100])
 @pytest.mark.parametrize("directed", [False, True])
 def test_nodes_see_each_graph_whole_and_at_once(monkeypatch, directed, large_from):
-    monkeypatch.setattr(protocol_cluster, "NOTED_NODES_MAX", large_from)
+    monkeypatch.setattr(input_logs, "NOTED_NODES_MAX", large_from)
     rng = random.Random(large_from)
     with gs.simulate(Observer, random_graph(rng, directed)) as cluster:
         for _ in range(15):

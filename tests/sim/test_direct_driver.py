@@ -12,7 +12,7 @@ def outcome(seed, *, is_direct, **options):
         assert isinstance(cluster.drivers()["n1"], DirectDriver) == is_direct
         in_flight = [cluster.under_way() for step, _ in enumerate(disturb(cluster)) if step % 10 == 0]
         events = [(one.node, one.seq, one.kind, one.stamp, one.time_s, one.data) for one in cluster.events]
-        logs = [list(log.entries()) for _, log, _ in cluster._notes]
+        logs = [list(log.entries()) for _, log, _ in cluster._input_logs.logs]
         return cluster.sim.trace.sha256, cluster.totals_sync(), cluster.sim.statistics(), in_flight, events, logs
 
 

@@ -10,8 +10,8 @@ import pytest
 
 import gostore as gs
 from gostore.protocol import peer_names
-from gostore.sim import intervention_log, protocol_cluster
-from gostore.testbed import base, eventual_condition
+from gostore.sim import input_logs, intervention_log
+from gostore.testbed import eventual_condition, fault_log
 
 NODES = 40
 GROWTH_MAX = 5.0
@@ -115,10 +115,10 @@ def work_of_calls(count, channels, *, has_graph=False, draws=False):
 def small_clusters_count_as_large(monkeypatch):
     for module, name in (
         (peer_names, "SHARED_FROM"),
-        (protocol_cluster, "NOTED_NODES_MAX"),
+        (input_logs, "NOTED_NODES_MAX"),
         (intervention_log, "NODES_MAX"),
         (eventual_condition, "EVERY_CALLBACK_NODES_MAX"),
-        (base, "LINKS_LISTED_MAX"),
+        (fault_log, "LINKS_LISTED_MAX"),
     ):
         monkeypatch.setattr(module, name, 10)
 

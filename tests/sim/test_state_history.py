@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.sim import protocol_cluster
+from gostore.sim import input_logs
 from gostore.testbed.state_history import StateHistory, apply_splices
 
 
@@ -71,7 +71,7 @@ def test_a_state_that_the_run_did_not_have_is_not_shown() -> None:
 
 
 def test_a_run_beyond_the_limit_keeps_its_first_states_and_says_where_they_end(monkeypatch: Any) -> None:
-    monkeypatch.setattr(protocol_cluster, "NOTED_MAX", 20)
+    monkeypatch.setattr(input_logs, "NOTED_MAX", 20)
     with gs.simulate(2, protocol=Gossip, seed=1) as cluster:
         cluster.sleep_sync(1)
         cluster._limit_memory()

@@ -1,0 +1,32 @@
+"""Advances the simulation of a user's protocol, with limits on the resources that its code may use."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+from gostore.sim.client_runner import SimRunner
+from gostore.sim.world import World
+from gostore.usercode.runtime.output_capture import ROUTING
+from gostore.usercode.runtime.resource_limits import ResourceLimits
+
+
+class ProtocolRunner(SimRunner):
+    """Runs a simulation with limits on the nodes' memory and CPU time, as they share this process with other code."""
+
+    def __init__(self, bounds: ResourceLimits, world: World, **limits: Any) -> None:
+        super().__init__(world, **limits)
+        self._bounds = bounds
+        self.around: Callable[[], AbstractContextManager[None]] = nullcontext
+        """Returns a context manager that is entered whenever the simulation advances."""
+        self.warning = ""
+        """A warning to issue outside the simulation, where showing it cannot affect the run."""
+
+    def _drive(self, *args: Any) -> None:
+        with self.around(), self._bounds.applied(), ROUTING:
+            super()._drive(*args)
+        if warning := self.warning:
+            self.warning = ""
+            warnings.warn(warning, RuntimeWarning, stacklevel=1)

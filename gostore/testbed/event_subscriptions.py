@@ -1,0 +1,85 @@
+"""Which events a cluster collects in its journal, and how it asks real nodes to send them.
+
+A subscription lives in a node's process. The cluster therefore keeps a list of its subscriptions, and repeats them at
+each node that starts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Container, Iterable, Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from gostore.client.nodes import ProcessState
+from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.events import CATEGORIES
+
+if TYPE_CHECKING:
+    from gostore.testbed.base import Cluster
+
+FOLLOWED: Final = ("cls", "repair", "fault", "policy", "protocol")
+"""Event categories that the journal always collects, without sampling. Events of these categories are rare."""
+
+SEEN: Final = ("message", "db", "fs", "storage")
+"""Additional event categories that are collected once a live view is opened."""
+
+SEEN_MESSAGES_A_S: Final = 20.0
+"""The default number of message events that the journal collects per second and node."""
+
+FOLLOW_PAUSE_S: Final = 1.0
+"""Seconds to wait before retrying an event subscription at a node that did not respond."""
+
+
+class Subscription(NamedTuple):
+    """A request that a node send its events of some categories. A negative ``messages_per_s`` means all messages."""
+
+    name: str
+    categories: tuple[str, ...]
+    messages_per_s: float
+
+
+def check_categories(categories: Iterable[str], nodes: Container[str]) -> None:
+    """Raise :class:`BadRequest` for an unknown category of events, with a hint if it is the name of a node."""
+    for category in categories:
+        if category not in CATEGORIES:
+            hint = ", all nodes are watched" if category in nodes else ""
+            raise BadRequest(
+                f"category {category!r} does not exist{hint}; existing categories: {', '.join(CATEGORIES)}"
+            )
+
+
+def categories_in(subscriptions: Iterable[Subscription]) -> list[str]:
+    """Return the categories of events that these subscriptions collect."""
+    return [category for subscription in subscriptions for category in subscription.categories]
+
+
+async def renew_subscriptions(cluster: Cluster, node: str) -> None:
+    """Make all subscriptions of the cluster at a node that has just started, retrying for as long as it is alive."""
+    connection = cluster._connection
+    pending = list(cluster._subscriptions)
+    while pending:
+        if connection is not cluster._connection:  # the cluster has been shut down meanwhile
+            return
+        if node not in cluster.nodes or not cluster.process_state(node).alive:
+            return
+        if await cluster._subscribe(node, *pending[0]):
+            del pending[0]
+        else:
+            await asyncio.sleep(FOLLOW_PAUSE_S)
+
+
+async def subscribe_remotely(
+    cluster: Cluster, node: str, subscription: str, categories: Sequence[str], messages_per_s: float
+) -> bool:
+    """Ask a real node to send its events of these categories to the journal. Return whether it has agreed."""
+    connection = cluster._connection
+    if connection is None:
+        return False
+    try:
+        reply = await connection.call_node(node, "admin", "subscribe", subscription, list(categories), messages_per_s)
+    except GoStoreError as error:
+        if cluster.process_state(node) is ProcessState.RUNNING:
+            connection.env.log.warning("cannot subscribe to the events of %s: %s", node, error)
+        return False
+    cluster.events.begin(subscription, node, reply.value["incarnation"], reply.value["seq"])
+    return True

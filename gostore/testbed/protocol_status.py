@@ -1,0 +1,88 @@
+"""Summarizes the status reports of a protocol's nodes, for a cluster's snapshots and statistics."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.client.nodes import ProcessState
+from gostore.client.status.snapshot import SCHEMA_VERSION
+
+if TYPE_CHECKING:
+    from gostore.testbed.protocol_cluster import ProtocolCluster
+
+_SHOWN_COUNTERS: Final = ("sent", "received", "saves", "delivered")
+
+
+def protocol_snapshot(cluster: ProtocolCluster, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
+    """Build a snapshot from each node's latest report. ``fresh`` has the nodes that have just answered."""
+    time_s, started_ms = cluster._time()
+    nodes = [_describe_node(cluster, name, has_answered=name in fresh) for name in cluster.nodes]
+    return {
+        "version": SCHEMA_VERSION,
+        "kind": "protocol",
+        "protocol": cluster.protocol,
+        "channels": cluster.channels,
+        "name": cluster.name,
+        "world": cluster.backend,
+        "time_s": round(time_s, 3),
+        "started_ms": started_ms,
+        "running": cluster._running,
+        "nodes": nodes,
+        "arcs": [],
+        "groups": [],
+        "links": cluster._links(),
+        "messages": messages_of(cluster._statuses.values()),
+        "delivered": sum(node["counters"].get("delivered", 0) for node in nodes),
+    }
+
+
+def _describe_node(cluster: ProtocolCluster, name: str, *, has_answered: bool) -> dict[str, Any]:
+    """Return a node's entry in a snapshot. It is stale if the node could have answered, but has not."""
+    life = cluster.process_state(name)
+    status = cluster._statuses.get(name, {})
+    counters = status.get("figures", {})
+    return {
+        "name": name,
+        "state": "online" if life.alive else "offline",
+        "alive": life.alive,
+        "paused": life is ProcessState.PAUSED,
+        "stale": life.answers and not has_answered,
+        "incarnation": status.get("life", 0),
+        "pid": cluster.pid_of(name),
+        "protocol": status.get("protocol", cluster.protocol),
+        "attributes": status.get("attributes", []),
+        "delivered": status.get("delivered", []),
+        "counters": {key: counters[key] for key in _SHOWN_COUNTERS if key in counters},
+    }
+
+
+def attributes_in(statuses: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, str]]:
+    """Extract the attributes of each node's protocol object from the statuses that the nodes reported."""
+    return {name: dict(status["attributes"]) for name, status in statuses.items() if "attributes" in status}
+
+
+def messages_of(statuses: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """Return the message counts of each message type, summed over all nodes, most frequent type first."""
+    totals = sum_statistics(status.get("figures", {}) for status in statuses)["messages"]
+    rows = [{"type": label, **row} for label, row in totals.items()]
+    return sorted(rows, key=lambda row: (-row["sent"], row["type"]))
+
+
+def sum_statistics(figures: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+    """Sum the nested statistics dictionaries of several nodes, counter by counter. ``bytes_max`` is their maximum."""
+    total: dict[str, Any] = {"messages": {}, "requests": {}}
+    bytes_max = 0
+    for node_statistics in figures:
+        _add_counters(total, node_statistics)
+        bytes_max = max(bytes_max, node_statistics.get("bytes_max", 0))
+    return total | {"bytes_max": bytes_max}
+
+
+def _add_counters(total: dict[str, Any], more: Mapping[str, Any]) -> None:
+    """Add the nested counters of ``more`` to those of ``total``, in place."""
+    for key, value in more.items():
+        if isinstance(value, Mapping):
+            _add_counters(total.setdefault(key, {}), value)
+        else:
+            total[key] = total.get(key, 0) + value
