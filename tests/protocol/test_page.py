@@ -1,4 +1,4 @@
-"""The manual shows all of ``me``. ``tests/test_docs.py`` runs its examples."""
+"""The manual shows all of ``me``. ``tests/project/test_docs.py`` runs its examples."""
 
 from __future__ import annotations
 

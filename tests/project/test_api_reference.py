@@ -16,7 +16,7 @@ import pytest
 
 from gostore.core.verdict import Verdict
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 PACKAGES = ("gostore", "gostore.check", "gostore.lab", "gostore.lab.adversary")
 """The modules whose ``__all__`` is public."""
 

@@ -1,7 +1,7 @@
 """Tries every command in an installation without extras. Each must work, or say what to install.
 
-``.ci/commands`` runs ``python -m tests.plain_installation``. It installs a clone that has a course's tags, which must
-not change the version.
+``.ci/commands`` runs ``python -m tests.project.plain_installation``. It installs a clone that has a course's tags,
+which must not change the version.
 """
 
 import os
@@ -12,7 +12,7 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 TAGS = ("ws2026", "spring-2027", "v1.0.0", "gostore-0.3.0-ws2026")
 TIMEOUT_S = 600
 

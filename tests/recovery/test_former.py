@@ -20,7 +20,7 @@ from gostore.recovery import migrate_primary_backup, quorum_loss
 from gostore.recovery.migrate_primary_backup import BEGIN, END, ENTRY, PIECE, PROMISE, TRUNCATE, LegacyShardLog, convert
 from gostore.services.db.service import FORMER_GROUPS, holds
 
-STORED = Path(__file__).parent / "formats" / "v1_2" / "cluster"
+STORED = Path(__file__).parents[1] / "formats" / "v1_2" / "cluster"
 NODES = ("n1", "n2", "n3", "n4")
 
 

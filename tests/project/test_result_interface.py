@@ -16,9 +16,9 @@ from gostore.experiments.simulation import run_seed
 from gostore.experiments.soak import SoakPlan
 from gostore.lab import grade, load_lab
 from gostore.sim.determinism_check import check_determinism
-from tests.test_editor_support import Register, undocumented_completions
+from tests.project.test_editor_support import Register, undocumented_completions
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 REQUESTS = {
     "holds": [("n1", "write", 1), ("n1", "read")],
     "violated": [("n1", "write", 1), ("n2", "read")],

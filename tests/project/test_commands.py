@@ -8,9 +8,9 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from tests.plain_installation import all_commands
+from tests.project.plain_installation import all_commands
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 
 
 def read(name):
@@ -75,8 +75,7 @@ def test_the_quick_tests_cover_every_package():
     packages |= {file.parent.relative_to(ROOT / "gostore") for file in ROOT.glob("gostore/services/*/__init__.py")}
     entries = [Path(line) for line in read("tests/quick_tests.txt").split()]
     for package in packages:
-        places = {Path("tests", package), Path("tests", f"test_{package.name}.py")}
-        assert any(entry.is_relative_to(place) for entry in entries for place in places), package
+        assert any(entry.is_relative_to(Path("tests", package)) for entry in entries), package
 
 
 def test_ci_tries_every_command_in_an_installation_without_extras():
@@ -84,4 +83,4 @@ def test_ci_tries_every_command_in_an_installation_without_extras():
     assert len(names) > 40
     tried = [f"{command} " for command in all_commands()]
     assert [name for name in names if not any(command.startswith(f"{name} ") for command in tried)] == []
-    assert "-m tests.plain_installation" in read(".ci/commands")
+    assert "-m tests.project.plain_installation" in read(".ci/commands")

@@ -22,7 +22,7 @@ from gostore.materials import manual_pages
 from gostore.testbed import Cluster
 from tests.support.modules import load
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "gostore" / "README.md", *manual_pages()]
 MATERIALS = sorted([*ROOT.glob("labs/*/README.md"), *ROOT.glob("labs/*/*.ipynb"), *ROOT.glob("notebooks/*.ipynb")])
 
@@ -184,7 +184,7 @@ def generate() -> Any:
     ],
 )
 def test_generated_pages_are_current(generate: Any, name: str, request: pytest.FixtureRequest) -> None:
-    """``pytest tests/test_docs.py --rewrite`` writes them."""
+    """``pytest tests/project/test_docs.py --rewrite`` writes them."""
     file, page = ROOT / "docs" / name, generate.PAGES[name]()
     if request.config.getoption("--rewrite"):
         file.write_text(page, encoding="utf-8")

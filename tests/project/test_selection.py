@@ -24,7 +24,7 @@ def run(tmp_path):
     def run_pytest(source, *options):
         (tmp_path / "test_sample.py").write_text(source)
         command = [sys.executable, "-m", "pytest", "-p", "tests.support.selection", "--ledger=ledger", *options]
-        environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[1]), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2]), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
         return subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, check=False).returncode
 
     return run_pytest

@@ -16,7 +16,7 @@ from gostore.protocol.callback_names import NETWORK_CALLBACKS
 from gostore.usercode.protocol_code import CALLBACKS
 from gostore.viz.figures import plot_cluster
 from gostore.viz.spacetime.model import space_time
-from tests.test_api_reference import ENTRIES, ROOT, resolve
+from tests.project.test_api_reference import ENTRIES, ROOT, resolve
 
 
 def listed_methods(cls, options):

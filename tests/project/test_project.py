@@ -12,7 +12,7 @@ from pathlib import Path
 import gostore
 from gostore import materials
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 
 

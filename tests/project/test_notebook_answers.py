@@ -21,7 +21,7 @@ from gostore.experiments.lessons import find, run_scenario
 from gostore.experiments.simulation import run_seed
 from gostore.faults import Step
 
-NOTEBOOKS = Path(__file__).parents[1] / "notebooks"
+NOTEBOOKS = Path(__file__).parents[2] / "notebooks"
 DEFINITIONS = (ast.Import, ast.ImportFrom, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
 SPLIT = [Step(1.0, 5.5, "partition", {"group": ["n1"]})]
 PATHS = [f"/folder{number}/file" for number in range(12)]

@@ -13,7 +13,7 @@ from typing import Final
 
 import pytest
 
-ROOT: Final = Path(__file__).parents[1] / "gostore"
+ROOT: Final = Path(__file__).parents[2] / "gostore"
 
 OF_PYTHON: Final = ("_exit", "_replace")
 """Of ``os`` and of named tuples; some classes of ours have private methods with these names."""

@@ -10,7 +10,7 @@ import pytest
 from docs.pictures import diagrams, screenshots
 from tests.browser.conftest import tools  # noqa: F401 - a fixture
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 SWEEP = "docs/images/sweep.svg"
 QUICK_SCREENSHOTS = ("docs/images/graph-view.png", "docs/images/game.png")
 """They have most controls of the live view and of the debugger."""

@@ -17,7 +17,7 @@ import gostore as gs
 from docs.examples import find_examples
 from gostore.cli import main
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 ENTRY = re.compile(r"^\.\. autoclass:: ([\w.]+).*\n((?:(?: .*)?\n)*)", re.M)
 ENTRIES = [
     entry for page in sorted(ROOT.glob("docs/reference/api*.md")) for entry in ENTRY.findall(page.read_text("utf-8"))
