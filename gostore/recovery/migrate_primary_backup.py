@@ -38,8 +38,8 @@ from gostore.consensus.snapshot_fragments import fragments
 from gostore.core.errors import ConfigError, Corrupt, NotSupported
 from gostore.env import Env
 from gostore.recovery.quorum_loss import open_stopped_nodes
+from gostore.services.db.policy_selection import FORMER_GROUPS, holds
 from gostore.services.db.raft import GROUPS_FROM
-from gostore.services.db.service import FORMER_GROUPS, holds
 from gostore.services.membership.persistence import read_disk_id
 from gostore.storage import Wal
 
@@ -140,13 +140,15 @@ async def _convert(group: int, envs: Iterable[Env], wals: Mapping[str, Wal]) -> 
             f"shard {shard} was held by {', '.join(members)}: the directories of at least {needed} of them are needed"
         )
     best = max((name for name in members if name in logs), key=lambda name: logs[name].last[::-1], default=None)
-    for env in envs if members else ():  # a shard without members was never initialized
-        journal = ReplicaJournal(wals[env.name], GROUPS_FROM + shard)
-        if journal.empty:
-            journal.found(NOBODY)  # mark the group as created, so that no other node bootstraps it
-        if env.name == best:
-            await _write(journal, wals[best], logs[best], Configuration((replica_of(best, read_disk_id(env)),)))
-        await wals[env.name].sync()
+    if members:  # a shard without members was never initialized
+        for env in envs:
+            journal = ReplicaJournal(wals[env.name], GROUPS_FROM + shard)
+            if journal.empty:
+                journal.found(NOBODY)  # mark the group as created, so that no other node bootstraps it
+            if env.name == best:
+                only_voter = replica_of(best, read_disk_id(env))
+                await _write(journal, wals[best], logs[best], Configuration((only_voter,)))
+            await wals[env.name].sync()
     # Delete the chosen node's legacy log last: until then, a rerun after an interruption makes the same choice.
     for name in sorted(logs, key=lambda name: name == best):
         wals[name].truncate_prefix(group, wals[name].last_index(group) + 1)

@@ -44,8 +44,8 @@ from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.env import Env, real_env
 from gostore.recovery import fence
 from gostore.recovery.data_dir_owner import other_owner
+from gostore.services.db.policy_selection import FORMER_GROUPS, LOGS_FROM, holds
 from gostore.services.db.raft import GROUPS_FROM
-from gostore.services.db.service import FORMER_GROUPS, LOGS_FROM, holds
 from gostore.services.membership import decision_rules
 from gostore.services.membership.node_state import MASTERS_GROUP
 from gostore.services.membership.persistence import MembershipLog, read_disk_id

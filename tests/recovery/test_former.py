@@ -18,7 +18,7 @@ from gostore.consensus.messages import COMMAND, CONFIGURATION, Point
 from gostore.core.errors import ConfigError, Corrupt, NotSupported, Unavailable
 from gostore.recovery import migrate_primary_backup, quorum_loss
 from gostore.recovery.migrate_primary_backup import BEGIN, END, ENTRY, PIECE, PROMISE, TRUNCATE, LegacyShardLog, convert
-from gostore.services.db.service import FORMER_GROUPS, holds
+from gostore.services.db.policy_selection import FORMER_GROUPS, holds
 
 STORED = Path(__file__).parents[1] / "formats" / "v1_2" / "cluster"
 NODES = ("n1", "n2", "n3", "n4")

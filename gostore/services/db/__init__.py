@@ -1,9 +1,10 @@
 """The database service: a sharded, replicated store of nested objects in containers (key-value collections), with
 transactions.
 
-:mod:`gostore.services.db.service` has the remote functions, and :mod:`gostore.services.db.router` forwards requests to
-the leader of a shard. A shard (:mod:`gostore.services.db.shard`) is a state machine
-(:mod:`gostore.services.db.state_machine`) on top of a replicated log (:mod:`gostore.services.db.raft`).
+:mod:`gostore.services.db.service` has the remote functions, :mod:`gostore.services.db.shard_host` hosts a node's
+replicas, and :mod:`gostore.services.db.router` forwards requests to the leader of a shard. A shard
+(:mod:`gostore.services.db.shard`) is a state machine (:mod:`gostore.services.db.state_machine`) on top of a replicated
+log (:mod:`gostore.services.db.raft`).
 """
 
 from gostore.services.db.service import DbService
