@@ -135,14 +135,15 @@ class Group:
         self._now_s = groups.time_s
         self._compaction = compaction
         self._served = 0  # the term of the latest no-op applied; a leader serves once this is its own term
+        # The pending proposals: log index -> (term of the proposed entry, future of its outcome).
         self._waiters: dict[int, tuple[int, asyncio.Future[Any]]] = {}
-        self._reads: dict[int, list[asyncio.Future[None]]] = {}
+        self._reads: dict[int, list[asyncio.Future[None]]] = {}  # the pending reads, by read-index request
         self._read_number = 0
-        self._gathering: list[asyncio.Future[None]] | None = None
+        self._gathering: list[asyncio.Future[None]] | None = None  # the reads of the request that is not sent yet
         self._changed = asyncio.Event()
         self._compacting = False
-        self._installing_term = 0
-        self._early: dict[str, Vote] = {}
+        self._installing_term = 0  # the term in which the latest snapshot from a leader began to arrive
+        self._early: dict[str, Vote] = {}  # vote requests that arrived before this node joined, by sender
         self.snapshots_installed = 0
         if state := self.journal.take_state():
             machine.restore(state)
@@ -153,6 +154,7 @@ class Group:
         return f"<Group {self.number} {self.name!r} {self.status}>"
 
     def _start(self) -> None:
+        """Create the Raft core from the state in the on-disk log."""
         self.raft = Raft(
             self._replicas.me, self.journal.restored(), self, self._groups.tunables, self._env.rng, self._now_s()
         )
@@ -186,7 +188,10 @@ class Group:
 
     @property
     def leader(self) -> str | None:
-        return None if self.raft is None or self.raft.leader is None else node_of(self.raft.leader)
+        """The name of the node that leads the group, or None if no leader is known."""
+        if self.raft is None or self.raft.leader is None:
+            return None
+        return node_of(self.raft.leader)
 
     @property
     def serves(self) -> bool:
@@ -200,9 +205,11 @@ class Group:
             return NOBODY
         configuration = self.raft.log.configuration
         version = self._replicas.version
-        if self._shown[0] is not configuration or self._shown[1] != version:
-            self._shown = (configuration, version, self._replicas.shown(configuration))
-        return self._shown[2]
+        cached_configuration, cached_version, with_node_names = self._shown
+        if cached_configuration is not configuration or cached_version != version:
+            with_node_names = self._replicas.shown(configuration)
+            self._shown = (configuration, version, with_node_names)
+        return with_node_names
 
     @property
     def is_member(self) -> bool:
@@ -224,7 +231,9 @@ class Group:
         raft = self.raft
         if raft is None or raft.lags or not self.settled:
             return False
-        return bool(raft.log.configuration.voters) and self._replicas.me not in raft.log.configuration.members
+        configuration = raft.log.configuration
+        knows_members = bool(configuration.voters)  # a new replica has none until a leader sends them
+        return knows_members and self._replicas.me not in configuration.members
 
     @property
     def committed(self) -> int:
@@ -232,6 +241,7 @@ class Group:
 
     @property
     def last(self) -> Point:
+        """The index and term of the last entry in this replica's log."""
         return self.journal.start if self.raft is None else self.raft.log.last
 
     def caught_up(self, name: str) -> bool:
@@ -282,11 +292,15 @@ class Group:
         election_s = math.inf if self.raft is None else self.raft.election_s
         if election_s == math.inf:
             return None
-        return [round(max(election_s - now_s, 0.0), 3), self._groups.tunables.election_timeout_s]
+        remaining_s = max(election_s - now_s, 0.0)
+        return [round(remaining_s, 3), self._groups.tunables.election_timeout_s]
 
     def _with_node_names(self, core: dict[str, Any]) -> dict[str, Any]:
         """Return the Raft statistics with each replica name (node plus data directory) replaced by its node name."""
-        nodes = {key: list(dict.fromkeys(map(node_of, core[key]))) for key in ("voters", "learners", "outgoing")}
+        nodes: dict[str, list[str]] = {}
+        for key in ("voters", "learners", "outgoing"):
+            node_names = map(node_of, core[key])
+            nodes[key] = list(dict.fromkeys(node_names))  # without duplicates
         # If a node has two replicas, the current one wins: as a learner, it comes later in the list.
         followers = {node_of(name): follower for name, follower in core["followers"].items()}
         vote = None if core["vote"] is None else node_of(core["vote"])
@@ -299,16 +313,19 @@ class Group:
 
         All initial replicas must be given the same list. Does nothing if this node has already joined or has a log.
         """
-        if self.raft is None and self.journal.empty:
-            self.journal.found(Configuration(tuple(founders)) if self._replicas.me in founders else NOBODY)
-            self._start()
-            self._groups.mark(self)
-            early = self._early
-            self._early = {}
-            for source, vote in early.items():
-                self.receive(source, vote)
+        if self.raft is not None or not self.journal.empty:
+            return
+        configuration = Configuration(tuple(founders)) if self._replicas.me in founders else NOBODY
+        self.journal.found(configuration)
+        self._start()
+        self._groups.mark(self)
+        early_votes = self._early
+        self._early = {}
+        for source, vote in early_votes.items():
+            self.receive(source, vote)
 
     def _core(self) -> Raft:
+        """Return the Raft core. Raises ``NotOwner`` if this node has not joined the group."""
         if self.raft is None:
             raise NotOwner(
                 f"{self.name}: {self._env.name} has not joined this Raft group yet; retry, or ask another replica",
@@ -334,7 +351,9 @@ class Group:
         try:
             return await future
         finally:
-            if self._waiters.get(point.index, (0, None))[1] is future:
+            # The waiter is still there after a timeout or cancellation, unless a later proposal has reused the index.
+            _, registered = self._waiters.get(point.index, (0, None))
+            if registered is future:
                 del self._waiters[point.index]
 
     async def propose_all(self, payloads: Sequence[bytes], deadline_s: float) -> list[Any]:
@@ -360,19 +379,25 @@ class Group:
             await asyncio.wait((futures[-1],))
         finally:
             for index, future in enumerate(futures, point.index):
-                if self._waiters.get(index, (0, None))[1] is future:
+                _, registered = self._waiters.get(index, (0, None))
+                if registered is future:  # a later proposal may have reused the index
                     del self._waiters[index]
-        return [
-            (future.exception() or future.result()) if future.done() else self._not_committed(index)
-            for index, future in enumerate(futures, point.index)
-        ]
+        outcomes: list[Any] = []
+        for index, future in enumerate(futures, point.index):
+            if future.done():
+                outcomes.append(future.exception() or future.result())
+            else:
+                outcomes.append(self._not_committed(index))
+        return outcomes
 
     def _publish_proposed(self, first: Point, count: int) -> None:
+        """Publish an ``entry_proposed`` event for each of the ``count`` entries from ``first`` on."""
         voters = list(self.configuration.voters)
         for index in range(first.index, first.index + count):
             self._env.events.publish("entry_proposed", group=self.name, index=index, term=first.term, voters=voters)
 
     def _publish_committed(self, entry: LogEntry) -> None:
+        """Publish an ``entry_committed`` event, which names the followers that have acknowledged the entry."""
         progress = self.statistics()["followers"]
         followers = [name for name in progress if name != self._env.name and progress[name]["match"] >= entry.index]
         self._env.events.publish(
@@ -380,6 +405,7 @@ class Group:
         )
 
     def _not_committed(self, index: int) -> Timeout:
+        """Return the indefinite error for a proposal whose entry ``index`` was not committed by its deadline."""
         return Timeout(
             f"{self.name}: entry {index} was not committed in time by {self.configuration}: it may still be; repeat it "
             "with its request id"
@@ -391,7 +417,7 @@ class Group:
         Calls made in the same pass of the node's Raft driver share one read-index request. All errors are definite.
         """
         gathering = self._gathering
-        if gathering is None:
+        if gathering is None:  # the first read of this pass starts a request, which the others join
             number = self._read_number + 1
             self._core().read(number, self._now_s())
             self._read_number = number
@@ -415,6 +441,7 @@ class Group:
     testimony = read_confirmation  # The name in earlier releases.
 
     def _confirmation_of(self, replica: str, term: int) -> bytes:
+        """Return the read confirmation that ``replica`` sends while it is in ``term``."""
         return f"{self.number} {replica} {term}".encode()
 
     def is_confirmed_by(self, node: str, testimony: bytes) -> bool:
@@ -426,15 +453,16 @@ class Group:
         """
         raft = self.raft
         replica = self._replicas.at(node)
-        return (
-            raft is not None
-            and self.serves
-            and self.applied == raft.log.committed
-            and testimony == self._confirmation_of(replica, raft.term)
-            and raft.log.configuration.won({raft.name: True, replica: True})
-        )
+        if raft is None or not self.serves:
+            return False
+        if self.applied != raft.log.committed:
+            return False  # the read must see every committed entry
+        if testimony != self._confirmation_of(replica, raft.term):
+            return False
+        return raft.log.configuration.won({raft.name: True, replica: True})
 
     def _not_confirmed(self) -> Unavailable:
+        """Return the error for a read that no quorum confirmed by its deadline."""
         return Unavailable(
             f"{self.name}: no quorum of {self.configuration} confirmed in time that {self.leader} is the "
             "leader: try again"
@@ -451,7 +479,8 @@ class Group:
         point = raft.change(replicas.all_at(voters), replicas.all_at(learners), self._now_s())
         self._groups.mark(self)
         while not (self.settled and self.applied >= point.index):
-            if raft is not self.raft or raft.role != LEADER or raft.term != point.term:
+            still_leads = raft is self.raft and raft.role == LEADER and raft.term == point.term
+            if not still_leads:
                 raise Timeout(
                     f"{self.name}: {self._env.name} is no longer the leader: the change may still be committed"
                 )
@@ -517,9 +546,11 @@ class Group:
     # the Storage interface, for the core
 
     def entries(self, first: int, last: int) -> Iterator[LogEntry]:
+        """Read the entries ``first`` to ``last`` (inclusive) from the on-disk log."""
         return self.journal.entries(first, last)
 
     def snapshot(self) -> Snapshot | None:
+        """Return a snapshot of the applied state, for a follower that needs entries that were compacted."""
         point, configuration = self._here()
         return Snapshot(point, configuration, self._fragments())
 
@@ -557,6 +588,10 @@ class Group:
                 self._answer(read)
 
     def _is_buried(self, raft: Raft) -> bool:
+        """Return whether this replica erased its log and has not caught up to that log's end, so that it must not vote.
+
+        See :meth:`clear`.
+        """
         tomb = self.journal.tomb
         last = raft.log.last
         return (last.term, last.index) < (tomb.term, tomb.index)
@@ -580,6 +615,7 @@ class Group:
             journal.append(ready.entries)
 
     def _install(self, point: Point) -> None:
+        """Complete the leader's snapshot, which covers the log up to ``point``, and load it into the state machine."""
         pieces = self.journal.end_installation()
         self.machine.restore(pieces)
         self.applied = point.index
@@ -591,19 +627,17 @@ class Group:
 
     def apply(self, ready: Ready) -> None:
         """Apply a Raft batch's committed entries, complete its reads, and report any change of role, term or leader."""
-        changed = (
-            ready.status is not None
-            or (ready.chunks and ready.chunks[-1].done)
-            or (ready.entries and ready.entries[0].index == 1)
-        )
+        installed_snapshot = ready.chunks and ready.chunks[-1].done
+        got_first_entry = ready.entries and ready.entries[0].index == 1
+        changed = ready.status is not None or installed_snapshot or got_first_entry
         for entry in ready.committed:
             outcome = None
             if entry.kind == COMMAND:
                 outcome = self.machine.apply(entry.index, entry.payload)
+                self.applied = entry.index
             else:
                 self.machine.skip(entry.index)
-            self.applied = entry.index
-            if entry.kind != COMMAND:
+                self.applied = entry.index
                 changed = self._applied_own(entry) or changed
             if entry.index in self._waiters:
                 self._resolve(entry, outcome)
@@ -630,6 +664,7 @@ class Group:
         assert raft is not None
         leads = raft.role == LEADER
         if entry.kind == NOOP:
+            # A leader's no-op follows all entries of earlier terms, so these are applied now, and it may serve.
             self._served = entry.term
             return leads and entry.term == raft.term
         if entry.kind == CONFIGURATION and leads:
@@ -647,9 +682,11 @@ class Group:
             self._groups.deadlines.add(future, until_s, self._not_committed, index)
 
     def _resolve(self, entry: LogEntry, outcome: Any) -> None:
+        """Complete the proposal that waits at the index of ``entry``, which was just applied with this ``outcome``."""
         term, future = self._waiters.pop(entry.index)
         if future.done():
             return
+        # Index and term identify an entry. With another term, a later leader has replaced the proposed entry.
         if term == entry.term:
             if self._env.events.writes:
                 self._publish_committed(entry)
@@ -659,6 +696,7 @@ class Group:
             fail_future(future, NotOwner(lost, owner=self.leader))
 
     def _answer(self, read: ReadState) -> None:
+        """Complete the reads that share one read-index request. They fail if the request got no index."""
         for future in self._reads.pop(read.context, ()):
             if future.done():
                 continue
@@ -668,6 +706,7 @@ class Group:
                 fail_future(future, NotOwner(f"{self.name}: the lead has changed: ask again", owner=self.leader))
 
     def _notify(self) -> None:
+        """Announce a change of the group's status: wake the callers of :meth:`wait_changed`, and call ``on_change``."""
         changed = self._changed
         self._changed = asyncio.Event()
         changed.set()
@@ -679,12 +718,15 @@ class Group:
         reads = self._reads
         self._reads = {}
         self._gathering = None
-        for future in (future for futures in reads.values() for future in futures):
-            if not future.done():
-                fail_future(future, Unavailable(f"{self.name}: {why}"))
+        for futures in reads.values():
+            for future in futures:
+                if not future.done():
+                    fail_future(future, Unavailable(f"{self.name}: {why}"))
 
     def _fail_waiters(self, why: str, upto: int | None = None) -> None:
-        for index in [index for index in self._waiters if upto is None or index <= upto]:
+        """Fail the pending proposals up to the index ``upto`` (None: all) with an indefinite error."""
+        indices = [index for index in self._waiters if upto is None or index <= upto]
+        for index in indices:
             _, future = self._waiters.pop(index)
             if not future.done():
                 fail_future(future, Unavailable(f"{self.name}: {why}: it may have happened", definite=False))
@@ -692,11 +734,14 @@ class Group:
     # compaction
 
     def _consider_compaction(self) -> None:
-        if self._compacting or self.applied <= self.journal.start.index or not self._is_due(1):
+        """Start a log compaction in the background if one is due; see :class:`Compaction`."""
+        if self._compacting or self.applied <= self.journal.start.index:
+            return
+        if not self._is_due(times=1):
             return
         if self.applied < self.committed:
             return  # a snapshot in the middle of a replay would copy the rest of the log
-        if self._is_due(2) or not self._has_readers():
+        if self._is_due(times=2) or not self._has_readers():
             self._compacting = True
             self._env.tasks.start(self._compact(), name=f"raft-compact-{self.number}")
 
@@ -706,22 +751,24 @@ class Group:
         compaction = self._compaction
         size = journal.size_since_snapshot
         entries = journal.entries_since_snapshot
-        if size <= times * compaction.size_bytes and entries <= times * compaction.entries:
+        too_large = size > times * compaction.size_bytes
+        too_many = entries > times * compaction.entries
+        if not (too_large or too_many):
             return False
-        state = self.machine.size_bytes
-        return size > times * max(compaction.size_bytes, state) or (
-            entries > times * compaction.entries and size > times * state // 4
-        )
+        state_size = self.machine.size_bytes
+        if too_large and size > times * state_size:
+            return True
+        return too_many and size > times * state_size // 4
 
     def _has_readers(self) -> bool:
         """Return whether a live follower still needs Raft log entries that a log compaction would drop."""
         if self.raft is None:
             return False
-        held = self.raft.held_by_all(self._now_s())
-        return (
-            self.applied - held > self._compaction.tail_entries
-            or self.raft.log.size_between(held + 1, self.applied) > TAIL_SIZE_BYTES_MAX
-        )
+        # A compaction keeps a tail of entries, which is limited in both number and size.
+        held_by_all = self.raft.held_by_all(self._now_s())
+        if self.applied - held_by_all > self._compaction.tail_entries:
+            return True
+        return self.raft.log.size_between(held_by_all + 1, self.applied) > TAIL_SIZE_BYTES_MAX
 
     async def _compact(self) -> None:
         """Write the applied state as a snapshot, and drop the Raft log entries that it covers, except a short tail."""
@@ -730,18 +777,20 @@ class Group:
         try:
             if self.raft is None:
                 return
-            raft, pieces = self.raft, self._fragments()
-            compaction = journal.begin_compaction(*self._here(), self._compaction.tail_entries)
+            raft = self.raft
+            pieces = self._fragments()
+            point, configuration = self._here()
+            compaction = journal.begin_compaction(point, configuration, self._compaction.tail_entries)
             for piece in pieces:
                 journal.add_piece(piece)
                 await wal.sync()
                 if not journal.is_open(compaction):
-                    return
+                    return  # the log was replaced or erased meanwhile
             position = journal.end_compaction()
             # Compact the core in the same step as the journal, or it would ask for entries that were dropped.
             if self.raft is raft and raft.log.start.index < compaction.tail:
                 raft.compact(max(compaction.tail - 1, raft.log.start.index))
-            await wal.sync()
+            await wal.sync()  # the old records may go only when the snapshot that replaces them is durable
             journal.drop(position)
         except GoStoreError as error:
             self._env.log.warning("%s: writing a snapshot was abandoned: %s", self.name, error)

@@ -73,6 +73,13 @@ Reader = tuple[str | None, int]
 """Identifies a pending read: (follower, its request number), or (None, context) for a read at the leader itself."""
 
 
+def _responsiveness(follower: tuple[str, Progress]) -> tuple[int, float]:
+    """Return the sort key of a (name, progress) pair, which is greater for a follower that is likely to reply soon."""
+    _, progress = follower
+    # The round comes first: during writes, a follower with a slow disk is heard often but replies late.
+    return progress.round, progress.heard_s
+
+
 class Leadership:
     """The state and behaviour of a Raft leader during one term.
 
@@ -100,18 +107,19 @@ class Leadership:
         self.confirmed: list[tuple[int, int]] = []
         """Local reads that a quorum has confirmed, as (context, read index)."""
         self.progress: dict[str, Progress] = {}
-        self._round = 0
+        self._round = 0  # the number of the latest heartbeat round
         self._heartbeat_round = 0  # the latest regular heartbeat round, as opposed to a round only for reads
-        self._quiet_round: int | None = None
-        self._active_s = now_s
-        self._heartbeat_s = now_s
-        self._snapshots = 0
-        self._new_reads: list[Reader] = []
+        self._quiet_round: int | None = None  # the first round that proposed quiescence, while the group stays idle
+        self._active_s = now_s  # the time of the latest activity
+        self._heartbeat_s = now_s  # when the next regular heartbeat is due
+        self._snapshots = 0  # the number of snapshot transfers begun, which identifies the latest
+        self._new_reads: list[Reader] = []  # reads that belong to no round yet
         self._reads: deque[tuple[int, int, list[Reader]]] = deque()  # (round, read index, readers)
         self._ask_others_s = math.inf  # when to also ask the followers left out of the latest read round
         self._transfer_to: str | None = None
         self._transfer_until_s = math.inf
         self._uncommitted_size = log.size_between(log.committed + 1, log.last.index)
+        # Entries of earlier terms are committed only together with one of this term, so append one at once.
         self._append(NOOP, [b""], now_s)
         self._meet_members(now_s)
         self._plan_heartbeat(now_s)
@@ -123,6 +131,7 @@ class Leadership:
 
     @property
     def deadline_s(self) -> float:
+        """The time at which :meth:`timeout` is due; infinity while the group is quiescent and no read waits."""
         if self.quiet and not self._reading:
             return math.inf
         return min(self._heartbeat_s, self._transfer_until_s, self._ask_others_s)
@@ -140,6 +149,7 @@ class Leadership:
             if len(payload) > self._tunables.entry_size_bytes_max:
                 size_max = self._tunables.entry_size_bytes_max
                 raise TooLarge(f"the log entry has {len(payload)} bytes; at most {size_max} are allowed: split it")
+        # With nothing uncommitted, any size is accepted. Otherwise a large proposal could never succeed.
         if self._uncommitted_size and self._uncommitted_size + size > self._tunables.uncommitted_size_bytes_max:
             raise Unavailable(
                 f"{self._uncommitted_size} bytes wait for their commit, and the limit is "
@@ -151,6 +161,7 @@ class Leadership:
         """Start a membership change and return the index and term of its first log entry. See :meth:`Raft.change`."""
         self._check_not_leaving()
         configuration = self._log.configuration
+        # One change at a time: until this leader has committed an entry, an earlier leader's change may be open.
         if not self.settled:
             raise Unavailable(f"{self._name} has not committed an entry of term {self._term} yet: try again later")
         if configuration.joint or self._log.configuration_index > self._log.committed:
@@ -172,13 +183,10 @@ class Leadership:
     def caught_up(self, name: str) -> bool:
         """Return whether a follower (a Raft learner) is missing so few log entries that it may become a voter."""
         progress = self.progress.get(name)
-        lag = self._tunables.learner_lag_entries_max
-        return (
-            progress is not None
-            and not progress.leaving
-            and progress.state == REPLICATE
-            and progress.match + lag >= self._log.last.index
-        )
+        if progress is None or progress.leaving or progress.state != REPLICATE:
+            return False
+        missing_entries = self._log.last.index - progress.match
+        return missing_entries <= self._tunables.learner_lag_entries_max
 
     def up_to_date(self, name: str) -> bool:
         """Return whether a follower has all entries that were written while it was down."""
@@ -193,12 +201,12 @@ class Leadership:
 
     def held_by_all(self, now_s: float) -> int:
         """Return the index up to which every responsive follower has acknowledged the Raft leader's log."""
-        live = (
+        responsive_matches = (
             progress.match
             for progress in self.progress.values()
             if not (progress.leaving or self._is_silent(progress, now_s))
         )
-        return min(live, default=self._log.last.index)
+        return min(responsive_matches, default=self._log.last.index)
 
     def transfer(self, to: str | None, now_s: float) -> str:
         """Start a leadership transfer and return the successor. See :meth:`Raft.transfer`."""
@@ -216,7 +224,8 @@ class Leadership:
 
     def read(self, reader: Reader, now_s: float) -> bool:
         """Queue a read until the next heartbeat round confirms the Raft leadership. Return False if too many wait."""
-        if len(self._new_reads) + sum(len(readers) for _, _, readers in self._reads) >= self._tunables.reads_max:
+        reads_in_rounds = sum(len(readers) for _, _, readers in self._reads)
+        if len(self._new_reads) + reads_in_rounds >= self._tunables.reads_max:
             return False
         if self.quiet and not self._reading:
             # Run one round without leaving the quiescent state. If it is unanswered by then, the group wakes.
@@ -226,9 +235,11 @@ class Leadership:
 
     @property
     def _reading(self) -> bool:
+        """Whether any read waits for its confirmation."""
         return bool(self._new_reads or self._reads)
 
     def _check_not_leaving(self) -> None:
+        """Raise ``Unavailable`` if this leader is transferring its leadership or being removed from the group."""
         if self._transfer_to is not None:
             raise Unavailable(f"leadership is being transferred to {self._transfer_to}: try again there, or later")
         if not self._log.configuration.is_voter(self._name):
@@ -238,6 +249,7 @@ class Leadership:
     # the log
 
     def _append(self, kind: int, payloads: Iterable[bytes], now_s: float) -> Point:
+        """Append one entry of this term per payload, and return the first one's point. :meth:`flush` sends them."""
         self.touch(now_s)
         first = self._log.last.index + 1
         entries = [LogEntry(self._term, index, kind, payload) for index, payload in enumerate(payloads, first)]
@@ -246,6 +258,7 @@ class Leadership:
         return Point(first, self._term)
 
     def _configure(self, configuration: Configuration, now_s: float) -> Point:
+        """Append a configuration entry and return its point. It takes effect at once, before it is committed."""
         point = self._append(CONFIGURATION, [configuration.pack()], now_s)
         self._meet_members(now_s)
         return point
@@ -271,16 +284,24 @@ class Leadership:
         log = self._log
         matches = {name: progress.match for name, progress in self.progress.items()}
         matches[self._name] = log.durable
-        index = log.configuration.reached(matches)
-        before = log.committed
-        if index <= before or log.term(index) != self._term:
+        quorum_index = log.configuration.reached(matches)
+        committed_before = log.committed
+        # An entry of an earlier term may still be overwritten although a quorum has it (Raft, figure 8). It becomes
+        # committed with the first entry of this term that follows it.
+        if quorum_index <= committed_before or log.term(quorum_index) != self._term:
             return
-        self._uncommitted_size = max(0, self._uncommitted_size - log.size_between(before + 1, index))
-        log.commit(index)
-        if log.configuration_index <= index:
+        newly_committed_size = log.size_between(committed_before + 1, quorum_index)
+        self._uncommitted_size = max(0, self._uncommitted_size - newly_committed_size)
+        log.commit(quorum_index)
+        if log.configuration_index <= quorum_index:
             self._configuration_committed(now_s)
 
     def _configuration_committed(self, now_s: float) -> None:
+        """Take the next step of a membership change, given that the latest configuration is committed.
+
+        A joint configuration is followed by the final one. After the final one, removed followers have one election
+        timeout to learn of their removal, and a removed leader resigns.
+        """
         log = self._log
         if log.configuration.joint:
             self._configure(log.configuration.end(), now_s)
@@ -322,6 +343,7 @@ class Leadership:
         return progress.lacks(log.last.index) or log.applied < log.committed or bool(self._new_reads)
 
     def on_append_reply(self, progress: Progress, message: AppendReply, now_s: float) -> None:
+        """Record a follower's acknowledgement, which may commit entries or complete a leadership transfer."""
         assert message.match <= self._log.last.index, f"{message.match} of {self._log.last.index} acknowledged"
         was_replicating = progress.state == REPLICATE
         advanced = progress.accepted(message.match, now_s)
@@ -333,23 +355,28 @@ class Leadership:
             self._hand_over()
 
     def on_append_reject(self, progress: Progress, message: AppendReject) -> None:
+        """Move a follower's next index back to just after the last entry that the two logs may have in common."""
         hint = message.hint
         # If the hint lies before the start of the log, those entries were compacted and the follower needs a snapshot.
         common = hint if hint.index < self._log.start.index else self._log.last_not_above(hint)
         progress.rejected(message.rejected, common.index + 1)
 
     def on_heartbeat_reply(self, progress: Progress, message: HeartbeatReply) -> None:
+        """Record a follower's reply to a heartbeat round, which may confirm reads or make the group quiescent."""
         progress.round = max(progress.round, message.round)
         if progress.probe_lost(message.round):
             progress.probe_again()
         if self._reads:
             self._confirm_reads()
-        if self._quiet_round is not None and message.quiet and message.round >= self._quiet_round:
+        # A reply to an earlier round does not count, because the follower may have been woken since.
+        agrees_to_quiet = self._quiet_round is not None and message.quiet and message.round >= self._quiet_round
+        if agrees_to_quiet:
             progress.quiet = True
             if all(other.quiet for other in self.progress.values()):
                 self.quiet = True
 
     def on_chunk_reply(self, progress: Progress, message: ChunkReply) -> None:
+        """Move a snapshot transfer on to the chunk that the follower wants next. :meth:`flush` sends it."""
         transfer = progress.transfer
         if transfer is None or transfer.identity != message.snapshot:
             return
@@ -371,11 +398,12 @@ class Leadership:
             for name, progress in self.progress.items():
                 if progress.lacks(last):
                     append = self._replicate(name, progress, append, now_s)
+        # Only one round for reads is in flight at a time, and none before the commit index is known.
         if self._new_reads and not self._reads and self.settled:
             self._round += 1
             self._attach_reads()
             if not self._ask_voters(now_s):
-                self._confirm_reads()
+                self._confirm_reads()  # the only voter needs no replies
 
     def _ask_voters(self, now_s: float) -> bool:
         """Send heartbeats that confirm the leadership for reads: first to just enough voters, then to all that remain.
@@ -384,11 +412,18 @@ class Leadership:
         """
         configuration = self._log.configuration
         number = self._round
-        targets = [item for item in self.progress.items() if item[1].round < number and configuration.is_voter(item[0])]
-        if self._ask_others_s == math.inf and not configuration.joint:
-            # Sort by round first: during writes, a follower with a slow disk is heard often but replies late.
-            targets.sort(key=lambda item: (item[1].round, item[1].heard_s), reverse=True)
-            del targets[len(configuration.voters) // 2 + (self._name not in configuration.voters) :]
+        targets = [
+            (name, progress)
+            for name, progress in self.progress.items()
+            if progress.round < number and configuration.is_voter(name)
+        ]
+        is_first_attempt = self._ask_others_s == math.inf
+        if is_first_attempt and not configuration.joint:
+            targets.sort(key=_responsiveness, reverse=True)
+            replies_needed = len(configuration.voters) // 2
+            if self._name not in configuration.voters:
+                replies_needed += 1  # a leader that is being removed is not part of the majority
+            del targets[replies_needed:]
             self._ask_others_s = now_s + ASK_OTHERS_AFTER * self._tunables.heartbeat_s
         for name, progress in targets:
             self._send_heartbeat(name, progress, number, quiet=self._quiet_round is not None)
@@ -409,7 +444,7 @@ class Leadership:
         tunables = self._tunables
         while progress.next <= log.last.index and progress.may_send(tunables):
             if progress.next <= log.start.index:
-                self._begin_snapshot(progress, now_s)
+                self._begin_snapshot(progress, now_s)  # the entries that it needs were compacted
                 break
             if latest is None or latest.previous.index != progress.next - 1:
                 latest = self._append_from(progress.next)
@@ -418,23 +453,27 @@ class Leadership:
             progress.sent(last, size_of(latest.entries), self._round, now_s)
             progress.told = min(log.committed, last)
         if progress.transfer is not None and progress.transfer.sent_s == -math.inf:
-            self._send_chunk(name, progress.transfer, now_s)
+            self._send_chunk(name, progress.transfer, now_s)  # the chunk is new, or due for a resend
         elif progress.leaving and progress.told < min(progress.match, log.committed):
+            # A removed follower learns of its removal from the commit index.
             self._send_heartbeat(name, progress, 0)
         return latest
 
     def _append_from(self, index: int) -> Append:
+        """Build an append message with the entries from ``index`` on, as many as fit into one message."""
         log = self._log
         tunables = self._tunables
-        term = log.term(index - 1)
-        assert term is not None
+        previous_term = log.term(index - 1)
+        assert previous_term is not None
         entries = log.slice(index, log.last.index, tunables.append_size_bytes_max, tunables.append_entries_max)
-        return Append(self._term, Point(index - 1, term), tuple(entries), log.committed)
+        return Append(self._term, Point(index - 1, previous_term), tuple(entries), log.committed)
 
     def _is_silent(self, progress: Progress, now_s: float) -> bool:
+        """Return whether a follower has not been heard from for an election timeout."""
         return progress.heard_s <= now_s - self._tunables.election_timeout_s
 
     def _begin_snapshot(self, progress: Progress, now_s: float) -> None:
+        """Start a snapshot transfer to a follower, unless it is silent or a snapshot was requested for it just now."""
         if self._is_silent(progress, now_s) or now_s < progress.snapshot_s + self._tunables.retry_s:
             return
         progress.snapshot_s = now_s
@@ -445,6 +484,7 @@ class Leadership:
             progress.send_snapshot(Transfer(self._snapshots, snapshot))
 
     def _send_chunk(self, name: str, transfer: Transfer, now_s: float) -> None:
+        """Send the current chunk of a snapshot transfer. After all data, an empty chunk marks the end."""
         data = transfer.data
         snapshot = transfer.snapshot
         assert data is None or len(data) <= CHUNK_SIZE_BYTES_MAX, f"a chunk of {len(data)} bytes"
@@ -458,6 +498,8 @@ class Leadership:
         transfer.sent_s = now_s
 
     def _send_heartbeat(self, name: str, progress: Progress, number: int, *, quiet: bool = False) -> None:
+        """Send a follower a heartbeat of the round ``number``. Round 0 requests no reply."""
+        # Beyond ``match`` the follower's entries may differ from the leader's, so it must not commit them.
         progress.told = min(progress.match, self._log.committed)
         self._send(name, Heartbeat(self._term, progress.told, number, quiet))
 
@@ -470,22 +512,28 @@ class Leadership:
             self._send(self._transfer_to, TimeoutNow(self._term))
 
     def _confirm_reads(self) -> None:
+        """Answer the reads of all heartbeat rounds to which a quorum has replied."""
         rounds = {name: progress.round for name, progress in self.progress.items()}
         rounds[self._name] = self._round
-        confirmed = self._log.configuration.reached(rounds)
-        while self._reads and self._reads[0][0] <= confirmed:
-            _, index, readers = self._reads.popleft()
-            self._answer(readers, index)
+        confirmed_round = self._log.configuration.reached(rounds)
+        while self._reads:
+            read_round, read_index, readers = self._reads[0]
+            if read_round > confirmed_round:
+                break
+            self._reads.popleft()
+            self._answer(readers, read_index)
         if not self._reads:
             self._ask_others_s = math.inf
 
     def _answer(self, readers: Sequence[Reader], index: int) -> None:
+        """Give confirmed reads their read index: local ones through ``confirmed``, and followers by a message."""
         for source, number in readers:
             if source is None:
                 self.confirmed.append((number, index))
                 continue
             progress = self.progress.get(source)
             if progress is not None and progress.told < min(progress.match, index):
+                # The follower can serve the read only when it knows that the read index is committed.
                 self._send_heartbeat(source, progress, 0)
             self._send(source, ReadReply(self._term, number, index))
 
@@ -497,7 +545,9 @@ class Leadership:
 
     def give_up(self) -> list[int]:
         """Fail all pending reads as the leader steps down: notify the followers, and return the ids of local reads."""
-        waiting = [*self._new_reads, *(reader for _, _, readers in self._reads for reader in readers)]
+        waiting = list(self._new_reads)
+        for _, _, readers in self._reads:
+            waiting.extend(readers)
         for source, number in waiting:
             if source is not None:
                 self._send(source, ReadReply(self._term, number, None))
@@ -514,7 +564,7 @@ class Leadership:
         for progress in self.progress.values():
             progress.quiet = False
             if self.quiet:
-                progress.heard_s = now_s
+                progress.heard_s = now_s  # silence during quiescence must not fail the quorum check
         if self.quiet:
             self.quiet = False
             self._heartbeat_s = now_s
@@ -530,23 +580,31 @@ class Leadership:
         if self.quiet:
             if not self._reading or now_s < self._heartbeat_s:
                 return
-            self.touch(now_s)
+            self.touch(now_s)  # a round for reads went unanswered, so the group wakes
         if now_s >= self._transfer_until_s:
-            self._transfer_to, self._transfer_until_s = None, math.inf
+            self._transfer_to = None
+            self._transfer_until_s = math.inf
         if now_s >= self._heartbeat_s:
             self._heartbeat(now_s)
 
     def _plan_heartbeat(self, now_s: float) -> None:
-        step_s = self._tunables.heartbeat_s
-        self._heartbeat_s = (math.floor(now_s / step_s + 1e-6) + 1) * step_s
+        """Schedule the next heartbeat for the next multiple of the interval, so that a node's groups send together."""
+        interval_s = self._tunables.heartbeat_s
+        # The small addend keeps a rounding error from choosing the current multiple again.
+        intervals_passed = math.floor(now_s / interval_s + 1e-6)
+        self._heartbeat_s = (intervals_passed + 1) * interval_s
 
     def _heartbeat(self, now_s: float) -> None:
+        """Start a regular heartbeat round, or step down if no quorum has been heard from.
+
+        The round also confirms new reads, resends overdue messages, and proposes quiescence if the group is idle.
+        """
         self._plan_heartbeat(now_s)
         self._drop_leaving(now_s)
         if not self._has_quorum(now_s):
             self.over = True
             return
-        before = self._heartbeat_round
+        previous_round = self._heartbeat_round
         self._round = self._heartbeat_round = self._round + 1
         if self._new_reads and self.settled:
             self._attach_reads()
@@ -555,10 +613,13 @@ class Leadership:
             self._quiet_round = None
         elif self._quiet_round is None:
             self._quiet_round = self._round
-        skip_replies = not (idle or self._reads) and round(self._heartbeat_s / self._tunables.heartbeat_s) % 2 == 0
+        # Every second heartbeat requests no reply, unless quiescence or a read depends on the replies.
+        needs_replies = idle or bool(self._reads)
+        skip_replies = not needs_replies and round(self._heartbeat_s / self._tunables.heartbeat_s) % 2 == 0
         for name, progress in self.progress.items():
             progress.quiet = progress.quiet and idle
-            if skip_replies and progress.round >= before > 0 and progress.match == self._log.last.index:
+            replied_last_time = progress.round >= previous_round > 0
+            if skip_replies and replied_last_time and progress.match == self._log.last.index:
                 progress.heard_s = now_s + self._tunables.heartbeat_s / 2  # count it as if it had replied
                 self._send_heartbeat(name, progress, 0)
             else:
@@ -576,14 +637,18 @@ class Leadership:
             if transfer.snapshot.point.index < self._log.start.index:
                 progress.probe_again()  # this snapshot is already too old: the follower would need another
         elif transfer is not None and now_s >= transfer.sent_s + self._tunables.retry_s:
-            transfer.sent_s = -math.inf
+            transfer.sent_s = -math.inf  # the next flush sends the chunk again
         elif progress.overdue(now_s, self._tunables):
             progress.probe_again()
 
     def _drop_leaving(self, now_s: float) -> None:
-        dismissed = self._log.configuration_index
+        """Stop tracking the removed followers that were told of their removal, or whose time to learn of it is over."""
+        removal_index = self._log.configuration_index
         for name, progress in list(self.progress.items()):
-            if progress.leaving and (min(progress.match, progress.told) >= dismissed or now_s >= progress.leave_s):
+            if not progress.leaving:
+                continue
+            was_told = min(progress.match, progress.told) >= removal_index
+            if was_told or now_s >= progress.leave_s:
                 del self.progress[name]
 
     def dismiss(self, name: str, last: Point, now_s: float) -> None:
@@ -592,12 +657,14 @@ class Leadership:
         ``last`` is the end of that replica's log. Does nothing if the entries that it needs were compacted.
         """
         log = self._log
-        if name in self.progress or not log.start.index < log.configuration_index <= log.committed:
+        removal_is_committed_in_log = log.start.index < log.configuration_index <= log.committed
+        if name in self.progress or not removal_is_committed_in_log:
             return
         if last.index < log.start.index:
             return
         self.touch(now_s)
-        progress = self.progress[name] = Progress(min(last.index, log.configuration_index - 1) + 1, now_s)
+        next_index = min(last.index + 1, log.configuration_index)
+        progress = self.progress[name] = Progress(next_index, now_s)
         progress.leaving = True
         progress.leave_s = now_s + self._tunables.election_timeout_s
 
@@ -606,19 +673,22 @@ class Leadership:
         self.progress.pop(name, None)
 
     def _has_quorum(self, now_s: float) -> bool:
+        """Return whether a quorum, including this leader, was heard from within an election timeout."""
         heard = {name: not self._is_silent(progress, now_s) for name, progress in self.progress.items()}
         heard[self._name] = True
         return self._log.configuration.won(heard)
 
     def _idle(self, now_s: float) -> bool:
+        """Return whether the group may become quiescent: nothing is in progress, and all followers are up to date."""
         log = self._log
-        return (
-            now_s >= self._active_s + self._tunables.quiet_after_s
-            and log.committed == log.last.index == log.durable
-            and not log.configuration.joint
-            and not (self._reading or self._transfer_to)
-            and all(
-                progress.match == log.last.index and not self._is_silent(progress, now_s) and not progress.leaving
-                for progress in self.progress.values()
-            )
+        if now_s < self._active_s + self._tunables.quiet_after_s:
+            return False
+        all_committed_and_synced = log.committed == log.last.index == log.durable
+        if not all_committed_and_synced:
+            return False
+        if log.configuration.joint or self._reading or self._transfer_to:
+            return False
+        return all(
+            progress.match == log.last.index and not self._is_silent(progress, now_s) and not progress.leaving
+            for progress in self.progress.values()
         )

@@ -243,7 +243,8 @@ class Groups:
         for item in items:
             try:
                 number, fields = item
-                group, message = self._groups.get(number), message_from_wire(fields)
+                group = self._groups.get(number)
+                message = message_from_wire(fields)
             except (ValueError, TypeError) as error:
                 self.env.log.warning("%s sent a malformed Raft message: %s", source, error)
                 continue
@@ -476,7 +477,8 @@ class Groups:
             self._timer_s = self._deadlines[0][0]
             self._timer = self._loop.call_at(self._timer_s, self._on_timer)
         else:
-            self._timer, self._timer_s = None, math.inf
+            self._timer = None
+            self._timer_s = math.inf
 
     def _on_timer(self) -> None:
         self._timer_s = -math.inf  # keeps _arm from setting the timer until all due timeouts are handled

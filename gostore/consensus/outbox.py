@@ -69,7 +69,8 @@ class Outbox:
             # survives a crash. Its commit index may therefore cover only entries that were written earlier.
             installs = any(chunk.done for chunk in self.chunks)
             to_write = HardState(term, vote, hard.commit if installs else min(log.committed, log.handed))
-            self._hard, self._hard_number = to_write, self._number
+            self._hard = to_write
+            self._hard_number = self._number
         if writes:
             truncate_from, entries = log.hand_out(self._number)
             self._written = self._number

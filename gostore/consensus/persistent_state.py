@@ -93,11 +93,11 @@ class ReplicaJournal:
         self.tomb = ORIGIN
         self.first = 1
         self.size_since_snapshot = 0
-        self._positions = array("Q")
-        self._compaction: OpenSnapshot | None = None
-        self._installation: OpenSnapshot | None = None
-        self._drop_to = 0
-        self._state: list[bytes] = []
+        self._positions = array("Q")  # the position of each entry's record, starting with the entry ``first``
+        self._compaction: OpenSnapshot | None = None  # the local snapshot being written
+        self._installation: OpenSnapshot | None = None  # the leader's snapshot being received
+        self._drop_to = 0  # see take_drop
+        self._state: list[bytes] = []  # see take_state
         # Collected during replay: (first index, term) for each change of term, and (index, configuration) for each
         # configuration entry.
         self._runs: list[tuple[int, int]] = []
@@ -115,6 +115,7 @@ class ReplicaJournal:
 
     @property
     def last(self) -> int:
+        """The index of the last stored entry, or ``first - 1`` if there is none."""
         return self.first + len(self._positions) - 1
 
     @property
@@ -129,19 +130,24 @@ class ReplicaJournal:
             position = self._positions[index - self.first]
             for record in self._wal.records(self.group, position):
                 if record.index != position:
-                    continue
+                    continue  # a record of another kind, or an entry that was truncated or rewritten
                 yield _entry(record)
                 index += 1
-                if index > last or self._positions[index - self.first] < position:
+                if index > last:
                     break
-                position = self._positions[index - self.first]
+                next_position = self._positions[index - self.first]
+                if next_position < position:
+                    break  # a compaction rewrote this entry but not the next, so the scan restarts further back
+                position = next_position
 
     def restored(self) -> RestoredState:
         """Return the state from which Raft starts. Valid after opening or :meth:`clear`, before any append."""
         start = self.start
-        runs = [run for run in self._runs if run[1] > start.term]
-        configurations = [change for change in self._configurations if change[0] > start.index]
-        return RestoredState(self.hard, start, self.configuration, max(self.last, start.index), runs, configurations)
+        # Raft needs only the changes of term and of configuration that follow the snapshot.
+        runs = [(index, term) for index, term in self._runs if term > start.term]
+        configurations = [(index, members) for index, members in self._configurations if index > start.index]
+        last = max(self.last, start.index)
+        return RestoredState(self.hard, start, self.configuration, last, runs, configurations)
 
     def standing(self) -> Iterator[LogEntry]:
         """Read the entries that follow the latest snapshot from the log. Raises ``Corrupt``."""
@@ -165,6 +171,7 @@ class ReplicaJournal:
         self._open(BEGIN, ORIGIN, configuration)
 
     def write_hard(self, hard: HardState) -> None:
+        """Write the hard state: the term, the vote and the commit index."""
         self.hard = hard
         self._write(HARD, _pack([hard.term, hard.vote, hard.commit]))
 
@@ -188,7 +195,10 @@ class ReplicaJournal:
             self._drop_from(index)
 
     def _drop_from(self, index: int) -> None:
-        del self._positions[max(0, index - self.first) :]
+        """Remove the entries from ``index`` on from memory, with the changes of term and configuration among them."""
+        entries_kept = max(0, index - self.first)
+        del self._positions[entries_kept:]
+        # Both lists hold pairs that start with a log index, in ascending order.
         while self._runs and self._runs[-1][0] >= index:
             self._runs.pop()
         while self._configurations and self._configurations[-1][0] >= index:
@@ -204,16 +214,13 @@ class ReplicaJournal:
         At most ``tail_max`` entries before the snapshot are kept. If the write-ahead log raises, no local snapshot is
         open afterwards and nothing else has changed; replay skips the records already written.
         """
-        tail = point.index + 1
-        size = 0
-        candidates = list(self.entries(max(self.first, point.index - tail_max + 1), self.last))
-        for entry in reversed([entry for entry in candidates if entry.index <= point.index]):
-            size += len(entry.payload)
-            if size > TAIL_SIZE_BYTES_MAX:
-                break
-            tail = entry.index
+        oldest_candidate = max(self.first, point.index - tail_max + 1)
+        candidates = list(self.entries(oldest_candidate, self.last))
+        tail = _first_kept_index(candidates, point)
         self._compaction = None  # the BEGIN record cancels any open local snapshot
-        entries = candidates[len(candidates) - (self.last - tail + 1) :]
+        # All records before BEGIN will be dropped, so the entries that are kept are written again after it.
+        entries_kept = self.last - tail + 1
+        entries = candidates[len(candidates) - entries_kept :]
         installation = self._installation
         # After a restart, all groups at once may have many entries that are not known to be committed.
         self._wal.check_spare(sum(len(entry.payload) for entry in entries))
@@ -225,11 +232,11 @@ class ReplicaJournal:
             records += [(0, PART, part) for part in installation.parts]
         # Write these atomically: after an INSTALL with only some of its parts, the next part would leave a gap. Write
         # them separately from BEGIN, because the write-ahead log accepts the first pending write at any size.
-        written = self._write_all(records)
+        positions = self._write_all(records)
         self._compaction = compaction
-        self._positions[tail - self.first :] = array("Q", written[: len(entries)])
+        self._positions[tail - self.first :] = array("Q", positions[: len(entries)])
         if installation is not None:
-            installation.position = written[len(entries)]
+            installation.position = positions[len(entries)]
         return compaction
 
     def is_open(self, compaction: OpenSnapshot) -> bool:
@@ -237,6 +244,7 @@ class ReplicaJournal:
         return self._compaction is compaction
 
     def add_piece(self, piece: bytes) -> None:
+        """Write the next fragment of the local snapshot. Raises ``Unavailable`` if the write buffer is half full."""
         self._wal.check_spare(len(piece))
         self._write(PIECE, piece)
 
@@ -253,18 +261,27 @@ class ReplicaJournal:
         return compaction.position
 
     def _compacted(self, compaction: OpenSnapshot) -> None:
-        self.start, self.configuration = compaction.point, compaction.configuration
-        gone = bisect_left(self._positions, compaction.position)
-        self.first = self.first + gone if len(self._positions) > gone else self.start.index + 1
-        del self._positions[:gone]
+        """Make a complete local snapshot the start of the log, and forget the entries stored before its ``BEGIN``."""
+        self.start = compaction.point
+        self.configuration = compaction.configuration
+        entries_dropped = bisect_left(self._positions, compaction.position)
+        if entries_dropped < len(self._positions):
+            self.first += entries_dropped
+        else:
+            self.first = self.start.index + 1
+        del self._positions[:entries_dropped]
         self.size_since_snapshot = 0
 
     # snapshots received from the leader
 
     def begin_installation(self, point: Point, configuration: Configuration) -> None:
+        """Start writing the leader's snapshot at ``point``. Continue with :meth:`add_part` and
+        :meth:`end_installation`.
+        """
         self._installation = self._open(INSTALL, point, configuration)
 
     def add_part(self, part: bytes) -> None:
+        """Write the next fragment of the leader's snapshot, and keep it in memory until the snapshot is complete."""
         assert self._installation is not None
         self._write(PART, part)
         self._installation.parts.append(part)
@@ -286,8 +303,10 @@ class ReplicaJournal:
         return pieces
 
     def _install(self, installation: OpenSnapshot) -> None:
+        """Make a complete snapshot from the leader the start of the log, and forget all entries."""
         self._installation = self._compaction = None
-        self.start, self.configuration = installation.point, installation.configuration
+        self.start = installation.point
+        self.configuration = installation.configuration
         self.first = self.start.index + 1
         self._positions = array("Q")
         self._runs = []
@@ -302,6 +321,7 @@ class ReplicaJournal:
         """
         self.hard = hard
         self.tomb = tomb
+        # An empty snapshot replaces the whole log, and its first record stores the hard state and the tombstone.
         self.begin_installation(ORIGIN, NOBODY)
         self.end_installation()
 
@@ -317,16 +337,24 @@ class ReplicaJournal:
         return position
 
     def drop(self, position: int) -> None:
+        """Discard this group's records before ``position`` from the write-ahead log."""
         self._wal.truncate_prefix(self.group, position)
 
     def _open(self, kind: int, point: Point, configuration: Configuration) -> OpenSnapshot:
-        return OpenSnapshot(self._write(kind, self._head(point, configuration)), point, configuration)
+        """Write the first record of a snapshot, of the kind ``BEGIN`` or ``INSTALL``, and return the open snapshot."""
+        position = self._write(kind, self._head(point, configuration))
+        return OpenSnapshot(position, point, configuration)
 
     def _head(self, point: Point, configuration: Configuration) -> bytes:
+        """Return the payload of a snapshot's first record.
+
+        It repeats the hard state and the tombstone, because the earlier records that hold them will be dropped.
+        """
         hard = [self.hard.term, self.hard.vote, self.hard.commit]
         return _pack([FORMAT, list(point), configuration.to_wire(), hard, list(self.tomb)])
 
     def _write(self, kind: int, payload: bytes) -> int:
+        """Append one record that is not an entry, and so has the term 0. Return its position."""
         return self._write_all([(0, kind, payload)])[0]
 
     def _write_all(self, records: Sequence[tuple[int, int, bytes]]) -> range:
@@ -339,6 +367,7 @@ class ReplicaJournal:
     # replay
 
     def _replay(self) -> None:
+        """Rebuild this object from the group's records, and drop those that the latest snapshot made obsolete."""
         replay = _Replay(self)
         for record in self._wal.records(self.group):
             replay.take(record)
@@ -352,22 +381,25 @@ class _Replay:
     def __init__(self, journal: ReplicaJournal) -> None:
         self._journal = journal
         self._first: OpenSnapshot | None = None  # the snapshot at the start of the log, until it is complete
-        self._began = False
-        self._keep_from = 0
-        self._state: list[bytes] = []
+        self._began = False  # whether the first record has been read
+        self._keep_from = 0  # the position of the latest complete snapshot
+        self._state: list[bytes] = []  # the contents of that snapshot
 
     def take(self, record: Record) -> None:
+        """Apply the next record to the journal; the module's docstring lists the kinds. Raises ``Corrupt``."""
         journal = self._journal
         kind = record.kind
         payload = record.payload
         if not self._began and kind not in (BEGIN, INSTALL):
             raise self._wrong(f"it begins with a record of kind {kind}")
-        if self._first is not None and self._first is journal._installation and kind in (ENTRY, TRUNCATE, PIECE, END):
+        in_leading_installation = self._first is not None and self._first is journal._installation
+        if in_leading_installation and kind in (ENTRY, TRUNCATE, PIECE, END):
             return  # this record belongs to the log that the leading snapshot is about to replace
         if kind == ENTRY:
             self._entry(record)
         elif kind == TRUNCATE:
-            journal._drop_from(_INDEX.unpack(payload)[0])
+            (index,) = _INDEX.unpack(payload)
+            journal._drop_from(index)
         elif kind == HARD:
             journal.hard = HardState(*msgpack.unpackb(payload))
         elif kind in (BEGIN, INSTALL):
@@ -389,9 +421,11 @@ class _Replay:
             raise self._wrong(f"a record of kind {kind} is out of place")
 
     def _wrong(self, why: str) -> Corrupt:
+        """Return the error for a damaged log, with ``why`` as the reason."""
         return Corrupt(f"the log of group {self._journal.group} is damaged: {why}. Do not use it: {START_EMPTY}")
 
     def _begin(self, record: Record) -> None:
+        """Replay a ``BEGIN`` or ``INSTALL`` record, which opens a snapshot. May raise ``NotSupported``."""
         journal = self._journal
         head = msgpack.unpackb(record.payload)
         if not isinstance(head, list) or head[:1] != [FORMAT]:
@@ -402,45 +436,55 @@ class _Replay:
             )
         _, point, configuration, hard, tomb = head
         opening = OpenSnapshot(record.index, Point(*point), Configuration.from_wire(configuration))
-        journal.hard, journal.tomb = HardState(*hard), Point(*tomb)
+        journal.hard = HardState(*hard)
+        journal.tomb = Point(*tomb)
+        is_bootstrap = record.kind == BEGIN and opening.point == ORIGIN  # it has no fragments and no END
         if not self._began:
             # Earlier records were dropped, so this snapshot must be complete. Entries that follow this record may
             # precede the snapshot's point.
             self._began = True
-            journal.start, journal.configuration = opening.point, opening.configuration
+            journal.start = opening.point
+            journal.configuration = opening.configuration
             journal.first = opening.point.index + 1
-            self._first = opening if opening.point != ORIGIN or record.kind == INSTALL else None
+            self._first = None if is_bootstrap else opening
         if record.kind == INSTALL:
             journal._installation = opening
-        elif opening.point != ORIGIN:
+        elif not is_bootstrap:
             journal._compaction = opening
 
     def _entry(self, record: Record) -> None:
+        """Replay an ``ENTRY`` record: either the next entry, or a copy of a known one that a compaction wrote."""
         journal = self._journal
         index, kind = _ENTRY.unpack_from(record.payload)
         if not journal._positions and self._first is not None and 0 < index <= journal.start.index:
-            journal.first = index
+            journal.first = index  # the log starts with the tail that was kept before the snapshot
         offset = index - journal.first
         if not 0 <= offset <= len(journal._positions):
             raise self._wrong(f"entry {index} follows {journal.last}")
         if offset == len(journal._positions):
-            journal._positions.append(record.index)
-            if index > journal.start.index:
-                journal.size_since_snapshot += len(record.payload) - _ENTRY.size
-            runs = journal._runs
-            if not runs or runs[-1][1] != record.term:
-                if runs and runs[-1][1] > record.term:
-                    raise self._wrong(f"entry {index} of term {record.term} follows one of term {runs[-1][1]}")
-                runs.append((index, record.term))
-            if kind == CONFIGURATION:
-                journal._configurations.append((index, Configuration.unpack(record.payload[_ENTRY.size :])))
+            self._append_entry(record, index, kind)
             return
-        known = journal._wal.term(journal.group, journal._positions[offset])
-        if known != record.term:
-            raise self._wrong(f"entry {index} has two terms, {known} and {record.term}")
+        known_term = journal._wal.term(journal.group, journal._positions[offset])
+        if known_term != record.term:
+            raise self._wrong(f"entry {index} has two terms, {known_term} and {record.term}")
         journal._positions[offset] = record.index
 
+    def _append_entry(self, record: Record, index: int, kind: int) -> None:
+        """Add the entry in ``record`` to the end of the log, and note a change of term or configuration."""
+        journal = self._journal
+        journal._positions.append(record.index)
+        if index > journal.start.index:
+            journal.size_since_snapshot += len(record.payload) - _ENTRY.size
+        previous_term = journal._runs[-1][1] if journal._runs else None
+        if previous_term is not None and previous_term > record.term:
+            raise self._wrong(f"entry {index} of term {record.term} follows one of term {previous_term}")
+        if previous_term != record.term:
+            journal._runs.append((index, record.term))
+        if kind == CONFIGURATION:
+            journal._configurations.append((index, Configuration.unpack(record.payload[_ENTRY.size :])))
+
     def _complete(self, opening: OpenSnapshot) -> None:
+        """Take a snapshot whose last record was read as the latest state. Raises ``Corrupt`` if it is malformed."""
         try:
             self._state = join_fragments(opening.parts)
         except Corrupt as error:
@@ -461,10 +505,28 @@ class _Replay:
         return self._keep_from, self._state
 
 
+def _first_kept_index(candidates: list[LogEntry], point: Point) -> int:
+    """Return the index of the first entry that a snapshot at ``point`` leaves in the log.
+
+    Of the ``candidates`` that the snapshot covers, the newest are kept, as many as fit ``TAIL_SIZE_BYTES_MAX``.
+    """
+    covered = [entry for entry in candidates if entry.index <= point.index]
+    first_kept = point.index + 1
+    size = 0
+    for entry in reversed(covered):
+        size += len(entry.payload)
+        if size > TAIL_SIZE_BYTES_MAX:
+            break
+        first_kept = entry.index
+    return first_kept
+
+
 def _entry_record(entry: LogEntry) -> tuple[int, int, bytes]:
+    """Encode a Raft entry as the ``(term, kind, payload)`` of a record in the write-ahead log."""
     return entry.term, ENTRY, _ENTRY.pack(entry.index, entry.kind) + entry.payload
 
 
 def _entry(record: Record) -> LogEntry:
+    """Decode the Raft entry in an ``ENTRY`` record."""
     index, kind = _ENTRY.unpack_from(record.payload)
     return LogEntry(record.term, index, kind, record.payload[_ENTRY.size :])

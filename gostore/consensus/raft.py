@@ -94,17 +94,20 @@ class Raft:
         self.leader: str | None = None
         self.quiet = False
         self._vote = restored.hard_state.vote
-        self._votes: dict[str, bool] = {}
-        self._leading: Leadership | None = None
-        self._contact_s = -math.inf
+        self._votes: dict[str, bool] = {}  # the replies in this replica's current election, by voter
+        self._leading: Leadership | None = None  # set exactly while this replica is the leader
+        self._contact_s = -math.inf  # when the leader was last heard from
         self._told = (0, 0)  # (term, index): the known extent of the leader's log
         self._contradicted_s = math.inf  # when the leader first claimed that this replica has an entry it lacks
         self._incoming: tuple[tuple[str, int, int], int] | None = None
         """The snapshot being received, as ((leader, term, snapshot number), next expected chunk), or None."""
-        self.log.commit(min(max(restored.hard_state.commit, self.log.start.index), self.log.last.index))
+        # The saved commit index is only a lower bound. A snapshot covers committed entries only, so it is one too.
+        known_committed = max(restored.hard_state.commit, self.log.start.index)
+        self.log.commit(min(known_committed, self.log.last.index))
         hard = HardState(self.term, self._vote, self.log.committed)
         self._out = Outbox(hard, self.status)
-        self._send, self._send_synced = self._out.send, self._out.send_synced
+        self._send = self._out.send
+        self._send_synced = self._out.send_synced
         self._reads = ReadIndexQueue(tunables.reads_max, tunables.election_timeout_s, rng)
         self._patience = 1.0  # the randomized election timeout, as a multiple of the configured one
         self._election_s = math.inf
@@ -131,7 +134,9 @@ class Raft:
         """The time at which this Raft replica's next timer expires and :meth:`timeout` is due; infinity means never."""
         if self._leading is not None:
             return self._leading.deadline_s  # a leader has no read-index requests that could expire
-        return min(self._election_s, self._reads.deadline_s) if self._reads.asked else self._election_s
+        if self._reads.asked:
+            return min(self._election_s, self._reads.deadline_s)
+        return self._election_s
 
     @property
     def election_s(self) -> float:
@@ -141,7 +146,8 @@ class Raft:
     @property
     def lags(self) -> bool:
         """Whether the Raft leader is known to have entries that this replica lacks, which may change the membership."""
-        return self._told[1] > self.log.last.index
+        _, leader_last_index = self._told
+        return leader_last_index > self.log.last.index
 
     @property
     def asleep(self) -> bool:
@@ -151,7 +157,9 @@ class Raft:
     def statistics(self) -> dict[str, Any]:
         """Return the role, term, leader, log indices and members, and on a leader each follower's progress."""
         configuration = self.configuration
-        leading = self._leading
+        followers: dict[str, dict[str, Any]] = {}
+        if self._leading is not None:
+            followers = {name: progress.statistics() for name, progress in self._leading.progress.items()}
         return {
             "role": self.role,
             "term": self.term,
@@ -165,9 +173,7 @@ class Raft:
             "voters": list(configuration.voters),
             "learners": list(configuration.learners),
             "outgoing": list(configuration.outgoing),
-            "followers": {}
-            if leading is None
-            else {name: progress.statistics() for name, progress in leading.progress.items()},
+            "followers": followers,
         }
 
     # requests
@@ -272,6 +278,7 @@ class Raft:
         self.log.compact(index)
 
     def _lead(self) -> Leadership:
+        """Return this replica's state as the leader. Raises ``NotOwner`` if it does not lead."""
         if self._leading is None:
             known = f"{self.leader} is" if self.leader else "nobody is known to be"
             raise NotOwner(f"{self.name} does not lead the group: {known} the leader", owner=self.leader)
@@ -288,9 +295,12 @@ class Raft:
             self._leading.flush(now_s)
             if self._leading.confirmed:
                 self._reads.confirm(self._leading.take_confirmed())
-        elif self._reads.new and (number := self._reads.ask(now_s)) is not None:
-            assert self.leader is not None
-            self._send(self.leader, ReadRequest(self.term, number))
+        elif self._reads.new:
+            # A follower asks the leader for the read index, once for all its new reads.
+            request_number = self._reads.ask(now_s)
+            if request_number is not None:
+                assert self.leader is not None
+                self._send(self.leader, ReadRequest(self.term, request_number))
         return self._out.ready(self.log, self.role, self.term, self.leader, self._vote, self._reads)
 
     def confirmed(self) -> tuple[ReadState, ...]:
@@ -310,11 +320,14 @@ class Raft:
             return False
         self.log.persisted(number)
         if self._leading is not None:
-            before = self.log.committed
+            # The leader's own log counts toward a quorum only now that it is on disk.
+            committed_before = self.log.committed
             self._leading.advance(now_s)
             self._settle(now_s)
-            return self._leading is None or self.log.committed > before
+            stepped_down = self._leading is None
+            return stepped_down or self.log.committed > committed_before
         if self.role == CANDIDATE and self._out.holds(self.term, self.name):
+            # The candidate's own vote is on disk, so it cannot vote for another in this term, even after a crash.
             self._count(self.name, True, now_s)
             return True
         return False
@@ -334,38 +347,45 @@ class Raft:
                 self._election_s = math.inf
 
     def _draw_patience(self) -> None:
+        """Draw a new random election timeout, which makes it unlikely that two replicas split the vote (Raft, 5.2)."""
         self._patience = 1.0 + self._tunables.election_spread * self._rng.random()
 
     def _arm(self, now_s: float) -> None:
-        stands = self.log.may_stand(self.name) and not self.quiet
-        # The timeout adapts to the load of the machine, so read it every time.
-        self._election_s = now_s + self._tunables.election_timeout_s * self._patience if stands else math.inf
+        """Restart the election timer, or stop it if this replica may not be a candidate or the group is quiescent."""
+        if self.log.may_stand(self.name) and not self.quiet:
+            # The timeout adapts to the load of the machine, so read it every time.
+            self._election_s = now_s + self._tunables.election_timeout_s * self._patience
+        else:
+            self._election_s = math.inf
 
     # terms and elections
 
     def _follow(self, term: int, leader: str | None, now_s: float) -> None:
-        """Become a follower in ``term``."""
+        """Become a follower in ``term``. ``leader`` is the leader of that term, or None if it is not known."""
         assert term >= self.term
         if self._leading is not None:
+            # A read that a quorum has confirmed stays valid: this replica was the leader after the read began.
             self._reads.confirm(self._leading.take_confirmed())
             self._reads.fail(self._leading.give_up())
             self._leading = None
         if term > self.term:
             self.term = term
-            self._vote = None
+            self._vote = None  # Only a new term frees the vote: a replica votes once per term.
             self._incoming = None
         self._reads.forget()
-        changed = self.role != FOLLOWER
+        role_changed = self.role != FOLLOWER
         self.role = FOLLOWER
         self.leader = leader
         self.quiet = False
-        if changed:
+        if role_changed:
             self._draw_patience()
             self._arm(now_s)
         elif self._election_s == math.inf:
+            # A running timer is left alone, so that candidates that cannot win do not postpone this one's election.
             self._arm(now_s)
 
     def _settle(self, now_s: float) -> None:
+        """Become a follower if this replica is a leader that has lost its quorum or was removed from the voters."""
         if self._leading is not None and self._leading.over:
             self._follow(self.term, None, now_s)
 
@@ -386,7 +406,8 @@ class Raft:
 
     def _run(self, now_s: float, *, transfer: bool = False) -> None:
         """Become a candidate in the next term. The replica's own vote counts once it is synced."""
-        self.term, self._vote = self.term + 1, self.name
+        self.term += 1
+        self._vote = self.name
         self.role = CANDIDATE
         self._votes = {}
         self._incoming = None
@@ -395,10 +416,16 @@ class Raft:
         self._solicit(Vote(self.term, self.log.last, transfer=transfer), self._out.messages_synced)
 
     def _solicit(self, vote: Vote, messages: list[tuple[str, Message]]) -> None:
-        voters = filter(self.log.configuration.is_voter, self.log.configuration.members)
+        """Add the vote request ``vote`` for every other voter to ``messages``, a queue of the outbox."""
+        configuration = self.log.configuration
+        voters = filter(configuration.is_voter, configuration.members)
         messages.extend((name, vote) for name in voters if name != self.name)
 
     def _count(self, name: str, granted: bool, now_s: float) -> None:
+        """Count the reply of the voter ``name``, and act if it decides the election.
+
+        Winning the pre-vote starts the real election, and winning that makes this replica the leader.
+        """
         self._votes[name] = granted
         if self.log.configuration.won(self._votes):
             if self.role == PRECANDIDATE:
@@ -409,8 +436,10 @@ class Raft:
             self._follow(self.term, None, now_s)
 
     def _win(self, now_s: float) -> None:
+        """Become the leader of the current term."""
         assert self.role == CANDIDATE
-        self.role, self.leader = LEADER, self.name
+        self.role = LEADER
+        self.leader = self.name
         self._election_s = math.inf
         self._leading = Leadership(self.name, self.term, self.log, self._storage, self._tunables, self._send, now_s)
 
@@ -433,14 +462,14 @@ class Raft:
                 self._leading.forget(source)
             return True
         if message.term > self.term:
-            # A granted pre-vote has the term of the election that would follow.
-            if not (isinstance(message, VoteReply) and message.pre and message.granted):
-                # This replica was a pre-candidate for a term that has already begun, or the leader of one that is over.
-                # Starting the next election at once saves a timeout. If there is a leader already, the others refuse.
-                again = isinstance(message, VoteReply) and message.pre and self.role == PRECANDIDATE
-                again = again or (isinstance(message, StaleTermReply) and self.role == LEADER)
+            # A granted pre-vote has the term of the election that would follow, which has not begun.
+            grants_pre_vote = isinstance(message, VoteReply) and message.pre and message.granted
+            if not grants_pre_vote:
+                refused_as_precandidate = isinstance(message, VoteReply) and message.pre and self.role == PRECANDIDATE
+                deposed_as_leader = isinstance(message, StaleTermReply) and self.role == LEADER
                 self._follow(message.term, None, now_s)
-                if again and self.log.may_stand(self.name):
+                # Starting the next election at once saves a timeout. If there is a leader already, the others refuse.
+                if (refused_as_precandidate or deposed_as_leader) and self.log.may_stand(self.name):
                     self._stand(now_s)
                     return True
         elif message.term < self.term:
@@ -456,16 +485,18 @@ class Raft:
         return True
 
     def _to_leader(self, source: str, message: Message, now_s: float) -> bool:
+        """Handle a message of the current term as the leader. Return whether there may be new work."""
         leading = self._leading
         assert leading is not None
         if type(message) in OF_LEADERS:
             raise Corrupt(f"{source} and {self.name} both lead term {self.term}: a vote was lost")
         progress = leading.heard(source, now_s)
         if type(message) is ReadRequest:
-            if not leading.read((source, message.number), now_s):
+            accepted = leading.read((source, message.number), now_s)
+            if not accepted:
                 self._send(source, ReadReply(self.term, message.number, None))
         elif progress is None:
-            return False
+            return False  # a reply from a replica that is no longer tracked
         elif type(message) is HeartbeatReply:
             leading.on_heartbeat_reply(progress, message)
         elif type(message) is AppendReply:
@@ -480,6 +511,7 @@ class Raft:
         return bool(self._out.messages) or progress is None or leading.has_work(progress)
 
     def _on_vote(self, source: str, vote: Vote, now_s: float) -> None:
+        """Grant or refuse a request for a vote or a pre-vote (Raft, 5.2 and 5.4.1)."""
         if source == self.leader and vote.term > self.term:
             self._follow(self.term, None, now_s)  # the leader itself asks for votes, so it no longer leads
         if not vote.transfer and self._protects_leader(now_s):
@@ -490,31 +522,41 @@ class Raft:
             elif self._leading is not None:
                 self._leading.dismiss(source, vote.last, now_s)
             return
+        # The election restriction: every committed entry is on a majority, so a candidate whose log is at least as
+        # up to date as those of a majority has all committed entries.
         up_to_date = (vote.last.term, vote.last.index) >= (self.log.last.term, self.log.last.index)
         if vote.pre:
+            # A pre-vote changes neither the term nor the vote, so the reply need not wait for the disk.
             granted = vote.term > self.term and up_to_date
             self._send(source, VoteReply(vote.term if granted else self.term, granted, pre=True))
             return
         if vote.term > self.term:
             self._follow(vote.term, None, now_s)
-        granted = vote.term == self.term and self._vote in (None, source) and up_to_date
+        vote_is_free = self._vote in (None, source)  # a repeated request gets the same answer
+        granted = vote.term == self.term and vote_is_free and up_to_date
         if granted:
             self._vote = source
             self._arm(now_s)
+        # The reply waits until the vote is on disk. Otherwise this replica could crash and vote again in this term.
         self._send_synced(source, VoteReply(self.term, granted))
 
     def _protects_leader(self, now_s: float) -> bool:
+        """Return whether this replica refuses votes because it believes that the current leader is alive."""
         if self._leading is not None:
             return True
-        lease_s = self._contact_s + self._tunables.election_timeout_s
-        return self.leader is not None and (self.quiet or now_s < lease_s)
+        protected_until_s = self._contact_s + self._tunables.election_timeout_s
+        # A quiescent follower expects no heartbeats, so silence does not make it doubt its leader.
+        return self.leader is not None and (self.quiet or now_s < protected_until_s)
 
     def _on_vote_reply(self, source: str, reply: VoteReply, now_s: float) -> None:
+        """Count a voter's reply, if it belongs to the election or pre-vote that is in progress."""
         if reply.pre:
-            expected = self.role == PRECANDIDATE and reply.term == self.term + int(reply.granted)
+            # A granted pre-vote carries the proposed term, and a refused one the voter's current term.
+            expected_term = self.term + 1 if reply.granted else self.term
+            is_awaited = self.role == PRECANDIDATE and reply.term == expected_term
         else:
-            expected = self.role == CANDIDATE
-        if expected and self.log.configuration.is_voter(source):
+            is_awaited = self.role == CANDIDATE
+        if is_awaited and self.log.configuration.is_voter(source):
             self._count(source, reply.granted, now_s)
 
     def _heard_leader(self, source: str, now_s: float) -> None:
@@ -528,28 +570,35 @@ class Raft:
         self._arm(now_s)
 
     def _on_append(self, source: str, message: Append, now_s: float) -> None:
+        """Append the leader's entries if the entry before them matches this log, and reject them if not (Raft, 5.3).
+
+        Every reply waits for the disk, because the leader counts acknowledged entries as durable.
+        """
         self._heard_leader(source, now_s)
         log = self.log
         previous = message.previous
-        self._told = max(self._told, (self.term, max(previous.index + len(message.entries), message.commit)))
+        last_sent = previous.index + len(message.entries)
+        self._told = max(self._told, (self.term, max(last_sent, message.commit)))
         if previous.index <= log.committed:
             self._check_committed(source, message)
         if previous.index < log.committed:
+            # The leader has every committed entry, so the logs match at least up to the commit index.
             self._send_synced(source, AppendReply(self.term, log.committed))
             return
         if not log.holds(previous):
             hint = log.last_not_above(previous)
             self._send_synced(source, AppendReject(self.term, previous.index, hint))
             return
+        # Truncate only at an entry that differs. A delayed duplicate must not remove entries acknowledged since.
         for offset, entry in enumerate(message.entries):
             if log.term(entry.index) != entry.term:
                 if entry.index <= log.last.index:
                     log.truncate(entry.index)
                 log.append(message.entries[offset:])
                 break
-        match = previous.index + len(message.entries)
-        log.commit(min(message.commit, match))
-        self._send_synced(source, AppendReply(self.term, match))
+        # Local entries after those sent may differ from the leader's, so they are neither committed nor acknowledged.
+        log.commit(min(message.commit, last_sent))
+        self._send_synced(source, AppendReply(self.term, last_sent))
         if self._election_s == math.inf:
             self._arm(now_s)  # the entries may have made this replica a voter
 
@@ -557,9 +606,10 @@ class Raft:
         """Raise ``Corrupt`` if the append contradicts an entry that this replica has committed."""
         committed = self.log.committed
         previous = message.previous
-        old = message.entries[: committed - previous.index]
-        for index, term in (previous, *((entry.index, entry.term) for entry in old)):
-            known = self.log.term(index)
+        already_committed = message.entries[: committed - previous.index]
+        claimed_terms = [(entry.index, entry.term) for entry in already_committed]
+        for index, term in (previous, *claimed_terms):
+            known = self.log.term(index)  # None if the entry was compacted
             if known not in (None, term):
                 raise Corrupt(
                     f"{source} has term {term} at index {index}, where {self.name} has committed an entry of term "
@@ -567,6 +617,7 @@ class Raft:
                 )
 
     def _on_heartbeat(self, source: str, message: Heartbeat, now_s: float) -> None:
+        """Take the commit index from a heartbeat, become quiescent if it says so, and reply if it asks for a reply."""
         commit = message.commit
         last = self.log.last.index
         if commit <= last:
@@ -574,12 +625,13 @@ class Raft:
         else:
             self._on_contradiction(source, commit, now_s)
         self._heard_leader(source, now_s)
+        # No comparison of logs is needed: the leader caps ``commit`` at the index that this replica has acknowledged.
         if self.log.committed < commit <= last:
             self.log.commit(commit)
         if message.quiet and commit == last:
             self.quiet = True
             self._arm(now_s)
-        if message.round:
+        if message.round:  # round 0 requests no reply
             self._send_synced(source, HeartbeatReply(self.term, message.round, self.quiet))
 
     def _on_contradiction(self, source: str, commit: int, now_s: float) -> None:
@@ -595,17 +647,22 @@ class Raft:
         self._contradicted_s = min(self._contradicted_s, now_s)
 
     def _on_chunk(self, source: str, chunk: Chunk, now_s: float) -> None:
+        """Take a chunk of the leader's snapshot if it is the next in order, and reply with the chunk wanted next.
+
+        The last chunk installs the snapshot, and is acknowledged like an append (Raft, 7).
+        """
         self._heard_leader(source, now_s)
         log = self.log
         if chunk.point.index <= log.committed or log.holds(chunk.point):
+            # This replica has all that the snapshot covers. Installing it could discard later, acknowledged entries.
             log.commit(chunk.point.index)
             self._incoming = None
             self._send_synced(source, AppendReply(self.term, log.committed))
             return
         identity = (source, self.term, chunk.snapshot)
         if self._incoming is None or self._incoming[0] != identity:
-            self._incoming = (identity, 0)
-        wanted = self._incoming[1]
+            self._incoming = (identity, 0)  # another snapshot, which starts with chunk 0
+        _, wanted = self._incoming
         if chunk.number == wanted:
             wanted += 1
             self._out.chunks.append(chunk)
@@ -619,15 +676,18 @@ class Raft:
         self._send_synced(source, ChunkReply(self.term, chunk.snapshot, wanted))
 
     def _on_timeout_now(self, source: str, message: TimeoutNow, now_s: float) -> None:
+        """Start an election at once, because the leader is transferring its leadership to this replica."""
         if self.role == FOLLOWER and self.log.may_stand(self.name):
             self._stand(now_s, transfer=True)
 
     # follower reads
 
     def _on_read_request(self, source: str, message: ReadRequest, now_s: float) -> None:
+        """Refuse a request for a read index, which only the leader can give."""
         self._send(source, ReadReply(self.term, message.number, None))
 
     def _on_read_reply(self, source: str, message: ReadReply, now_s: float) -> None:
+        """Pass the leader's read index, or its refusal (None), to the reads that wait for it."""
         self._reads.answered(message.number, message.index)
 
     _HANDLERS: Final[dict[type, Callable[[Raft, str, Any, float], None]]] = {

@@ -83,6 +83,8 @@ class Record(NamedTuple):
 
 
 class _Segment:
+    """One segment file of the log: its name, its header, and the number of valid bytes in it."""
+
     __slots__ = ("head", "name", "size")
 
     def __init__(self, name: str, head: SegmentHeader, size: int) -> None:
@@ -109,7 +111,7 @@ class Wal:
         self._files = SegmentFiles(env.disk, directory)
         self._index = LogIndex()
         self._segments: dict[int, _Segment] = {}  # in the order of their numbers
-        self._buffer: list[RawRecord] = []
+        self._buffer: list[RawRecord] = []  # the records that are appended but not yet written
         self._buffer_size = 0
         self._taken = 0  # records at the front of the buffer that are being written
         self._written = 0  # records written; also the number of the first record in the buffer
@@ -118,11 +120,11 @@ class Wal:
         self._noted = True  # whether the current segment ends with a sync marker
         self._note_timer: asyncio.TimerHandle | None = None
         self._flushed_s = 0.0
-        self._waiting: deque[tuple[int, SyncCallback]] = deque()
-        self._failed: str | None = None
+        self._waiting: deque[tuple[int, SyncCallback]] = deque()  # (number of records to be synced, callback)
+        self._failed: str | None = None  # why the log accepts no more writes
         self._closing = False
-        self._dirty = asyncio.Event()
-        self._garbage = asyncio.Event()
+        self._dirty = asyncio.Event()  # wakes the flusher
+        self._garbage = asyncio.Event()  # wakes the cleaner
         self._flusher: asyncio.Task[Any] | None = None
         self._cleaner: asyncio.Task[Any] | None = None
         self._statistics = dict.fromkeys(("records", "bytes", "syncs", "copied", "deleted", "torn_bytes"), 0)
@@ -166,12 +168,15 @@ class Wal:
         self._files.close()
 
     async def _recover(self) -> None:
+        """Rebuild the index from all segment files and prepare the last one for appending, or create the first one."""
         numbers = await self._files.find()
         for number in numbers:
             await self._replay(number, last=number == numbers[-1])
             await asyncio.sleep(0)  # let other tasks run
-        if (missing := self._index.missing()) is not None:
-            why = f"or an earlier segment is missing: entry {missing[1]} of group {missing[0]} was not found"
+        missing = self._index.missing()
+        if missing is not None:
+            group, index = missing
+            why = f"or an earlier segment is missing: entry {index} of group {group} was not found"
             raise wal_format.corrupt_log_error(self._files.name(numbers[0]), 0, why)
         if numbers:
             await self._end_tail()
@@ -185,6 +190,10 @@ class Wal:
         )
 
     async def _replay(self, number: int, *, last: bool) -> None:
+        """Read the segment file ``number`` into the index. Raises ``Corrupt``.
+
+        Only the ``last`` segment may end with a torn write, because a segment is synced before the next is created.
+        """
         name = self._files.name(number)
         oldest = not self._segments
         if not oldest and number - 1 not in self._segments:
@@ -250,7 +259,8 @@ class Wal:
         for term, kind, payload in entries:
             _check_range(group, term, index, kind)
             size += RECORD_SIZE_BYTES + len(payload)
-        self._check_room(size - RECORD_SIZE_BYTES)
+        self._check_room(size - RECORD_SIZE_BYTES)  # it adds the size of one header itself
+        # Until a record is written, its location is its sequence number with the flag BUFFERED.
         location = BUFFERED | (self._written + len(self._buffer))
         append = self._index.append
         buffer = self._buffer
@@ -352,12 +362,14 @@ class Wal:
             )
 
     def _push(self, record: RawRecord) -> None:
+        """Add a record to the write buffer. The caller checks for room and updates the index."""
         self._buffer.append(record)
         self._buffer_size += RECORD_SIZE_BYTES + len(record.payload)
 
     # writing
 
     async def _flush_forever(self) -> None:
+        """Run the flusher: write and sync the buffer whenever it is woken, until the log is closed or has failed."""
         try:
             while self._buffer or not self._closing:
                 await self._dirty.wait()
@@ -365,7 +377,7 @@ class Wal:
                 while self._buffer:
                     await self._flush()
                 self._release()  # wake the callers whose records were already synced
-                if self._note_timer is None:
+                if self._note_timer is None:  # no batch was written for NOTE_AFTER_S
                     await self._note_synced()
             # On a clean shutdown, sync a final marker so that the last batch is not ambiguous.
             await self._note_synced()
@@ -381,7 +393,8 @@ class Wal:
             # Failed, cancelled or closed: the waiting calls can no longer succeed.
             self._failed = self._failed or "the log is closed"
             while self._waiting:
-                self._waiting.popleft()[1](self._unusable(definite=False))
+                _, callback = self._waiting.popleft()
+                callback(self._unusable(definite=False))
 
     async def _flush(self) -> None:
         """Write the buffer as one batch, sync it and wake the waiting callers.
@@ -416,32 +429,41 @@ class Wal:
             self._garbage.set()
 
     def _release(self) -> None:
-        while self._waiting and self._waiting[0][0] <= self._synced:
-            self._waiting.popleft()[1](None)
+        """Call the callbacks of :meth:`when_synced` whose records are now all synced, oldest first."""
+        while self._waiting:
+            records_needed, callback = self._waiting[0]
+            if records_needed > self._synced:
+                break
+            self._waiting.popleft()
+            callback(None)
 
     def _encode(self, segment: _Segment) -> tuple[list[bytes], int]:
-        """Encode the buffered records for appending to ``segment``. Return the byte strings and their total size."""
-        written: list[bytes] = []
+        """Encode the buffered records for appending to ``segment``. Return the byte strings and their total size.
+
+        Headers and payloads are joined into blocks of about ``_WRITE_SIZE_BYTES``.
+        """
+        blocks: list[bytes] = []
         parts: list[bytes | memoryview] = []
-        begin = offset = segment.size
-        unwritten = offset
+        batch_start = offset = segment.size
+        block_start = offset
         mark = segment.head.mark
         synced = self._synced_size
         for record in self._buffer:
             parts += (wal_format.record_header(mark, offset, synced, record), record.payload)
             offset += RECORD_SIZE_BYTES + len(record.payload)
-            if offset - unwritten >= _WRITE_SIZE_BYTES:
-                written.append(b"".join(parts))
+            if offset - block_start >= _WRITE_SIZE_BYTES:
+                blocks.append(b"".join(parts))
                 parts.clear()
-                unwritten = offset
-        written.append(b"".join(parts))
-        return written, offset - begin
+                block_start = offset
+        blocks.append(b"".join(parts))
+        return blocks, offset - batch_start
 
     def _settle(self, segment: _Segment, records: int, size: int) -> None:
         """Remove the first ``records`` records from the buffer after a write, and index their locations on disk."""
         # An entry may have been truncated while it was in the buffer.
         location = encode_location(segment.head.number, segment.size)
-        self._index.settle(self._buffer[:records], BUFFERED | self._written, location)
+        buffered_location = BUFFERED | self._written
+        self._index.settle(self._buffer[:records], buffered_location, location)
         segment.size += size
         self._noted = False
         self._written += records
@@ -465,7 +487,8 @@ class Wal:
     async def _note_synced(self) -> None:
         """Write a sync marker, which records that the whole current segment is durable. The marker is not synced."""
         segment = self._current
-        if self._noted or self._synced_size != segment.size:
+        all_synced = self._synced_size == segment.size
+        if self._noted or not all_synced:
             return
         note = RawRecord(wal_format.SYNCED, 0, 0, 0, 0, b"")
         header = wal_format.record_header(segment.head.mark, segment.size, segment.size, note)
@@ -515,7 +538,8 @@ class Wal:
         if location & BUFFERED:
             return self._buffered(location)
         number, offset = decode_location(location)
-        return self._decode(number, offset, self._read(number, offset, RECORD_SIZE_BYTES + entries.length(index)))
+        data = self._read(number, offset, RECORD_SIZE_BYTES + entries.length(index))
+        return self._decode(number, offset, data)
 
     def records(self, group: int, start: int | None = None) -> Iterator[Record]:
         """Yield a replication group's entries in order from index ``start``, whether or not they are synced.
@@ -524,8 +548,9 @@ class Wal:
         ``Corrupt`` like :meth:`entry`.
         """
         index = self.first_index(group) if start is None else start
-        number = 0
-        base = 0
+        # The file is read in blocks, each of which usually holds many consecutive entries.
+        block_segment = 0
+        block_offset = 0
         block = memoryview(b"")
         record_at = wal_format.record_at
         groups = self._index.groups
@@ -539,13 +564,13 @@ class Wal:
             segment, offset = decode_location(location)
             head = self._segments[segment].head
             record = None
-            if segment == number and offset >= base:
-                record = record_at(head, offset, block, offset - base)
-            if record is None:
+            if segment == block_segment and offset >= block_offset:
+                record = record_at(head, offset, block, offset - block_offset)
+            if record is None:  # the block does not hold this record, so read a new block that starts with it
                 size = RECORD_SIZE_BYTES + entries.length(index - 1)
-                number = segment
-                base = offset
-                block = memoryview(self._read(number, base, max(size, _READ_SIZE_BYTES)))
+                block_segment = segment
+                block_offset = offset
+                block = memoryview(self._read(block_segment, block_offset, max(size, _READ_SIZE_BYTES)))
                 record = record_at(head, offset, block)
                 if record is None:
                     raise self._unreadable(segment, offset)
@@ -567,6 +592,7 @@ class Wal:
         }
 
     def _find(self, group: int, index: int) -> GroupIndex:
+        """Return the in-memory index of ``group``. Raises ``NotFound`` if the group has no entry ``index``."""
         entries = self._index.find(group, index)
         if entries is None:
             raise NotFound(
@@ -575,10 +601,13 @@ class Wal:
         return entries
 
     def _buffered(self, location: int) -> Record:
-        _, group, term, index, kind, payload = self._buffer[(location ^ BUFFERED) - self._written]
+        """Return the entry at a location in the write buffer."""
+        sequence_number = location ^ BUFFERED
+        _, group, term, index, kind, payload = self._buffer[sequence_number - self._written]
         return Record(group, term, index, kind, bytes(payload))
 
     def _decode(self, number: int, offset: int, data: bytes | memoryview) -> Record:
+        """Decode the entry in ``data``, which was read at ``offset`` of the segment ``number``. Raises ``Corrupt``."""
         record = wal_format.record_at(self._segments[number].head, offset, data)
         if record is None:
             raise self._unreadable(number, offset)
@@ -588,6 +617,7 @@ class Wal:
         return wal_format.corrupt_log_error(self._segments[number].name, offset, "in a record that was valid earlier")
 
     def _read(self, number: int, offset: int, size: int) -> bytes:
+        """Read up to ``size`` bytes at ``offset`` of the segment ``number``. Raises ``Corrupt`` if the disk fails."""
         try:
             return self._files.open(number).read(offset, size)
         except OSError as error:
@@ -598,6 +628,7 @@ class Wal:
     # cleaning
 
     async def _clean_forever(self) -> None:
+        """Run the cleaner: whenever it is woken, delete old segments for as long as one qualifies."""
         try:
             while self._failed is None:
                 await self._garbage.wait()
@@ -617,10 +648,14 @@ class Wal:
         size = sum(segment.filled for segment in self._segments.values())
         live = sum(self._index.live.values())
         slack = SLACK_SEGMENTS * self._config.segment_size_bytes_max
-        empty = not self._index.live.get(oldest.head.number)
-        return oldest if empty or size > GARBAGE_FACTOR * live + slack else None
+        has_no_live_entries = not self._index.live.get(oldest.head.number)
+        too_much_garbage = size > GARBAGE_FACTOR * live + slack
+        if has_no_live_entries or too_much_garbage:
+            return oldest
+        return None
 
     async def _clean(self, victim: _Segment) -> None:
+        """Delete a segment, after copying its live entries to the end of the log."""
         number = victim.head.number
         if self._index.live.get(number):
             await self._move_entries(victim)
@@ -632,9 +667,10 @@ class Wal:
         self._statistics["deleted"] += 1
 
     async def _move_entries(self, victim: _Segment) -> None:
+        """Append a copy of each live entry of a segment to the write buffer, and point the index to the copy."""
         number = victim.head.number
         scanned = 0
-        moved = 0
+        unsynced_size = 0
         # Use a separate file handle, because cached handles may be closed while this task waits.
         with contextlib.closing(self._files.open_own(number)) as file:
             for offset, record in Scan(victim.name, victim.head, file.read, victim.size, last=False):
@@ -643,27 +679,33 @@ class Wal:
                     await asyncio.sleep(0)
                 # When the buffer is full, append raises. The cleaner has no caller to report to, so it waits instead.
                 size = RECORD_SIZE_BYTES + len(record.payload)
-                if moved + size > CLEAN_SIZE_BYTES_MAX or self._buffer_size + size > PENDING_SIZE_BYTES_MAX:
+                buffer_is_full = self._buffer_size + size > PENDING_SIZE_BYTES_MAX
+                if buffer_is_full or unsynced_size + size > CLEAN_SIZE_BYTES_MAX:
                     await self.sync()
-                    moved = 0
-                if self._index.holds(record, encode_location(number, offset)):
+                    unsynced_size = 0
+                # Check this after the waits, during which the entry may have been truncated.
+                is_live = self._index.holds(record, encode_location(number, offset))
+                if is_live:
                     copy = record._replace(type=wal_format.COPY, payload=bytes(record.payload))
                     self._index.relocate(copy, BUFFERED | (self._written + len(self._buffer)))
                     self._push(copy)
-                    moved += size
+                    unsynced_size += size
                     self._statistics["copied"] += 1
 
     @property
     def _current(self) -> _Segment:
+        """The newest segment, to which records are appended."""
         return self._segments[next(reversed(self._segments))]
 
     def _current_file(self) -> File:
         return self._files.open(self._current.head.number)
 
     def _unusable(self, *, definite: bool = True) -> Unavailable:
+        """Return the error for a call on a log that has failed or is closed."""
         return Unavailable(f"the log of {self._env.name} accepts no more writes: {self._failed}", definite=definite)
 
     def _fail(self, what: str, error: Exception) -> None:
+        """Stop the log and the node, because the activity ``what`` raised ``error``. Only the first failure counts."""
         if self._failed is None:
             # Never retry: the kernel may already have dropped the unsynced data.
             self._failed = f"{what} failed: {error}; {advise_after_disk_error(error)}"
@@ -672,5 +714,6 @@ class Wal:
 
 
 def _check_range(group: int, term: int, index: int, kind: int) -> None:
-    if not (0 <= group < 1 << 32 and 0 <= term < 1 << 64 and 0 <= index < 1 << 63 and 0 <= kind < 1 << 16):
+    """Raise ``ValueError`` if a number does not fit into its field of a record's header."""
+    if not (0 <= group < 2**32 and 0 <= term < 2**64 and 0 <= index < 2**63 and 0 <= kind < 2**16):
         raise ValueError(f"group {group}, term {term}, index {index}, kind {kind}: out of the log's range")

@@ -46,6 +46,11 @@ T = TypeVar("T")
 Wanted = tuple[list[Read], list[Write], RequestId]
 """A transaction as submitted for commit: its reads, its writes and its request id."""
 
+_BatchItem = tuple[int, RequestId, list[Any], list[Any]]
+"""A transaction in a shard's batch: its position among those submitted, its request id, and its reads and writes in
+the form that the shard receives.
+"""
+
 LINEARIZABLE: Final = "linearizable"
 CONSISTENCIES: Final = (LINEARIZABLE, "stale")
 """The consistency levels of a read. A ``stale`` read needs no message if this node has a replica, but may lag freely.
@@ -80,6 +85,7 @@ class Database:
         self.leases = LeaseRequests(router, config.shards)
 
     def shard_of(self, container: Container, key: str) -> int:
+        """Return the number of the shard that holds ``key`` of this container."""
         return shard_of(key, container.separator, self._config.shards)
 
     async def create_container(
@@ -106,6 +112,10 @@ class Database:
     # Reading
 
     async def _read_with(self, container: str, run: Callable[[dict[str, Container]], Awaitable[T]]) -> T:
+        """Look up the container's record and return the result of the read ``run``, which receives {name: record}.
+
+        The catalogue calls ``run`` again if the cached record proves to be outdated.
+        """
         try:
             return await self.catalogue.run_with([container], run, reading=True)
         except TooLarge as error:
@@ -126,7 +136,8 @@ class Database:
 
         With ``consistency="stale"``, the nearest replica answers from its applied state, without contacting the leader.
         """
-        if consistency not in CONSISTENCIES or (consistency != LINEARIZABLE and snapshot):
+        stale = consistency != LINEARIZABLE
+        if consistency not in CONSISTENCIES or (stale and snapshot):
             raise BadRequest(
                 f"consistency = {consistency!r:.50}: choose one of {', '.join(CONSISTENCIES)}, "
                 f"and with a snapshot only {LINEARIZABLE}"
@@ -134,7 +145,6 @@ class Database:
         check_text("key", key, self._config.key_size_bytes_max)
         check_path(path)
         deadline_s = self._router.deadline(timeout_s)
-        stale = consistency != LINEARIZABLE
         if stale and self.catalogue.known(container) is None and NAME.fullmatch(container):
             # A stale catalogue read suffices: any cached record may be outdated, and shards report drops.
             record = await self.get(SYSTEM, container, consistency=consistency, timeout_s=timeout_s)
@@ -142,15 +152,15 @@ class Database:
 
         async def run(containers: dict[str, Container]) -> VersionedValue:
             nonlocal stale
-            holder = containers[container]
-            shard = self.shard_of(holder, key)
+            container_record = containers[container]
+            shard = self.shard_of(container_record, key)
             if stale:
                 # A retry means that the container was replaced, which the local replica may not know yet.
                 stale = False
-                args: list[Any] = [holder.physical, key, list(path)]
+                args: list[Any] = [container_record.physical, key, list(path)]
                 return VersionedValue.from_wire(await self._router.read_stale(shard, args, deadline_s))
-            at = None if snapshot is None else snapshot.get(shard)
-            args = [holder.physical, key, list(path), at]
+            snapshot_index = None if snapshot is None else snapshot.get(shard)
+            args = [container_record.physical, key, list(path), snapshot_index]
             return VersionedValue.from_wire(await self._router.read(shard, "get", args, deadline_s))
 
         return await self._read_with(container, run)
@@ -166,27 +176,34 @@ class Database:
         snapshot: Mapping[int, int] | None = None,
         timeout_s: float | None = None,
     ) -> Page:
+        """Return one page of the objects whose keys begin with ``prefix`` and lie in [start, end); see ``KeyValue``.
+
+        Every shard that may hold such keys is scanned, and the results are merged in key order.
+        """
         if not 1 <= limit <= SCAN_LIMIT_MAX:
             raise BadRequest(f"limit must be between 1 and {SCAN_LIMIT_MAX}, got {limit}")
         for name, text in (("prefix", prefix), ("start", start), ("end", end)):
             if text:
                 check_text(name, text, self._config.key_size_bytes_max + 4)
+        # Intersect [start, end) with the range of the prefix. An end of None is unbounded.
         start = max(start, prefix)
-        bounds = [bound for bound in (end, prefix_end(prefix) if prefix else None) if bound is not None]
-        stop = min(bounds) if bounds else None
+        after_prefix = prefix_end(prefix) if prefix else None
+        upper_bounds = [bound for bound in (end, after_prefix) if bound is not None]
+        stop = min(upper_bounds) if upper_bounds else None
         deadline_s = self._router.deadline(timeout_s)
 
         async def run(containers: dict[str, Container]) -> Page:
-            holder = containers[container]
-            single_shard = holder.separator is not None and holder.separator in prefix
-            shards = [self.shard_of(holder, prefix)] if single_shard else list(range(self._config.shards))
+            record = containers[container]
+            # A key's shard depends only on its part before the separator, which such a prefix fixes.
+            single_shard = record.separator is not None and record.separator in prefix
+            shards = [self.shard_of(record, prefix)] if single_shard else list(range(self._config.shards))
 
             # With a separator, adjacent keys may all be in one shard. Without one, keys are spread evenly.
-            share = limit if holder.separator is not None else rows_per_shard(limit, len(shards))
+            limit_per_shard = limit if record.separator is not None else rows_per_shard(limit, len(shards))
 
             async def scan_shard(shard: int) -> Any:
-                at = None if snapshot is None else snapshot.get(shard)
-                args = [holder.physical, start, stop, share, at]
+                snapshot_index = None if snapshot is None else snapshot.get(shard)
+                args = [record.physical, start, stop, limit_per_shard, snapshot_index]
                 return await self._router.read(shard, "scan", args, deadline_s)
 
             answers = await self._router.each(shards, scan_shard)
@@ -197,8 +214,9 @@ class Database:
     async def scan_each(
         self, container: str, places: Sequence[tuple[str, str]], *, limit: int = SCAN_LIMIT_MAX
     ) -> list[Rows | None]:
-        """Scan several (prefix, start) key ranges with one request per shard, and return a page or None for each; see
-        ``LocalKeyValue``.
+        """Scan several (prefix, start) key ranges with one request per shard; see ``LocalKeyValue``.
+
+        Return a page for each range, or None for a range that its shard left out of the reply.
         """
         ranges = [(max(start, prefix), prefix_end(prefix)) for prefix, start in places]
         for start, _ in ranges:
@@ -206,35 +224,40 @@ class Database:
         deadline_s = self._router.deadline(None)
 
         async def run(containers: dict[str, Container]) -> list[Rows | None]:
-            holder = containers[container]
-            by_shard: dict[int, list[int]] = {}
-            for number, (prefix, _) in enumerate(places):
-                by_shard.setdefault(self.shard_of(holder, prefix), []).append(number)
-            share = min(max(limit // len(by_shard), 1), SCAN_LIMIT_MAX)
-            parts: list[Rows | None] = [None] * len(places)
+            record = containers[container]
+            positions_by_shard: dict[int, list[int]] = {}
+            for position, (prefix, _) in enumerate(places):
+                positions_by_shard.setdefault(self.shard_of(record, prefix), []).append(position)
+            even_share = limit // len(positions_by_shard)
+            limit_per_shard = min(max(even_share, 1), SCAN_LIMIT_MAX)
+            pages: list[Rows | None] = [None] * len(places)
 
             async def scan_shard(shard: int) -> None:
-                shard_ranges = [ranges[number] for number in by_shard[shard]]
+                positions = positions_by_shard[shard]
+                shard_ranges = [ranges[position] for position in positions]
+                args: list[Any] = [record.physical, shard_ranges, limit_per_shard]
                 try:
-                    answers = await self._router.read(shard, "scan", [holder.physical, shard_ranges, share], deadline_s)
+                    answers = await self._router.read(shard, "scan", args, deadline_s)
                 except BadRequest:  # The shard's leader runs an earlier release, which scans only one range.
-                    answers = [
-                        await self._router.read(
-                            shard, "scan", [holder.physical, *shard_ranges[0], share, None], deadline_s
-                        )
-                    ]
-                for number, (rows, more, _) in zip(by_shard[shard], answers, strict=False):
-                    parts[number] = Rows(rows, rows[-1][0] + "\0" if more else None)
+                    args = [record.physical, *shard_ranges[0], limit_per_shard, None]
+                    answers = [await self._router.read(shard, "scan", args, deadline_s)]
+                for position, (rows, has_more, _) in zip(positions, answers, strict=False):
+                    # A row starts with its key. Appending the smallest character gives the key's successor.
+                    next_start = rows[-1][0] + "\0" if has_more else None
+                    pages[position] = Rows(rows, next_start)
 
-            await self._router.each(by_shard, scan_shard)
-            return parts
+            await self._router.each(positions_by_shard, scan_shard)
+            return pages
 
         return await self._read_with(container, run)
 
     def leads(self, container: str, key: str) -> bool:
         """Return whether this node leads the key's shard, or no leader is known; see ``LocalKeyValue``."""
-        holder = self.catalogue.known(container)
-        return holder is None or self._router.leader(self.shard_of(holder, key)) in (None, self._env.name)
+        record = self.catalogue.known(container)
+        if record is None:
+            return True
+        leader = self._router.leader(self.shard_of(record, key))
+        return leader in (None, self._env.name)
 
     async def ask_all(self, function: str, args: list[Any], deadline_s: float) -> list[Any]:
         """Call a function on all shard leaders concurrently. Return the replies in order, or raise the first error."""
@@ -257,22 +280,29 @@ class Database:
             )
         if (key is None) == (prefix is None):
             raise BadRequest(f"key = {key!r:.100}, prefix = {prefix!r:.100}: give either, not both")
-        text = key if key is not None else prefix or ""
-        if text or key is not None:
-            check_text("prefix" if key is None else "key", text, self._config.key_size_bytes_max)
-        # Appending the smallest character gives the immediate successor of a string.
-        end = text + "\0" if key is not None else prefix_end(text) if text else None
+        end: str | None
+        if key is not None:
+            check_text("key", key, self._config.key_size_bytes_max)
+            first_key = key
+            end = key + "\0"  # Appending the smallest character gives the immediate successor of a string.
+        elif prefix:
+            check_text("prefix", prefix, self._config.key_size_bytes_max)
+            first_key = prefix
+            end = prefix_end(prefix)
+        else:  # The empty prefix covers the whole container.
+            first_key = ""
+            end = None
         deadline_s = self._router.deadline(None)
 
         async def run(containers: dict[str, Container]) -> list[Any]:
-            holder = containers[container]
-            single_shard = key is not None or (holder.separator is not None and holder.separator in text)
-            shards = [self.shard_of(holder, text)] if single_shard else list(range(self._config.shards))
+            record = containers[container]
+            single_shard = key is not None or (record.separator is not None and record.separator in first_key)
+            shards = [self.shard_of(record, first_key)] if single_shard else list(range(self._config.shards))
             positions = await self._router.each(
-                shards, lambda shard: self._router.read(shard, "position", [holder.physical], deadline_s)
+                shards, lambda shard: self._router.read(shard, "position", [record.physical], deadline_s)
             )
             starts = [[shard, *position] for shard, position in zip(shards, positions, strict=True)]
-            return [holder.physical, text, end, starts]
+            return [record.physical, first_key, end, starts]
 
         return await self._read_with(container, run)
 
@@ -288,7 +318,7 @@ class Database:
         repeated: bool = False,
     ) -> CommitResult:
         """Commit a transaction; see ``KeyValue``. ``repeated`` marks a retry that may already have taken effect."""
-        all_reads = list(dict.fromkeys(reads)) if reads else []
+        all_reads = list(dict.fromkeys(reads)) if reads else []  # without duplicates
         operands = self._check(all_reads, writes)
         request = self._requests.new() if request_id is None else request_id
         deadline_s = self._router.deadline(timeout_s)
@@ -299,9 +329,9 @@ class Database:
                 parts = await self.leases.attach(parts, self._attachments(writes, containers))
             return await self._commit_parts(parts, request, repeated, deadline_s)
 
-        names = [write.container for write in writes] + [read.container for read in all_reads]
+        container_names = [write.container for write in writes] + [read.container for read in all_reads]
         try:
-            return await self.catalogue.run_with(names, run)
+            return await self.catalogue.run_with(container_names, run)
         except (NotFound, NotSupported, *RETRIED) as error:
             if repeated:
                 # An earlier attempt may have taken effect before the nodes failed or the container was dropped.
@@ -309,14 +339,14 @@ class Database:
             raise
         finally:
             if request_id is None:
-                self._requests.settle(request)
+                self._requests.settle(request)  # Nobody else knows this id, so it will not be sent again.
 
     def _attachments(self, writes: Sequence[Write], containers: dict[str, Container]) -> list[tuple[int, Attachment]]:
         """Return (shard, attachment) for each object whose last write names a lease."""
-        leases = {(containers[write.container], write.key): write.lease for write in writes}
+        last_leases = {(containers[write.container], write.key): write.lease for write in writes}
         return [
-            (self.shard_of(holder, key), Attachment(lease, holder.physical, key))
-            for (holder, key), lease in leases.items()
+            (self.shard_of(record, key), Attachment(lease, record.physical, key))
+            for (record, key), lease in last_leases.items()
             if lease
         ]
 
@@ -330,22 +360,11 @@ class Database:
         means that some of these request ids may have been sent before.
         """
         deadline_s = self._router.deadline(None)
-        answers: dict[int, CommitResult | GoStoreError] = {}
-        shards: dict[int, list[tuple[int, list[Any]]]] = {}
-        alone: list[int] = []
-        for position, (reads, writes, request_id) in enumerate(wanted):
-            try:
-                parts = self._parts_if_known(reads, writes)
-            except GoStoreError as error:
-                answers[position] = error
-                continue
-            if parts is None or len(parts) != 1 or _uses_leases(writes):
-                alone.append(position)
-            else:
-                ((shard, *rest),) = parts
-                shards.setdefault(shard, []).append((position, [request_id, *rest]))
+        answers: dict[int, CommitResult | GoStoreError] = {}  # by position in ``wanted``
+        batches, unbatched = self._batch_by_shard(wanted, answers)
 
         async def commit_one(position: int, again: bool) -> None:
+            """Commit one transaction by itself. ``again`` means that it may have taken effect in its batch."""
             reads, writes, request_id = wanted[position]
             timeout_s = deadline_s - asyncio.get_running_loop().time()
             try:
@@ -355,21 +374,25 @@ class Database:
             except GoStoreError as error:
                 answers[position] = error
 
-        async def commit_batch(shard: int, items: list[tuple[int, list[Any]]]) -> None:
+        async def commit_batch(shard: int, items: list[_BatchItem]) -> None:
+            """Send a shard its transactions in one request, then retry singly those that may still succeed."""
             doubtful = False
 
             def args(again: bool) -> list[Any]:
                 nonlocal doubtful
                 doubtful = again  # An earlier attempt may have taken effect, whatever the result of this one.
-                return [[[self._logged(request, again or repeated), *rest] for _, (request, *rest) in items]]
+                commits = [
+                    [self._logged(request, again or repeated), reads, writes] for _, request, reads, writes in items
+                ]
+                return [commits]
 
             try:
                 outcomes = await self._router.call_again(shard, "commits", args, deadline_s)
             except GoStoreError as error:
-                answers.update((position, error) for position, _ in items)
+                answers.update((position, error) for position, _, _, _ in items)
                 return
-            retries: list[tuple[int, bool]] = []
-            for (position, (_, _, writes)), outcome in zip(items, outcomes, strict=True):
+            retries: list[tuple[int, bool]] = []  # (position, whether it may have taken effect)
+            for (position, _, _, writes), outcome in zip(items, outcomes, strict=True):
                 try:
                     index = unwrap_outcome(outcome)
                     answers[position] = CommitResult({shard: index} if writes else {})
@@ -385,9 +408,32 @@ class Database:
                     answers[position] = error
             await self._all(commit_one(position, again) for position, again in retries)
 
-        batches = [commit_batch(shard, items) for shard, items in shards.items()]
-        await self._all([*batches, *(commit_one(position, False) for position in alone)])
+        work = [commit_batch(shard, items) for shard, items in batches.items()]
+        work += [commit_one(position, again=False) for position in unbatched]
+        await self._all(work)
         return [answers[position] for position in range(len(wanted))]
+
+    def _batch_by_shard(
+        self, wanted: Sequence[Wanted], answers: dict[int, CommitResult | GoStoreError]
+    ) -> tuple[dict[int, list[_BatchItem]], list[int]]:
+        """Return the batch for each shard, and the positions of the transactions that must be committed singly.
+
+        An invalid transaction is in neither: its error is stored in ``answers``, under its position.
+        """
+        batches: dict[int, list[_BatchItem]] = {}
+        unbatched: list[int] = []
+        for position, (reads, writes, request_id) in enumerate(wanted):
+            try:
+                parts = self._parts_if_known(reads, writes)
+            except GoStoreError as error:
+                answers[position] = error
+                continue
+            if parts is None or len(parts) != 1 or _uses_leases(writes):
+                unbatched.append(position)
+            else:
+                shard, shard_reads, shard_writes = parts[0]
+                batches.setdefault(shard, []).append((position, request_id, shard_reads, shard_writes))
+        return batches, unbatched
 
     async def _all(self, coroutines: Iterable[Coroutine[Any, Any, None]]) -> None:
         """Run coroutines concurrently. A single one is awaited directly, without a task."""
@@ -413,6 +459,7 @@ class Database:
         return self._parts(reads, writes, operands, containers)
 
     def _forget(self, wanted: Wanted) -> None:
+        """Remove the records of a transaction's containers from the catalogue's cache."""
         reads, writes, _ = wanted
         self.catalogue.forget(operation.container for operation in (*reads, *writes))
 
@@ -421,11 +468,18 @@ class Database:
         logged = [request.client, request.sequence, repeated]
         # The policy quorum orders commands by timestamp, not by real time. An earlier request may be executed after a
         # later one, so the later one must not mark it as settled.
-        return logged if self._config.replication == "quorum" else [*logged, request.settled_below]
+        if self._config.replication == "quorum":
+            return logged
+        return [*logged, request.settled_below]
 
     async def _commit_parts(
         self, parts: list[list[Any]], request: RequestId, repeated: bool, deadline_s: float
     ) -> CommitResult:
+        """Commit a transaction that :meth:`_parts` has split, and return its version in each shard that it wrote.
+
+        A single part is one log entry in its shard. With several, the first part's shard coordinates a two-phase
+        commit.
+        """
         if not parts:
             return CommitResult({})
         shard, reads, writes = parts[0]
@@ -439,8 +493,10 @@ class Database:
             shard, "coordinate", lambda again: [self._logged(request, again or repeated), parts], deadline_s
         )
         index = unwrap_outcome(outcome)
-        written = {part[0] for part in parts if part[2]}
-        return CommitResult({s: v for s, v in versions or [[shard, index]] if s in written})
+        if not versions:
+            versions = [[shard, index]]  # Only the coordinator's version is known.
+        written_shards = {number for number, _, shard_writes in parts if shard_writes}
+        return CommitResult({number: version for number, version in versions if number in written_shards})
 
     def _check(self, reads: Sequence[Read], writes: Sequence[Write]) -> list[bytes]:
         """Validate a transaction against the limits, raising if it exceeds one, and return its serialized values."""
@@ -456,8 +512,9 @@ class Database:
         for write in writes:
             check_text("key", write.key, config.key_size_bytes_max)
             check_path(write.path)
-            operands.append(pack(write.value, config.value_size_bytes_max))
-            size += len(operands[-1]) + len(write.key)
+            operand = pack(write.value, config.value_size_bytes_max)
+            operands.append(operand)
+            size += len(operand) + len(write.key)
         for read in reads:
             if isinstance(read, PointRead):
                 check_text("key", read.key, config.key_size_bytes_max)
@@ -475,18 +532,21 @@ class Database:
         operands: Sequence[bytes],
         containers: dict[str, Container],
     ) -> list[list[Any]]:
-        """Split a transaction into one [shard, reads, writes] per shard, starting with the shard of its first write."""
+        """Split a transaction into one [shard, reads, writes] per shard, starting with the shard of its first write.
+
+        ``operands`` are the serialized values of the writes, and ``containers`` the catalogue's records by name.
+        """
         parts: dict[int, list[Any]] = {}
         for write, operand in zip(writes, operands, strict=True):
-            holder = containers[write.container]
-            shard = self.shard_of(holder, write.key)
-            part = parts.setdefault(shard, [shard, [], []])
-            part[2].append([write.operation, holder.physical, write.key, list(write.path), operand])
+            record = containers[write.container]
+            shard = self.shard_of(record, write.key)
+            _, _, shard_writes = parts.setdefault(shard, [shard, [], []])
+            shard_writes.append([write.operation, record.physical, write.key, list(write.path), operand])
         for read in reads:
-            holder = containers[read.container]
-            shard = self.shard_of(holder, read.key) if isinstance(read, PointRead) else read.shard
-            part = parts.setdefault(shard, [shard, [], []])
+            record = containers[read.container]
+            shard = self.shard_of(record, read.key) if isinstance(read, PointRead) else read.shard
+            _, shard_reads, _ = parts.setdefault(shard, [shard, [], []])
             wire = read.to_wire()
-            wire[1] = holder.physical
-            part[1].append(wire)
+            wire[1] = record.physical  # Shards know a container only by its internal name.
+            shard_reads.append(wire)
         return list(parts.values())

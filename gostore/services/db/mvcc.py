@@ -113,6 +113,7 @@ class Store:
         return self.size_bytes + RECORD_OVERHEAD_BYTES * self.objects + self.history_bytes
 
     def current(self, container: str, key: str) -> StoredValue | None:
+        """Return an object's latest value and version, or None if it does not exist."""
         entries = self._containers.get(container)
         return None if entries is None else entries.get(key)
 
@@ -150,7 +151,8 @@ class Store:
     def write(self, container: str, key: str, packed: bytes | None, index: int, prepared: int = 0) -> None:
         """Replace an object, or delete it if ``packed`` is None, and record the old value in the history.
 
-        An object may be written only once per ``index``, and indices must never decrease.
+        An object may be written only once per ``index``, and indices must never decrease. ``prepared`` is the index at
+        which a cross-shard transaction locked the object, or 0 for any other write.
         """
         entries = self._containers.get(container)
         if entries is None:
@@ -175,8 +177,10 @@ class Store:
             dict.__setitem__(entries, key, StoredValue(index, packed))
             self.size_bytes += len(packed) - len(previous.packed)
         self.newest = index
-        size = len(key) if previous is None else len(key) + len(previous.packed)
-        self._remember(Change(index, prepared or index, container, key, previous), size)
+        change_size = len(key)
+        if previous is not None:
+            change_size += len(previous.packed)
+        self._remember(Change(index, prepared or index, container, key, previous), change_size)
 
     def drop(self, container: str, index: int) -> None:
         """Remove a whole container (key-value collection).
@@ -191,6 +195,7 @@ class Store:
         self.floor = index
 
     def forget_history(self, floor: int) -> None:
+        """Discard the whole history, so that ``floor`` becomes the oldest index that can be read or watched from."""
         self._changes.clear()
         self._changes_size = 0
         self.floor = self.history_floor = floor
@@ -205,19 +210,21 @@ class Store:
             self.floor = max(self.floor, oldest.index)
 
     def _remember(self, change: Change, size: int) -> None:
+        """Add a change of ``size`` bytes to the history, and evict the oldest ones while it exceeds its bounds."""
         changes = self._changes
-        size = self._changes_size + size
+        total_size = self._changes_size + size
         changes.append(change)
-        while len(changes) > HISTORY_CHANGES_MAX or size > HISTORY_SIZE_BYTES_MAX:
+        while len(changes) > HISTORY_CHANGES_MAX or total_size > HISTORY_SIZE_BYTES_MAX:
             oldest = changes[0]
-            index = oldest.index
-            if index == change.index:
+            evicted_index = oldest.index
+            if evicted_index == change.index:
                 break  # Keep the newest entry whole: watches read it when it is applied.
             changes.popleft()
-            size -= _change_size(oldest)
-            self.history_floor = index
-            self.floor = max(self.floor, index)
-        self._changes_size = size
+            total_size -= _change_size(oldest)
+            # The state before this index can no longer be rebuilt.
+            self.history_floor = evicted_index
+            self.floor = max(self.floor, evicted_index)
+        self._changes_size = total_size
 
     def read(self, container: str, key: str, at: int | None = None) -> StoredValue | None:
         """Return an object's current value, or its value as of the log index ``at``.
@@ -230,13 +237,15 @@ class Store:
         self._check_snapshot(at)
         if stored is not None and stored.version <= at:
             return stored
-        first: Change | None = None
+        first_later_change: Change | None = None
         for change in reversed(self._changes):  # Only changes since the snapshot are visited: few, unless it is old.
             if change.index <= at:
                 break
             if change.key == key and change.container == container:
-                first = change
-        return stored if first is None else _replaced(first, at)
+                first_later_change = change
+        if first_later_change is None:
+            return stored
+        return _replaced(first_later_change, at)
 
     def scan(self, container: str, start: str, end: str | None, at: int | None = None) -> Iterator[Row]:
         """Yield the objects with ``start <= key < end`` in key order, from the current state or as of the log index
@@ -245,28 +254,35 @@ class Store:
         Raises the same errors as :meth:`read`. The store must not be changed while the iterator is in use.
         """
         entries = self._containers.get(container) or SortedDict()
-        keys: Iterator[str] = entries.irange(start, end, (True, False))
+        keys: Iterator[str] = entries.irange(start, end, inclusive=(True, False))
         if at is None:
             for key in keys:
                 yield Row(key, *entries[key])
             return
         self._check_snapshot(at)
-        changed: dict[str, Change] = {}
-        for change in reversed(self._changes):
-            if change.index <= at:
-                break
-            if change.container == container and start <= change.key and (end is None or change.key < end):
-                changed[change.key] = change
-        last: str | None = None
+        changed = self._first_changes_after(at, container, start, end)
+        previous_key: str | None = None
+        # Objects that were deleted since the snapshot are only in the history, so merge the keys of both.
         for key in heapq.merge(keys, sorted(changed)):
-            if key == last:
+            if key == previous_key:
                 continue
-            last = key
+            previous_key = key
             stored = _replaced(changed[key], at) if key in changed else self._present(container, key)
             if stored is not None:
                 yield Row(key, *stored)
 
+    def _first_changes_after(self, at: int, container: str, start: str, end: str | None) -> dict[str, Change]:
+        """Return the first change after the index ``at`` for each key in [start, end) that has one."""
+        first_changes: dict[str, Change] = {}
+        for change in reversed(self._changes):
+            if change.index <= at:
+                break
+            if change.container == container and start <= change.key and (end is None or change.key < end):
+                first_changes[change.key] = change  # Going backwards, an earlier change replaces a later one.
+        return first_changes
+
     def _present(self, container: str, key: str) -> StoredValue:
+        """Return the current value of an object that is known to exist."""
         stored: StoredValue = self._containers[container][key]
         return stored
 
@@ -290,15 +306,17 @@ class Store:
                 kept_after=self.history_floor,
             )
         changes: list[WrittenObject] = []
-        later: dict[tuple[str, str], StoredValue | None] = {}
+        # Going backwards: a change wrote the value that the object's next change overwrote, or else the current one.
+        overwritten_next: dict[tuple[str, str], StoredValue | None] = {}
         for change in reversed(self._changes):
             if change.index <= after:
                 break
             if is_wanted(change.container, change.key):
                 place = (change.container, change.key)
-                stored = later[place] if place in later else self.current(*place)
-                changes.append(WrittenObject(change.index, *place, None if stored is None else stored.packed))
-                later[place] = change.previous
+                written = overwritten_next[place] if place in overwritten_next else self.current(*place)
+                packed = None if written is None else written.packed
+                changes.append(WrittenObject(change.index, change.container, change.key, packed))
+                overwritten_next[place] = change.previous
         changes.reverse()
         return changes
 
@@ -307,7 +325,9 @@ class Store:
         entries = self._containers.get(container)
         if entries is None:
             return 0, 0
-        versions = [entries[key].version for key in entries.irange(start, end, (True, False))]
+        # A write raises the highest version, and deletions without a write lower the number.
+        keys = entries.irange(start, end, inclusive=(True, False))
+        versions = [entries[key].version for key in keys]
         return len(versions), max(versions, default=0)
 
     def count(self, container: str, start: str, end: str | None) -> int:
@@ -315,11 +335,12 @@ class Store:
         entries = self._containers.get(container)
         if entries is None:
             return 0
-        upto: int = len(entries) if end is None else entries.bisect_left(end)
-        first: int = entries.bisect_left(start)
-        return max(0, upto - first)
+        keys_below_end: int = len(entries) if end is None else entries.bisect_left(end)
+        keys_below_start: int = entries.bisect_left(start)
+        return max(0, keys_below_end - keys_below_start)
 
     def _check_snapshot(self, at: int) -> None:
+        """Raise ``Conflict`` if the state at the index ``at`` can no longer be read."""
         if at < self.floor:
             raise Conflict(
                 f"the snapshot of index {at} is no longer kept (the oldest is {self.floor}): "
@@ -332,10 +353,16 @@ def _size(key: str, packed: bytes) -> int:
 
 
 def _change_size(change: Change) -> int:
+    """Return the bytes that an undo record counts toward the history's size: its key and the overwritten value."""
     return len(change.key) + (0 if change.previous is None else len(change.previous.packed))
 
 
 def _replaced(change: Change, at: int) -> StoredValue | None:
+    """Return the object's value at the snapshot ``at``, given its first change after that index.
+
+    Raises ``Conflict`` if a cross-shard transaction had already prepared the change, because the change may then have
+    been visible in another shard when the snapshot was taken.
+    """
     if change.prepared <= at:
         raise Conflict(
             f"{change.key!r} was being changed by a transaction across shards at index {at}: run the transaction again"

@@ -75,11 +75,12 @@ class RaftReplication:
         self._owners: tuple[str, ...] = ()
         self._leader: str | None = None  # the latest known leader
         self._view: View | None = None  # the latest view
-        self._look = asyncio.Event()
-        self._viewed = asyncio.Event()
+        self._look = asyncio.Event()  # wakes the task that moves replicas and the leadership
+        self._viewed = asyncio.Event()  # set, and replaced, at each new view
         self._served = 0  # The latest term in which the state machine was notified that this node leads.
-        self._obstacle = ""
-        self._clearing = self._retiring = False
+        self._obstacle = ""  # why the latest move failed
+        self._clearing = False  # whether a task is deleting this replica
+        self._retiring = False  # whether a task is asking if this replica was removed
 
     async def start(self) -> None:
         self._shard.env.tasks.start(self._place_forever(), name=f"db-place-{self._shard.shard}")
@@ -87,6 +88,7 @@ class RaftReplication:
     # Membership changes
 
     def on_view(self, view: View) -> None:
+        """React to a new membership view: bootstrap the group, replace a leader that is gone, and start moves."""
         self._owners = self._shard.owners(view)
         viewed = self._viewed
         self._viewed = asyncio.Event()
@@ -95,8 +97,10 @@ class RaftReplication:
         leader = self._group.leader
         if leader is not None and self._is_gone(view, leader):
             self._group.wake(leader)
+            # Only the most preferred online node starts an election at once, so that the vote is not split.
             online = (name for name in self._planned() if name in view.online)
-            if next(online, None) == self._shard.name:
+            first_online = next(online, None)
+            if first_online == self._shard.name:
                 self._group.campaign()
         self._notice_restarts(view)
         self._retire_if_former()
@@ -104,15 +108,19 @@ class RaftReplication:
 
     def _notice_restarts(self, view: View) -> None:
         """Notify the Raft group, if this node leads, of members that restarted and lost the messages in flight."""
-        before = self._view
+        previous = self._view
         self._view = view
-        if self._group.role == LEADER:
-            incarnations = {} if before is None else {name: before.members[name].incarnation for name in before.online}
-            for name in view.online:
-                if incarnations.get(name) != view.members[name].incarnation:
-                    self._group.returned(name)
+        if self._group.role != LEADER:
+            return
+        previous_incarnations: dict[str, int] = {}
+        if previous is not None:
+            previous_incarnations = {name: previous.members[name].incarnation for name in previous.online}
+        for name in view.online:
+            if previous_incarnations.get(name) != view.members[name].incarnation:
+                self._group.returned(name)
 
     def _begin(self, view: View) -> None:
+        """Join the shard's Raft group once a view names its initial voters. The first of them starts an election."""
         if self._group.begun or not view.founders:
             return
         shard = self._shard.shard
@@ -124,35 +132,39 @@ class RaftReplication:
 
     @staticmethod
     def _is_gone(view: View, name: str) -> bool:
+        """Return whether the view shows the node ``name`` as offline or removed, or does not know it."""
         member = view.members.get(name)
         return member is None or member.state in GONE
 
     def _planned(self) -> tuple[str, ...]:
+        """Return the nodes that should be the shard's voters, in order of preference."""
         return plan(self._shard.view(), self._owners, self._group.configuration.voters)
 
     def _on_change(self) -> None:
-        raft = self._group
-        if (leader := raft.leader) is not None and leader != self._leader:
+        """React to a change of the Raft group's role, term, leader or configuration."""
+        group = self._group
+        leader = group.leader
+        if leader is not None and leader != self._leader:
             self._leader = leader
             self._shard.on_leader(leader)
-        if raft.serves:
-            if self._served != raft.term:
-                self._served = raft.term
+        if group.serves:
+            if self._served != group.term:
+                self._served = group.term
                 self._shard.machine.serving()
             self._publish()
-        if raft.dismissed:
+        if group.dismissed:
             self._clear()
         self._retire_if_former()
         self._look_if_leading()
 
     def _publish(self) -> None:
+        """Publish the event that this node leads the shard, unless the group's members are changing."""
         events = self._shard.env.events
-        raft = self._group
-        if events.active and raft.settled:
-            events.publish(
-                "shard_primary", shard=self._shard.shard, generation=raft.term,
-                replicas=[self._shard.name, *(n for n in raft.configuration.voters if n != self._shard.name)],
-            )  # fmt: skip
+        group = self._group
+        if events.active and group.settled:
+            me = self._shard.name
+            followers = [name for name in group.configuration.voters if name != me]
+            events.publish("shard_primary", shard=self._shard.shard, generation=group.term, replicas=[me, *followers])
 
     # Requests
 
@@ -173,6 +185,7 @@ class RaftReplication:
         return error
 
     async def propose(self, payload: bytes, deadline_s: float) -> Any:
+        """Commit and apply a command, and return its outcome. A follower raises ``NotOwner``, naming the leader."""
         try:
             return await self._group.propose(payload, deadline_s)
         except NotOwner as error:
@@ -192,6 +205,7 @@ class RaftReplication:
         return outcomes
 
     async def read_barrier(self, deadline_s: float) -> None:
+        """Wait until a read of the local state is linearizable. A follower raises ``NotOwner``, naming the leader."""
         if self._group.role != LEADER:
             leader = self.primary
             raise self._refer(NotOwner(f"shard {self._shard.shard}: its leader is {leader}", owner=leader))
@@ -199,6 +213,7 @@ class RaftReplication:
             await self._group.read_barrier(deadline_s)
 
     def _has_witness(self) -> bool:
+        """Return whether the current read came with a follower's confirmation that replaces a heartbeat round."""
         call = witnessed.get()
         # Other tasks may inherit the variable, but a confirmation is not valid for a read that began after it.
         if call is None or call is not current_call.get() or call.finished:
@@ -206,24 +221,30 @@ class RaftReplication:
         return self._group.is_confirmed_by(call.source, call.data)
 
     async def handle(self, source: str, message: list[Any], data: bytes) -> Reply:
-        if message == ["members"]:
-            raft = self._group
-            if raft.serves and raft.settled:
-                # Confirm the leadership, because a deposed leader does not know of new members.
-                await raft.read_barrier(self._now_s() + ASK_TIMEOUT_S)
-            # Check again: a change may have begun meanwhile and may never commit.
-            if not (raft.serves and raft.settled):
-                return Reply([raft.leader, 0, []])
-            return Reply([raft.leader, raft.term, list(raft.configuration.members)])
-        raise BadRequest(f"shard {self._shard.shard}: not a message of the Raft protocol: {message!r:.100}")
+        """Answer another replica's query ``["members"]`` with [leader, term, members].
+
+        Only a leader with a committed configuration lists the members. Any other replica answers [leader, 0, []].
+        """
+        if message != ["members"]:
+            raise BadRequest(f"shard {self._shard.shard}: not a message of the Raft protocol: {message!r:.100}")
+        group = self._group
+        if group.serves and group.settled:
+            # Confirm the leadership, because a deposed leader does not know of new members.
+            await group.read_barrier(self._now_s() + ASK_TIMEOUT_S)
+        # Check again: a change may have begun meanwhile and may never commit.
+        if not (group.serves and group.settled):
+            return Reply([group.leader, 0, []])
+        return Reply([group.leader, group.term, list(group.configuration.members)])
 
     # Moving replicas
 
     def _look_if_leading(self) -> None:
+        """Wake the task that moves replicas, if this node leads."""
         if self._group.role == LEADER:
             self._look.set()
 
     async def _place_forever(self) -> None:
+        """Whenever woken, move replicas and the leadership to where they belong. Retry with backoff after a failure."""
         pause_s = PAUSE_S[0]
         while True:
             await self._look.wait()
@@ -252,42 +273,52 @@ class RaftReplication:
 
         Returns False if there is nothing left to do.
         """
-        raft = self._group
-        first = self._successor()
-        if self._move() is None and (first is None or not raft.caught_up(first)):
-            if first is None and not (raft.serves and raft.configuration.learners):
+        group = self._group
+        successor = self._successor()
+        can_move = self._move() is not None
+        can_transfer = successor is not None and group.caught_up(successor)
+        if not (can_move or can_transfer):
+            has_learners = group.serves and bool(group.configuration.learners)
+            if successor is None and not has_learners:
                 return False
-            await self._pause(LOOK_S)
+            await self._pause(LOOK_S)  # A learner or the successor is still catching up.
             return True
         async with self._shard.moves:
             # Plan again, because the state may have changed while this shard waited for the semaphore.
             move = self._move()
             if move is not None:
-                await raft.change(move.voters, move.learners, self._now_s() + CHANGE_TIMEOUT_S)
-            elif (first := self._successor()) is not None and raft.caught_up(first):
-                raft.transfer(first)
-                await raft.wait_changed(self._now_s() + CHANGE_TIMEOUT_S)
+                await group.change(move.voters, move.learners, self._now_s() + CHANGE_TIMEOUT_S)
+                return True
+            successor = self._successor()
+            if successor is not None and group.caught_up(successor):
+                group.transfer(successor)
+                await group.wait_changed(self._now_s() + CHANGE_TIMEOUT_S)
         return True
 
     def _move(self) -> Move | None:
-        raft = self._group
+        """Return the next change of the group's members that this leader can make now, or None if there is none."""
+        group = self._group
         view = self._shard.view()
-        if not (raft.serves and raft.settled):
+        if not (group.serves and group.settled):
             return None
-        move = next_move(raft.configuration, self._planned(), self._shard.name, view.online, raft.caught_up)
-        return move if move is not None and has_live_majority(view, move.voters) else None
+        move = next_move(group.configuration, self._planned(), self._shard.name, view.online, group.caught_up)
+        if move is None or not has_live_majority(view, move.voters):
+            return None  # Without a live majority of the new voters, the group could commit nothing.
+        return move
 
     def _successor(self) -> str | None:
         """Return the shard's first owner on the hash ring if the leadership should be transferred to it now, else None.
 
         That requires a stable configuration without learners, in which the owner is another online voter.
         """
-        raft = self._group
-        if not (raft.serves and raft.settled) or raft.configuration.learners:
+        group = self._group
+        if not (group.serves and group.settled) or group.configuration.learners:
             return None
-        first = next(iter(self._planned()), self._shard.name)
-        online = first in self._shard.view().online and first in raft.configuration.voters
-        return first if online and first != self._shard.name else None
+        preferred = next(iter(self._planned()), self._shard.name)
+        is_online_voter = preferred in self._shard.view().online and preferred in group.configuration.voters
+        if is_online_voter and preferred != self._shard.name:
+            return preferred
+        return None
 
     def _now_s(self) -> float:
         return asyncio.get_running_loop().time()
@@ -299,10 +330,11 @@ class RaftReplication:
 
         An initial member may be replaced before it has any log entry.
         """
-        raft = self._group
-        return raft.begun and (raft.last.index > 0 or self._shard.name in raft.configuration.members)
+        group = self._group
+        return group.begun and (group.last.index > 0 or self._shard.name in group.configuration.members)
 
     def _clear(self) -> None:
+        """Start deleting this node's copy of the shard, unless there is none or it is being deleted already."""
         if not self._clearing and self._holds():
             self._clearing = True
             self._shard.env.tasks.start(self._clear_now(), name=f"db-clear-{self._shard.shard}")
@@ -318,6 +350,7 @@ class RaftReplication:
         return self._shard.name not in self._owners and self._group.role != LEADER and self._holds()
 
     def _retire_if_former(self) -> None:
+        """Start :meth:`_retire` if this node has a copy that it may no longer need, unless that is running already."""
         if self._is_former() and not self._retiring:
             self._retiring = True
             self._shard.env.tasks.start(self._retire(), name=f"db-retire-{self._shard.shard}")
@@ -335,7 +368,7 @@ class RaftReplication:
                 try:
                     async with asyncio.timeout(pause_s * self._shard.env.rng.uniform(0.5, 1.0)):
                         await viewed.wait()
-                    pause_s = ASK_PAUSE_S[0]
+                    pause_s = ASK_PAUSE_S[0]  # A new view resets the backoff.
                 except TimeoutError:
                     pass
                 for name in self._owners:
@@ -352,8 +385,8 @@ class RaftReplication:
 
         Its term may be lower than the local one, because a removed replica advances its own term independently.
         """
-        raft = self._group
-        last = self._group.last
+        group = self._group
+        last_before = group.last
         try:
             reply = await self._shard.send(name, ["members"], b"", ASK_TIMEOUT_S)
         except GoStoreError as error:
@@ -361,7 +394,10 @@ class RaftReplication:
             return False
         match reply.value:
             case [_, int(), [*members]]:
-                return raft.last == last and bool(members) and self._shard.name not in members
+                if group.last != last_before:
+                    return False  # The log has changed meanwhile, so this replica may have been added again.
+                # An empty list means that the other node does not know the members for certain.
+                return bool(members) and self._shard.name not in members
         self._shard.env.log.warning("%s sent a reply that is not a list of members: %.100r", name, reply.value)
         return False
 
@@ -369,36 +405,43 @@ class RaftReplication:
 
     @property
     def role(self) -> str:
-        raft = self._group
+        """This replica's role.
+
+        It is ``primary`` for a leader that serves, ``recovering`` for one that has not yet applied an entry of its
+        term, ``backup`` for any other replica with a copy of the shard, and ``idle`` without a copy.
+        """
+        group = self._group
         core = self._group.raft
         if core is None:
             return "idle"
         if core.role == LEADER:
-            return "primary" if raft.serves else "recovering"
-        return "backup" if raft.applied or self._holds() else "idle"
+            return "primary" if group.serves else "recovering"
+        has_copy = group.applied > 0 or self._holds()
+        return "backup" if has_copy else "idle"
 
     def _behind(self, voters: Sequence[str]) -> list[str]:
         """Return the online voters that have not yet caught up on the entries written while they were away."""
         online = self._shard.view().online
-        return [
-            name for name in voters if name != self._shard.name and name in online and not self._group.up_to_date(name)
-        ]
+        online_followers = [name for name in voters if name != self._shard.name and name in online]
+        return [name for name in online_followers if not self._group.up_to_date(name)]
 
     def status(self) -> ShardStatus:
-        raft = self._group
+        """Return this replica's status. A shard is settled when its voters are the planned ones and up to date."""
+        group = self._group
         role = self.role
         planned = self._planned()
-        configuration = raft.configuration
-        settled = raft.settled and not configuration.learners and sorted(configuration.voters) == sorted(planned)
+        configuration = group.configuration
+        voters_as_planned = sorted(configuration.voters) == sorted(planned)
+        settled = group.settled and not configuration.learners and voters_as_planned
         behind = self._behind(configuration.voters) if role == "primary" else []
         details = {
-            "leader": raft.leader,
-            "role_in_term": raft.role,
-            "quiet": raft.quiet,
+            "leader": group.leader,
+            "role_in_term": group.role,
+            "quiet": group.quiet,
             "learners": list(configuration.learners),
             "outgoing": list(configuration.outgoing),
             "behind": behind,
-            "snapshot": raft.snapshot_index,
+            "snapshot": group.snapshot_index,
         }
         if role == "recovering":
             details["obstacle"] = "its first entry is not committed yet"
@@ -409,12 +452,12 @@ class RaftReplication:
         return ShardStatus(
             self._shard.shard,
             role,
-            raft.leader,
-            raft.term,
+            group.leader,
+            group.term,
             configuration.voters,
             planned,
-            raft.last.index,
-            raft.committed,
+            group.last.index,
+            group.committed,
             role == "primary" and settled and not behind,
             details,
         )

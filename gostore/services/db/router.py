@@ -53,7 +53,9 @@ WITNESSED: Final = ("get", "scan")
 
 def reply_deadline(deadline_s: float, now_s: float) -> float:
     """Return the event-loop time by which to give up, so that the reply reaches the caller before ``deadline_s``."""
-    return deadline_s - min(MARGIN[0] * max(deadline_s - now_s, 0.0), MARGIN[1])
+    fraction, margin_s_max = MARGIN
+    remaining_s = max(deadline_s - now_s, 0.0)
+    return deadline_s - min(fraction * remaining_s, margin_s_max)
 
 
 def _final_error(where: str, last: GoStoreError, repeated: bool) -> GoStoreError:
@@ -106,9 +108,9 @@ class Router:
         now_s = self._loop.time()
         if timeout_s is not None:
             return now_s + timeout_s
-        handled = current_call.get()
-        if handled is not None and not handled.finished:
-            return reply_deadline(handled.deadline_s, now_s)
+        handled_call = current_call.get()
+        if handled_call is not None and not handled_call.finished:
+            return reply_deadline(handled_call.deadline_s, now_s)
         return now_s + self._endpoint.config.timeout_s
 
     def on_view(self) -> None:
@@ -123,9 +125,9 @@ class Router:
         nodes.
         """
         self._leaders[shard] = name
-        for limit, target in list(self._asked.get(shard, {}).items()):
-            if target != name and not limit.expired():
-                limit.reschedule(self._loop.time())
+        for timeout, target in list(self._asked.get(shard, {}).items()):
+            if target != name and not timeout.expired():
+                timeout.reschedule(self._loop.time())  # The attempt times out now, and is then retried.
 
     def call(self, shard: int, function: str, args: list[Any], deadline_s: float) -> Awaitable[Any]:
         """Call an idempotent function on a shard's leader, with retries, and return its reply."""
@@ -170,46 +172,46 @@ class Router:
         """
         if self._loop.time() >= deadline_s:
             raise Unavailable(f"shard {shard} ({function}) was not asked: the time for this request is over")
-        attempt_s = ATTEMPT_S[0]
-        pause_s = PAUSE_S[0]
+        attempt_s, attempt_s_max = ATTEMPT_S
+        pause_s, pause_s_max = PAUSE_S
         repeated = False
-        hops = 0
-        turn = 0
-        last: GoStoreError | None = None
-        name: str | None = None
-        while last is None or self._loop.time() < deadline_s:
-            name = self._choose(shard, turn)
+        hops = 0  # the redirects followed so far
+        turn = 0  # selects the candidate to try while no leader is cached
+        last_error: GoStoreError | None = None
+        target: str | None = None
+        while last_error is None or self._loop.time() < deadline_s:
+            target = self._choose(shard, turn)
             if self._env.events.writes:
-                self._env.events.publish("shard_asked", shard=shard, function=function, to=name or "")
+                self._env.events.publish("shard_asked", shard=shard, function=function, to=target or "")
             try:
-                if name is None:
+                if target is None:
                     raise Unavailable("no node is online in this node's view of the cluster")
-                if name == self._env.name:
+                if target == self._env.name:
                     answer = await self._serve(shard, function, args(repeated), deadline_s)
                 else:
-                    answer = await self._ask(name, shard, function, args(repeated), deadline_s, attempt_s)
+                    answer = await self._ask(target, shard, function, args(repeated), deadline_s, attempt_s)
                 if function != "stale":  # Any replica answers a stale read.
-                    self._leaders[shard] = name
+                    self._leaders[shard] = target
                 if self._env.events.writes:
-                    self._env.events.publish("shard_answered", shard=shard, function=function, to=name, error="")
+                    self._env.events.publish("shard_answered", shard=shard, function=function, to=target, error="")
                 return answer
             except RETRIED as error:
                 self._env.events.publish(
-                    "shard_answered", shard=shard, function=function, to=name or "", error=type(error).__name__
+                    "shard_answered", shard=shard, function=function, to=target or "", error=type(error).__name__
                 )
-                last = error
+                last_error = error
                 repeated = repeated or not error.definite
                 self.retries += 1
-                if self._follow(shard, name, error):
+                if self._follow(shard, target, error):
                     hops += 1
                     if hops <= HOPS_MAX:
-                        continue
+                        continue  # Ask the indicated leader without a pause.
                 else:
                     turn += 1
-            attempt_s = min(2 * attempt_s, ATTEMPT_S[1])
+            attempt_s = min(2 * attempt_s, attempt_s_max)
             await self._pause(pause_s, deadline_s)
-            pause_s = min(2 * pause_s, PAUSE_S[1])
-        raise _final_error(f"shard {shard} ({function}) at {name}", last, repeated)
+            pause_s = min(2 * pause_s, pause_s_max)
+        raise _final_error(f"shard {shard} ({function}) at {target}", last_error, repeated)
 
     def _choose(self, shard: int, turn: int) -> str | None:
         """Return the node to try next for a shard: its cached leader if any, else its candidate nodes in turn."""
@@ -231,23 +233,28 @@ class Router:
     async def _ask(
         self, name: str, shard: int, function: str, args: list[Any], deadline_s: float, attempt_s: float
     ) -> Any:
+        """Make one attempt at the node ``name``, lasting at most ``attempt_s`` seconds, and return its reply.
+
+        :meth:`on_leader` ends the attempt early, with ``Timeout``, if another node becomes the shard's leader.
+        """
         timeout_s = min(deadline_s - self._loop.time(), attempt_s)
-        data = self._read_confirmation(shard) if function in WITNESSED else b""
+        confirmation = self._read_confirmation(shard) if function in WITNESSED else b""
         in_flight = self._asked.setdefault(shard, {})
-        limit = asyncio.timeout(None)
+        interruption = asyncio.timeout(None)  # It has no deadline until on_leader sets one.
         try:
-            async with limit:
-                in_flight[limit] = name
+            async with interruption:
+                in_flight[interruption] = name
                 reply = await self._endpoint.call(
-                    name, "db", "shard", shard, function, args, data=data, timeout_s=timeout_s
+                    name, "db", "shard", shard, function, args, data=confirmation, timeout_s=timeout_s
                 )
         except TimeoutError:
             raise Timeout(f"{name} leads shard {shard} no longer, and has not answered") from None
         finally:
-            del in_flight[limit]
+            del in_flight[interruption]
         return reply.value
 
     async def _pause(self, pause_s: float, deadline_s: float) -> None:
+        """Wait for a random time of up to ``pause_s`` seconds, but only until the deadline or a new membership view."""
         until_s = self._loop.time() + pause_s * self._env.rng.uniform(0.5, 1.0)
         try:
             async with asyncio.timeout_at(min(until_s, deadline_s)):

@@ -138,10 +138,10 @@ class Shard:
         self._context = context
         self._env = context.env
         self.machine = ShardMachine(number, context.value_size_bytes_max)
-        self._changed = asyncio.Event()
-        self._waiting = 0
-        self._gate: Gate | None = None
-        self._limiting = asyncio.Lock()
+        self._changed = asyncio.Event()  # set, and replaced, whenever the locks may have changed
+        self._waiting = 0  # the number of requests that wait for a lock or at the gate
+        self._gate: Gate | None = None  # holds back new transactions while a backup takes its cut
+        self._limiting = asyncio.Lock()  # held while the size limit of values is written to the log
         self.commits = 0
         self.conflicts = 0
         tunables = context.groups.tunables
@@ -186,22 +186,35 @@ class Shard:
         return self.machine.store.size_bytes
 
     def apply(self, index: int, payload: bytes) -> Outcome:
+        """Execute the committed command at ``index`` and return its outcome.
+
+        Then notify what depends on it: the requests that wait for locks, the coordinator of two-phase commits, the
+        leader's statistics and leases, and the watches.
+        """
         command = unpack_command(payload)
         kind = command[0]
-        decided = self.machine.prepared.get(command[1]) if kind == "decide" and is_well_formed(command) else None
+        decided = None
+        if kind == "decide" and is_well_formed(command):
+            # Look up the prepared transaction first, because applying the decision removes it.
+            decided = self.machine.prepared.get(command[1])
         outcome = self.machine.apply(command, index)
         if kind in ("decide", "begin", "prepare") and outcome[0] != "error":
             self._wake()
             self.coordinator.notice(kind, command[1], outcome)
         if self.replication.role == "primary":
             if kind == "commits" and outcome[0] == "each":
+                _, commits = command
+                _, results = outcome
                 transactions = [
-                    (result, _written(item[2], result)) for item, result in zip(command[1], outcome[1], strict=True)
+                    (result, _written(writes, result)) for (_, _, writes), result in zip(commits, results, strict=True)
                 ]
             elif kind == "commit":
-                transactions = [(outcome, _written(command[3], outcome))]
+                _, _, _, writes = command
+                transactions = [(outcome, _written(writes, outcome))]
+            elif decided is not None and command[2]:  # ["decide", id, True] commits the prepared writes.
+                transactions = [(outcome, list(decided.values))]
             else:
-                transactions = [(outcome, list(decided.values) if decided is not None and command[2] else [])]
+                transactions = [(outcome, [])]
             self._count(transactions, index)
         if self.watches.parked:
             self.watches.notice(index)
@@ -215,6 +228,7 @@ class Shard:
         return self.machine.snapshot()
 
     def restore(self, pieces: list[bytes]) -> None:
+        """Replace the state machine with the one in a snapshot's chunks, or with an empty one if there are none."""
         self.watches.flush()
         if pieces:
             restorer = Restorer(self.number, self._context.value_size_bytes_max)
@@ -226,6 +240,7 @@ class Shard:
         self._wake()
 
     def serving(self) -> None:
+        """Notify the coordinator and the leases that this node has begun to serve as the shard's leader."""
         self.coordinator.serving()
         self.leases.serving()
 
@@ -237,21 +252,24 @@ class Shard:
         object_ids = []
         for outcome, written in transactions:
             object_ids += written
-            self.commits += bool(written)
+            if written:
+                self.commits += 1
             if outcome[0] == "conflict":
                 self.conflicts += 1
                 if events.active:
-                    container = display_name(outcome[1])
-                    events.publish("conflict", shard=self.number, container=container, key=outcome[2])
+                    container, key = outcome[1:3]
+                    events.publish("conflict", shard=self.number, container=display_name(container), key=key)
         self.leases.notice(object_ids)
         if object_ids and events.active:
-            keys = list(dict.fromkeys(key for _, key in object_ids))[:EVENT_KEYS_MAX]
-            container = display_name(object_ids[0][0])
-            events.publish("commit", shard=self.number, container=container, keys=keys, index=index)
+            distinct_keys = list(dict.fromkeys(key for _, key in object_ids))
+            keys = distinct_keys[:EVENT_KEYS_MAX]
+            first_container, _ = object_ids[0]
+            events.publish("commit", shard=self.number, container=display_name(first_container), keys=keys, index=index)
 
     # Waiting for locks
 
     def _wake(self) -> None:
+        """Wake all requests that wait for locks, so that they check again."""
         changed = self._changed
         self._changed = asyncio.Event()
         changed.set()
@@ -268,6 +286,7 @@ class Shard:
                 await self._unlocked(locked, until_s)
             except Conflict as error:
                 raise Unavailable(error.message) from None  # A reader has no transaction to abort and can only retry.
+            # This node may have lost its leadership during the wait.
             await self.replication.read_barrier(deadline_s)
 
     async def _unlocked(self, locked: Callable[[], Any], until_s: float) -> None:
@@ -324,21 +343,30 @@ class Shard:
         raise self._unknown(function, args)
 
     def _propose_checked(self, command: list[Any], deadline_s: float) -> Awaitable[Outcome]:
+        """Propose a command that another node has sent. Raises ``BadRequest`` if it is malformed."""
         # Only well-formed commands may enter the log.
         if not is_well_formed(command):
             raise BadRequest(f"{command[0]!r} of shard {self.number}: wrong types of arguments")
         return self.propose(command, deadline_s)
 
     def _unknown(self, function: str, args: list[Any]) -> BadRequest:
+        """Return the error for a request that matches none of the shard's functions."""
         return BadRequest(f"shard {self.number} has no function {function!r} with {len(args)} arguments of these types")
 
     async def _serve_gated(self, function: str, args: list[Any], deadline_s: float) -> Any:
+        """Serve a request that begins a change, once no backup holds the shard."""
         await self._pass_gate(deadline_s)
         return await self.serve(function, args, deadline_s)
 
     # Backups: see gostore.services.db.consistent_cut
 
     async def _serve_cut(self, function: str, cut: str, more: list[Any], deadline_s: float) -> Any:
+        """Perform one step of taking the consistent cut (a snapshot of all shards for a backup) named ``cut``.
+
+        ``hold`` pauses new transactions. ``pin`` waits until no transaction is prepared, keeps the shard's state, and
+        returns [this node, index]. ``confirm`` returns whether the shard is unchanged since then. ``release`` ends the
+        pause, and drops the kept state unless ``more`` is ``[True]``.
+        """
         if function == "hold":
             await self.replication.read_barrier(deadline_s)
             self._hold(cut)
@@ -355,10 +383,11 @@ class Shard:
         return None
 
     def _hold(self, cut: str) -> None:
-        gate = self._gate
+        """Pause new transactions for the backup ``cut``, for at most ``HOLD_S`` seconds."""
+        previous_gate = self._gate
         self._gate = Gate(cut, asyncio.get_running_loop().time() + HOLD_S)
-        if gate is not None:
-            gate.opened.set()
+        if previous_gate is not None:
+            previous_gate.opened.set()  # Its waiters move on to the new gate.
 
     async def _pass_gate(self, deadline_s: float) -> None:
         """Wait until no backup is pausing new transactions to take a consistent snapshot.
@@ -382,6 +411,7 @@ class Shard:
         self._gate = None
 
     def _release(self, cut: str, *, keep: bool) -> None:
+        """End the pause for the backup ``cut``, and drop the state kept for it unless ``keep`` is set."""
         if self._gate is not None and self._gate.cut == cut:
             self._gate.opened.set()
             self._gate = None
@@ -390,13 +420,17 @@ class Shard:
 
     def propose(self, command: list[Any], deadline_s: float) -> Awaitable[Outcome]:
         """Commit and apply a command, and return its outcome. Raises the errors of :meth:`.Replication.propose`."""
-        if self.machine.logged_size_max != self._context.value_size_bytes_max and command[0] in SIZED:
-            if self.machine.logged_size_max is not None or command[0] != "commit":
+        logged_limit = self.machine.logged_size_max
+        if logged_limit != self._context.value_size_bytes_max and command[0] in SIZED:
+            # The log must first get this node's size limit of values. A shard's first commit carries the limit itself.
+            if logged_limit is None and command[0] == "commit":
+                command = self._with_limit(command)
+            else:
                 return self._propose_with_limit(command, deadline_s)
-            command = self._with_limit(command)
         return self.replication.propose(pack_command(command), deadline_s)
 
     async def _propose_with_limit(self, command: list[Any], deadline_s: float) -> Outcome:
+        """Commit this node's size limit of values in an entry of its own, and then the command."""
         await self._log_limit(deadline_s)
         outcome: Outcome = await self.replication.propose(pack_command(command), deadline_s)
         return outcome
@@ -407,16 +441,17 @@ class Shard:
         All replicas then enforce the same limit. A read-only commit is returned unchanged.
         """
         *others, writes = commit
-        limit = ["set", *VALUE_SIZE_MAX, [], pack(self._context.value_size_bytes_max)]
-        return [*others, [*writes, limit]] if writes and isinstance(writes, list) else commit
+        if not writes or not isinstance(writes, list):
+            return commit
+        return [*others, [*writes, _size_limit_write(self._context.value_size_bytes_max)]]
 
     async def _log_limit(self, deadline_s: float) -> None:
         """Write this node's size limit of values to the log, so that all replicas enforce the same limit."""
         limit = self._context.value_size_bytes_max
         async with self._limiting:
             if self.machine.logged_size_max == limit:
-                return
-            command = ["commit", None, [], [["set", *VALUE_SIZE_MAX, [], pack(limit)]]]
+                return  # Another request has written it meanwhile.
+            command = ["commit", None, [], [_size_limit_write(limit)]]
             try:
                 await self.replication.propose(pack_command(command), deadline_s)
             except GoStoreError as error:
@@ -424,6 +459,7 @@ class Shard:
                 raise
 
     async def _get(self, container: str, key: str, path: Path, at: int | None, deadline_s: float) -> list[Any]:
+        """Read an object linearizably, waiting while a prepared transaction has locked it. See :meth:`read`."""
         await self.replication.read_barrier(deadline_s)
         if self.machine.locks.against_read(container, key):
             await self._readable(lambda: self.machine.locks.against_read(container, key), deadline_s)
@@ -442,8 +478,10 @@ class Shard:
         """Read from this replica's applied state, whatever its role. The result is a serialized ``VersionedValue``."""
         index = self._snapshot_index(container, at)
         stored = self.machine.store.read(container, key, at)
-        value, found = read_packed(None if stored is None else stored.packed, path)
-        return [value, 0 if stored is None else stored.version, found, self.number, index]
+        packed = None if stored is None else stored.packed
+        version = 0 if stored is None else stored.version
+        value, found = read_packed(packed, path)
+        return [value, version, found, self.number, index]
 
     def _serve_scan(self, container: str, more: list[Any], deadline_s: float) -> Awaitable[Any]:
         """Serve a scan of one range or of several. Nodes of earlier releases reject the form with several."""
@@ -460,11 +498,17 @@ class Shard:
         """Scan one key range, and return [rows of (key, version, packed value), whether there are more, index]."""
         await self._readable(lambda: self.machine.locks.against_range(container, start, end) is not None, deadline_s)
         index = self._snapshot_index(container, at)
-        return [*self._rows(container, start, end, at, limit, SCAN_SIZE_BYTES_MAX), index]
+        rows, has_more = self._rows(container, start, end, at, limit, SCAN_SIZE_BYTES_MAX)
+        return [rows, has_more, index]
 
     def _rows(
         self, container: str, start: str, end: str | None, at: int | None, limit: int, size_max: int
     ) -> tuple[list[list[Any]], bool]:
+        """Return the first rows of a key range, and whether there are more.
+
+        The rows number at most ``limit``, and their values take at most ``size_max`` bytes unless the first alone is
+        larger.
+        """
         rows: list[list[Any]] = []
         size = 0
         for row in self.machine.store.scan(container, start, end, at):
@@ -483,6 +527,7 @@ class Shard:
         index = self._snapshot_index(container, None)
         results: list[list[Any]] = []
         size_max = SCAN_SIZE_BYTES_MAX
+        # The first range is always answered, at least in part. A later one is answered completely or not at all.
         for start, end in ranges:
             if results and (limit <= 0 or locks.against_range(container, start, end) is not None):
                 break
@@ -495,6 +540,7 @@ class Shard:
         return results
 
     async def _serve_leases(self, function: str, args: list[str], deadline_s: float) -> Any:
+        """Serve ``lease``, an action on one lease, or ``attachments``, a page of the keys attached to a lease."""
         if function == "lease":
             action, lease = args
             return await self.leases.serve(action, lease, deadline_s)
@@ -504,6 +550,10 @@ class Shard:
         return self.leases.attachments(lease, start)
 
     def _snapshot_index(self, container: str, at: int | None) -> int:
+        """Return the log index at which a read takes place: ``at``, or the applied index if that is None.
+
+        Raises ``NotFound`` if the container was dropped, and ``Conflict`` if this replica has not reached ``at``.
+        """
         if self.machine.is_dropped(container):
             raise NotFound(f"the container {display_name(container)!r} was dropped", dropped=container)
         if at is None:
@@ -513,6 +563,7 @@ class Shard:
         return at
 
     async def _commit(self, request: Any, reads: Any, writes: Any, deadline_s: float) -> Outcome:
+        """Commit a single-shard transaction and return its outcome, after waiting for any lock that would reject it."""
         # Waiting only avoids a needless conflict. Validation in the log decides whether the transaction commits.
         if self._waits(request, reads, writes):
             until_s = min(deadline_s, asyncio.get_running_loop().time() + LOCK_WAIT_S)
@@ -527,9 +578,10 @@ class Shard:
         locked = [position for position, item in enumerate(items) if self._waits(*item)]
         if not locked:
             return await self._propose_commits(items, deadline_s)
-        free = [position for position in range(len(items)) if position not in locked]
+        unlocked = [position for position in range(len(items)) if position not in locked]
 
         async def numbered(positions: list[int], outcomes: Awaitable[list[Outcome]]) -> list[tuple[int, Outcome]]:
+            """Await the outcomes of the items at these positions, and pair each with its position."""
             try:
                 return list(zip(positions, await outcomes, strict=True))
             except GoStoreError as error:
@@ -540,13 +592,16 @@ class Shard:
 
         # A commit that must wait for a lock does not delay the others.
         work = [numbered([position], alone(*items[position])) for position in locked]
-        if free:
-            work.append(numbered(free, self._propose_commits([items[position] for position in free], deadline_s)))
+        if unlocked:
+            work.append(
+                numbered(unlocked, self._propose_commits([items[position] for position in unlocked], deadline_s))
+            )
         results = await gather_tasks(self._env, "db-commits", work)
         by_position = {position: outcome for pairs in results for position, outcome in pairs}
         return [by_position[position] for position in range(len(items))]
 
     async def _propose_commits(self, items: list[Any], deadline_s: float) -> list[Outcome]:
+        """Commit independent transactions in as few log entries as possible, and return the outcome of each."""
         propose_all = getattr(self.replication, "propose_all", None)
         if propose_all is None:  # Not every policy supports batches.
             work = [self._outcome_or_error(["commit", *item], deadline_s) for item in items]
@@ -554,16 +609,21 @@ class Shard:
             return [_failed(result) if isinstance(result, GoStoreError) else result for result in results]
         batches = split_conflicting_commits(items)
         if self.machine.logged_size_max is None:
+            # The log has no size limit of values yet, so the first commit of each batch carries it.
             batches = [[self._with_limit(first), *others] for first, *others in batches]
         elif self.machine.logged_size_max != self._context.value_size_bytes_max:
             await self._log_limit(deadline_s)
         results = await propose_all([pack_command(["commits", batch]) for batch in batches], deadline_s)
         outcomes: list[Outcome] = []
         for batch, result in zip(batches, results, strict=True):
-            outcomes += [_failed(result)] * len(batch) if isinstance(result, GoStoreError) else result[1]
+            if isinstance(result, GoStoreError):
+                outcomes += [_failed(result)] * len(batch)
+            else:
+                outcomes += result[1]  # The result is ["each", outcomes].
         return outcomes
 
     async def _outcome_or_error(self, command: list[Any], deadline_s: float) -> Outcome | GoStoreError:
+        """Propose a command like :meth:`propose`, but return an error instead of raising it."""
         try:
             outcome: Outcome = await self.propose(command, deadline_s)
             return outcome
@@ -575,19 +635,30 @@ class Shard:
 
         A retry that may have committed already must not wait.
         """
-        return self._locked(reads, writes) and not (is_request(request) and request[2])
+        if not self._locked(reads, writes):
+            return False
+        is_retry = is_request(request) and request[2]  # [client, sequence, repeated, ...]
+        return not is_retry
 
     def _locked(self, reads: Any, writes: Any) -> bool:
+        """Return whether a prepared transaction holds a lock that conflicts with these reads or writes.
+
+        They are in serialized form: a write is [operation, container, key, ...], a read of one key is
+        ["p", container, key, ...], and a read of a range is ["r", container, start, end, ...].
+        """
         locks = self.machine.locks
         if not len(locks):
             return False
-        return (
-            any(locks.against_write(write[1], write[2]) for write in writes)
-            or any(locks.against_read(read[1], read[2]) for read in reads if read[0] == "p")
-            or any(locks.against_range(*read[1:4]) is not None for read in reads if read[0] == "r")
-        )
+        if any(locks.against_write(write[1], write[2]) for write in writes):
+            return True
+        point_reads = (read for read in reads if read[0] == "p")
+        if any(locks.against_read(read[1], read[2]) for read in point_reads):
+            return True
+        range_reads = (read for read in reads if read[0] == "r")
+        return any(locks.against_range(*read[1:4]) is not None for read in range_reads)
 
     def status(self) -> ShardStatus:
+        """Return the replication policy's status, with the state machine's figures added to its details."""
         status = self.replication.status()
         status.details = {
             **status.details,
@@ -622,14 +693,16 @@ def unwrap_outcome(outcome: Outcome) -> int:
 def split_conflicting_commits(items: list[Any]) -> list[list[Any]]:
     """Split commits ([request, reads, writes]) into batches, in order, so that no batch writes an object twice."""
     batches: list[list[Any]] = []
-    taken: set[Place] = set()
+    written_in_batch: set[Place] = set()
     for item in items:
-        object_ids = _object_ids(item[2])
-        if not batches or len(batches[-1]) >= TOGETHER_MAX or not taken.isdisjoint(object_ids):
+        _, _, writes = item
+        object_ids = _object_ids(writes)
+        has_room = bool(batches) and len(batches[-1]) < TOGETHER_MAX
+        if not has_room or not written_in_batch.isdisjoint(object_ids):
             batches.append([])
-            taken = set()
+            written_in_batch = set()
         batches[-1].append(item)
-        taken.update(object_ids)
+        written_in_batch.update(object_ids)
     return batches
 
 
@@ -647,10 +720,20 @@ def _object_ids(writes: Any) -> list[Place]:
 
 
 def _written(writes: Any, outcome: Outcome) -> list[Place]:
-    return [written for written in _object_ids(writes) if written != VALUE_SIZE_MAX] if outcome[0] == "ok" else []
+    """Return the objects that a commit with this outcome has written, except the record of the size limit."""
+    if outcome[0] != "ok":
+        return []
+    return [object_id for object_id in _object_ids(writes) if object_id != VALUE_SIZE_MAX]
+
+
+def _size_limit_write(limit: int) -> list[Any]:
+    """Return the write that stores ``limit`` as the shard's size limit of values."""
+    container, key = VALUE_SIZE_MAX
+    return ["set", container, key, [], pack(limit)]
 
 
 def _failed(error: GoStoreError) -> Outcome:
+    """Return the outcome of a commit whose proposal raised ``error``."""
     return ["failed", error.to_wire()]
 
 

@@ -137,6 +137,7 @@ _NO_REQUEST: Final = (  # The message does not quote the id, which may be nested
 
 
 def is_transaction_id(transaction: Any) -> bool:
+    """Return whether this is the id of a cross-shard transaction: the string "shard.generation.index"."""
     return isinstance(transaction, str) and _TRANSACTION.fullmatch(transaction) is not None
 
 
@@ -217,7 +218,8 @@ def _as_request(transaction: str, coordinator: int) -> tuple[str, int]:
     The client's name omits the coordinator's generation (leader term). Otherwise each new leader would add a session
     and evict another.
     """
-    return f"shard {coordinator}", int(transaction.rpartition(".")[2])
+    _, _, begin_index = transaction.rpartition(".")
+    return f"shard {coordinator}", int(begin_index)
 
 
 def _bad_request(message: str) -> Outcome:
@@ -250,9 +252,9 @@ class ShardMachine:
         self.logged_size_max: int | None = None
         """The size limit of serialized values that the log has set, or None if it has set none."""
         self.value_size_bytes_max = value_size_bytes_max
-        self._sessions: OrderedDict[str, _Session] = OrderedDict()
-        self._sessions_dropped = False
-        self._dropped: OrderedDict[str, int] = OrderedDict()
+        self._sessions: OrderedDict[str, _Session] = OrderedDict()  # by client, least recently active first
+        self._sessions_dropped = False  # whether any session was ever evicted
+        self._dropped: OrderedDict[str, int] = OrderedDict()  # dropped container -> index of the drop, oldest first
 
     # Applying entries
 
@@ -271,7 +273,7 @@ class ShardMachine:
             case ["begin", request, reads, writes, shards, generation]:
                 return self._once(request, self._begin, request, reads, writes, shards, generation, index)
             case ["prepare", transaction, coordinator, reads, writes]:
-                if transaction in self.prepared:
+                if transaction in self.prepared:  # a duplicate
                     return ["ok", self.prepared[transaction].index]
                 if self._was_executed(transaction, coordinator):
                     return ["conflict", *ValidationConflict("", "", "was decided already", lock=False)]
@@ -288,7 +290,8 @@ class ShardMachine:
                 self.store.drop(container, index)
                 return ["ok", index]
         # An unreadable entry must stop this node instead of being skipped, because others may have applied it.
-        if isinstance(command, list) and command and isinstance(command[0], str) and command[0] not in COMMANDS:
+        has_name = isinstance(command, list) and len(command) > 0 and isinstance(command[0], str)
+        if has_name and command[0] not in COMMANDS:
             raise NotSupported(
                 f"shard {self.shard}: entry {index} is a command {command[0]!r:.40}, which this release does not know: "
                 "run the release that wrote it, on all nodes"
@@ -300,15 +303,20 @@ class ShardMachine:
         self.applied = index
 
     def _once(self, request: Any, execute: Callable[..., Outcome], *args: Any) -> Outcome:
+        """Return the outcome of ``execute(*args)``, which is called at most once per request id.
+
+        A duplicate gets the cached outcome, or ``["forgotten"]`` if that may have been discarded. Without a request id,
+        nothing is cached. See *Sessions* in the module's docstring.
+        """
         if request is None:
             return execute(*args)
         if not is_request(request):
             return _bad_request(_NO_REQUEST)
-        client, sequence, repeated, *settled = request
+        client, sequence, repeated, *settled = request  # ``settled`` is [settled below], or empty
         session = self._sessions.get(client)
         if session is None:
             if repeated and self._sessions_dropped:
-                return ["forgotten"]
+                return ["forgotten"]  # The first attempt may have been in an evicted session.
             session = self._sessions[client] = _Session()
             if len(self._sessions) > SESSIONS_MAX:
                 self._sessions.popitem(last=False)
@@ -316,9 +324,9 @@ class ShardMachine:
         self._sessions.move_to_end(client)
         if settled and settled[0] > session.dropped + 1:
             session.settle(settled[0])
-        known = session.outcomes.get(sequence)
-        if known is not None:
-            return known
+        cached = session.outcomes.get(sequence)
+        if cached is not None:
+            return cached
         if sequence <= session.dropped and (repeated or settled):
             # This also covers a request that is not marked as a retry: a later attempt may have overtaken it.
             return ["forgotten"]
@@ -328,8 +336,10 @@ class ShardMachine:
             return outcome
         # A duplicate must wait while the first attempt has a driver, instead of driving the transaction again.
         session.outcomes[sequence] = ["pending", outcome[1]] if outcome[0] == "begun" else outcome
-        if len(session.outcomes) > (SESSION_OPEN_MAX if settled and settled[0] else SESSION_OUTCOMES_MAX):
-            session.dropped = max(session.dropped, session.outcomes.popitem(last=False)[0])
+        outcomes_max = SESSION_OPEN_MAX if settled and settled[0] else SESSION_OUTCOMES_MAX
+        if len(session.outcomes) > outcomes_max:
+            evicted_sequence, _ = session.outcomes.popitem(last=False)
+            session.dropped = max(session.dropped, evicted_sequence)
         return outcome
 
     def outcome_of(self, client: str, sequence: int) -> Outcome | None:
@@ -347,7 +357,10 @@ class ShardMachine:
             return True
         if len(self._dropped) < DROPPED_MAX or container.startswith("."):
             return False  # All drops are known, or it is a system container.
-        return bool(self.store.version(ADMITTED, DROPS)) and not self.store.version(ADMITTED, container)
+        if not self.store.version(ADMITTED, DROPS):
+            return False  # No drop has written this marker, so admissions are not in use.
+        is_admitted = self.store.version(ADMITTED, container) != 0
+        return not is_admitted
 
     def _examine(self, reads: Any, writes: Any) -> tuple[list[Read], dict[Place, bytes | None]] | Outcome:
         """Validate a transaction without changing state.
@@ -355,23 +368,22 @@ class ShardMachine:
         Return its reads and new values, or the result that rejects it.
         """
         try:
-            parsed = [read_from_wire(read) for read in reads]
+            parsed_reads = [read_from_wire(read) for read in reads]
             object_ids = [(container, key) for _, container, key, _, _ in writes]
             if self._dropped:
-                for container in dict.fromkeys(
-                    [read.container for read in parsed] + [object_id[0] for object_id in object_ids]
-                ):
+                containers = [read.container for read in parsed_reads] + [name for name, _ in object_ids]
+                for container in dict.fromkeys(containers):
                     if isinstance(container, str) and self.is_dropped(container):
                         return ["dropped", container]
-            if parsed or self.locks:
-                for read in parsed:
+            if parsed_reads or self.locks:  # Without reads and locks, nothing can conflict.
+                for read in parsed_reads:  # This is a hot path, and a loop is faster than any().
                     if type(read) is RangeRead:
-                        self._check_ranges(parsed)
+                        self._check_ranges(parsed_reads)
                         break
-                clash = find_validation_conflict(self.store, self.locks, parsed, object_ids)
-                if clash is not None:
-                    return ["conflict", *clash]
-            return parsed, self._evaluate(writes, object_ids)
+                conflict = find_validation_conflict(self.store, self.locks, parsed_reads, object_ids)
+                if conflict is not None:
+                    return ["conflict", *conflict]
+            return parsed_reads, self._evaluate(writes, object_ids)
         except GoStoreError as error:
             return ["error", error.code, error.message]
         except (ValueError, TypeError, RecursionError):
@@ -379,6 +391,7 @@ class ShardMachine:
             return _bad_request(_UNREADABLE)
 
     def _check_ranges(self, reads: list[Read]) -> None:
+        """Raise ``TooLarge`` if the key ranges among ``reads`` hold too many objects to validate."""
         ranges = [read for read in reads if isinstance(read, RangeRead)]
         keys = sum(self.store.count(read.container, read.start, read.end) for read in ranges)
         if keys > RANGE_KEYS_MAX:
@@ -388,37 +401,46 @@ class ShardMachine:
             )
 
     def _evaluate(self, writes: list[Any], object_ids: list[Place]) -> dict[Place, bytes | None]:
-        """Compute the new serialized value of each written object, or None for a deleted one."""
+        """Compute the new serialized value of each written object, or None for a deleted one.
+
+        ``object_ids`` names the object of each write. A write that replaces or deletes a whole object is evaluated at
+        once. Other writes, and all that follow them on the same object, are collected as steps and evaluated together.
+        """
         values: dict[Place, bytes | None] = {}
-        inside: dict[Place, list[Step]] = {}
+        steps_by_object: dict[Place, list[Step]] = {}
         limit = self.logged_size_max or self.value_size_bytes_max
         if self.logged_size_max is None and VALUE_SIZE_MAX in object_ids:
-            limit = _size_max(writes[object_ids.index(VALUE_SIZE_MAX)][4]) or limit  # It applies to this commit too.
+            # This commit sets the shard's first size limit, which applies to the commit itself too.
+            limit_write = writes[object_ids.index(VALUE_SIZE_MAX)]
+            packed_limit = limit_write[4]
+            limit = _size_max(packed_limit) or limit
         for write, object_id in zip(writes, object_ids, strict=True):
             operation, container, key, path, operand = write
             if not (type(container) is type(key) is str and type(operand) is bytes and type(write) is list):
                 raise BadRequest(_UNREADABLE)
-            if operation == "set" and not path and not inside and len(operand) <= limit:
+            if operation == "set" and not path and not steps_by_object and len(operand) <= limit:
                 values[object_id] = operand  # the usual case
-            elif operation in ("set", "delete") and not path and object_id not in inside:
+            elif operation in ("set", "delete") and not path and object_id not in steps_by_object:
                 values[object_id] = replace(operation, operand, limit)
             elif operation in OPERATIONS:
                 if object_id not in values:
                     values[object_id] = self._packed(object_id)
-                inside.setdefault(object_id, []).append((operation, path_from_wire(path), operand))
+                steps_by_object.setdefault(object_id, []).append((operation, path_from_wire(path), operand))
             else:
                 raise BadRequest(_UNREADABLE)
-        if inside:
+        if steps_by_object:
             budget = EvaluationBudget(limit)
-            for object_id, steps in inside.items():
+            for object_id, steps in steps_by_object.items():
                 values[object_id] = evaluate(values[object_id], steps, limit, budget)
         return values
 
     def _packed(self, object_id: Place) -> bytes | None:
+        """Return an object's current serialized value, or None if it does not exist."""
         stored = self.store.current(*object_id)
         return None if stored is None else stored.packed
 
     def _commit(self, reads: Any, writes: Any, index: int) -> Outcome:
+        """Execute a single-shard transaction, by the fast path if it has no reads and qualifies."""
         if reads == [] and self._fast_commit(writes, index):
             return ["ok", index]
         return self._commit_any(reads, writes, index)
@@ -443,21 +465,25 @@ class ShardMachine:
         return True
 
     def _commit_any(self, reads: Any, writes: Any, index: int) -> Outcome:
+        """Validate any single-shard transaction and store its writes, or return the outcome that rejects it."""
         examined = self._examine(reads, writes)
         if isinstance(examined, list):
-            return examined
-        for (container, key), packed in examined[1].items():
+            return examined  # a rejection
+        _, values = examined
+        for (container, key), packed in values.items():
             self.store.write(container, key, packed, index)
-        if VALUE_SIZE_MAX in examined[1]:
+        if VALUE_SIZE_MAX in values:
             self._read_size_max()
         return ["ok", index]
 
     def _read_size_max(self) -> None:
+        """Update ``logged_size_max`` from the object that stores the size limit of values."""
         self.logged_size_max = _size_max(self._packed(VALUE_SIZE_MAX))
 
     # Two-phase commit
 
     def _begin(self, request: Any, reads: Any, writes: Any, shards: list[int], generation: int, index: int) -> Outcome:
+        """Start a cross-shard transaction as its coordinator: prepare this shard's part, and record it as undecided."""
         transaction = f"{self.shard}.{generation}.{index}"
         outcome = self._prepare(transaction, self.shard, reads, writes, index)
         if outcome[0] != "ok":
@@ -466,33 +492,45 @@ class ShardMachine:
         return ["begun", transaction]
 
     def _prepare(self, transaction: str, coordinator: int, reads: Any, writes: Any, index: int) -> Outcome:
+        """Validate this shard's part of a cross-shard transaction, lock its objects, and keep its new values.
+
+        The locks keep the validation true until the decision, so a commit needs no further check.
+        """
         if len(self.prepared) >= PREPARED_MAX:
-            return [
-                "conflict",
-                *ValidationConflict("", "", f"{PREPARED_MAX} transactions across shards wait already", lock=True),
-            ]
+            why = f"{PREPARED_MAX} transactions across shards wait already"
+            return ["conflict", *ValidationConflict("", "", why, lock=True)]
         examined = self._examine(reads, writes)
         if isinstance(examined, list):
-            return examined
-        parsed, values = examined
-        self.locks.acquire(transaction, parsed, values)
-        self.prepared[transaction] = PreparedTransaction(coordinator, index, parsed, values)
+            return examined  # a rejection
+        parsed_reads, values = examined
+        self.locks.acquire(transaction, parsed_reads, values)
+        self.prepared[transaction] = PreparedTransaction(coordinator, index, parsed_reads, values)
         return ["ok", index]
 
     def _decide(self, transaction: str, commit: bool, index: int) -> Outcome:
+        """Commit or abort a cross-shard transaction in this shard, and return the decision in force.
+
+        The coordinator records the decision. Any shard that has prepared the transaction releases its locks and, on a
+        commit, stores its writes.
+        """
         coordinated = self.coordinated.get(transaction)
         if coordinated is not None:
             if coordinated.committed is not None:
-                return ["decided", coordinated.committed, index]
+                return ["decided", coordinated.committed, index]  # The first decision is final.
             coordinated.committed = commit
             self._settle_session(coordinated, index)
         prepared = self.prepared.pop(transaction, None)
         if prepared is None:
+            if coordinated is not None:
+                return ["decided", commit, index]
             # The coordinator has forgotten it, or this shard has already executed it or refused to prepare it.
-            return ["decided", commit and coordinated is not None, index if coordinated is not None else 0]
+            return ["decided", False, 0]
         self.locks.release(transaction)
         if coordinated is None:
-            self._once([*_as_request(transaction, prepared.coordinator), False], list, ["decided", commit, index])
+            # A participant caches the decision like the outcome of a request, so that it rejects a late ``prepare``.
+            # There is nothing to execute: ``list`` only returns a copy of the outcome.
+            client, sequence = _as_request(transaction, prepared.coordinator)
+            self._once([client, sequence, False], list, ["decided", commit, index])
         if commit:
             for (container, key), packed in prepared.values.items():
                 if container not in self._dropped:  # Nothing would ever remove a write to a dropped container.
@@ -506,6 +544,7 @@ class ShardMachine:
         return session is not None and (sequence <= session.dropped or sequence in session.outcomes)
 
     def _settle_session(self, coordinated: CoordinatedTransaction, index: int) -> None:
+        """Replace the cached ``pending`` outcome of the request that began a transaction, now that it is decided."""
         if coordinated.request is None:
             return
         client, sequence, *_ = coordinated.request
@@ -515,10 +554,8 @@ class ShardMachine:
         if coordinated.committed:
             session.outcomes[sequence] = ["ok", index]
         else:
-            session.outcomes[sequence] = [
-                "conflict",
-                *ValidationConflict("", "", "was refused by another shard", lock=False),
-            ]
+            conflict = ValidationConflict("", "", "was refused by another shard", lock=False)
+            session.outcomes[sequence] = ["conflict", *conflict]
 
     # Snapshots
 
@@ -526,23 +563,23 @@ class ShardMachine:
         """Serialize the whole state as a stream of chunks of bounded size. Later changes do not affect the stream."""
         rows = {container: self.store.rows(container) for container in self.store.containers()}
         header = ["header", SNAPSHOT_FORMAT, self.shard, self.applied, self._sessions_dropped]
-        small: list[list[Any]] = [["dropped", container, index] for container, index in self._dropped.items()]
-        small += [
-            ["session", client, session.dropped, list(session.outcomes.items())]
-            for client, session in self._sessions.items()
-        ]
-        small += [
-            [
-                "prepared", transaction, entry.coordinator, entry.index, [read.to_wire() for read in entry.reads],
-                [[*object_id, packed] for object_id, packed in entry.values.items()],
-            ]
-            for transaction, entry in self.prepared.items()
-        ]  # fmt: skip
-        small += [
+        return _pieces(header, rows, self._metadata_records())
+
+    def _metadata_records(self) -> list[list[Any]]:
+        """Return the snapshot's records of all state but the objects: drops, sessions and open transactions."""
+        records: list[list[Any]] = [["dropped", container, index] for container, index in self._dropped.items()]
+        for client, session in self._sessions.items():
+            outcomes = list(session.outcomes.items())
+            records.append(["session", client, session.dropped, outcomes])
+        for transaction, prepared in self.prepared.items():
+            reads = [read.to_wire() for read in prepared.reads]
+            values = [[container, key, packed] for (container, key), packed in prepared.values.items()]
+            records.append(["prepared", transaction, prepared.coordinator, prepared.index, reads, values])
+        records += [
             ["coordinated", transaction, entry.shards, entry.request, entry.index, entry.committed]
             for transaction, entry in self.coordinated.items()
         ]
-        return _pieces(header, rows, small)
+        return records
 
     def digest(self) -> str:
         """Return a hash of the whole state. It is equal on replicas that have applied the same entries."""
@@ -553,22 +590,29 @@ class ShardMachine:
 
 
 def _pieces(header: list[Any], rows: dict[str, list[Row]], small: list[list[Any]]) -> Iterator[bytes]:
+    """Serialize a snapshot's records into chunks of about ``SNAPSHOT_PIECE_SIZE_BYTES``.
+
+    ``small`` holds the records other than objects. The last record gives the number of those before it, so that a
+    missing chunk is noticed.
+    """
     packer = msgpack.Packer(use_bin_type=True)
     parts: list[bytes] = []
-    size = records = 0
+    size = 0
+    record_count = 0
     for record in _records(header, rows, small):
         parts.append(packer.pack(record))
-        records += 1
+        record_count += 1
         size += len(parts[-1])
         if size >= SNAPSHOT_PIECE_SIZE_BYTES:
             yield b"".join(parts)
             parts = []
             size = 0
-    parts.append(packer.pack(["end", records]))
+    parts.append(packer.pack(["end", record_count]))
     yield b"".join(parts)
 
 
 def _records(header: list[Any], rows: dict[str, list[Row]], small: list[list[Any]]) -> Iterator[list[Any]]:
+    """Yield a snapshot's records: the header, the ``small`` ones, and each container's objects in batches."""
     yield header
     yield from small
     for container, all_rows in rows.items():
@@ -615,6 +659,7 @@ class Restorer:
         return self._machine
 
     def _take(self, record: Any) -> None:
+        """Load one record of the snapshot into the state machine. Raises ``ValueError`` if it does not belong there."""
         machine = self._machine
         match record:
             case ["header", int(version), int(shard), int(applied), bool(sessions_dropped)]:
@@ -632,7 +677,8 @@ class Restorer:
             case ["dropped", str(container), int(index)]:
                 machine._dropped[container] = index
             case ["session", str(client), int(dropped), [*outcomes]]:
-                machine._sessions[client] = _Session(OrderedDict((s, outcome) for s, outcome in outcomes), dropped)
+                by_sequence = OrderedDict((sequence, outcome) for sequence, outcome in outcomes)
+                machine._sessions[client] = _Session(by_sequence, dropped)
             case ["prepared", str(transaction), int(coordinator), int(index), [*reads], [*values]]:
                 parsed = [read_from_wire(read) for read in reads]
                 writes = {(container, key): packed for container, key, packed in values}

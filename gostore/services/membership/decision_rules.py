@@ -319,7 +319,8 @@ class Master:
             self._offline_since_s = {}
         draft = _Draft(view)
         if view.epoch == 0:
-            draft.policy, draft.rings = policy, view.rings
+            draft.policy = policy
+            draft.rings = view.rings
         refusals: list[GoStoreError | None] = []
         for request in requests:
             try:

@@ -136,9 +136,13 @@ class DetectorDriver:
         The failure detector's own period grows while no node replies.
         """
         state = self._state
-        sought = state.leads or not state.is_member or state.acting_master() is None
-        # Without a master every node pings, spread over eight periods so that a large cluster is not flooded.
-        calls = self.swim.seek(SOUGHT_MAX if state.leads else 1 + len(state.view.members) // 8) if sought else []
+        if state.leads:
+            calls = self.swim.seek(SOUGHT_MAX)
+        elif not state.is_member or state.acting_master() is None:
+            # Without a master every node pings, spread over eight periods so that a large cluster is not flooded.
+            calls = self.swim.seek(1 + len(state.view.members) // 8)
+        else:
+            calls = []
         self.perform(calls)
         self._seek_s = now_s + state.tunables.period_s if calls else math.inf
 

@@ -280,7 +280,8 @@ class Gossip(Generic[E]):
         for epoch in [epoch for epoch in self._held if epoch <= version[0]]:
             del self._held[epoch]
         if self._behind is not None and self._behind[0] <= version[0]:
-            self._behind, self._pull_s = None, math.inf
+            self._behind = None
+            self._pull_s = math.inf
 
     def _enqueue(self, item: Item[E], members: int, now_s: float) -> None:
         if len(self._queue) >= QUEUE_MAX:

@@ -85,7 +85,10 @@ class MembershipService:
         self._state = state = MembershipState(
             env, endpoint, groups, config, policy, cache or RingCache(), self._committed
         )
-        self.env, self.name, self.endpoint, self.config = env, env.name, endpoint, config
+        self.env = env
+        self.name = env.name
+        self.endpoint = endpoint
+        self.config = config
         self.cache = state.cache
         self.group = state.group
         self.drains: list[Callable[[], Awaitable[None]]] = []
@@ -314,7 +317,7 @@ class MembershipService:
             where = Address.from_wire(address)
         except ValueError as error:
             raise BadRequest(str(error)) from None
-        if where.host in ("0.0.0.0", "::", ""):  # noqa: S104
+        if where.host in ("0.0.0.0", "::", ""):  # noqa: S104  # a comparison; nothing is bound here
             # The node listens on all interfaces. Use the address from which its packets come.
             where = Address(call.source_address.host, where.tcp_port, where.udp_port)
         join = JoinRequest(
@@ -577,7 +580,8 @@ class MembershipService:
         old = self.view
         self._state.view = view
         self._state.groups.replicas.follow(view.replicas)
-        self.endpoint.epoch, self.endpoint.founding = view.epoch, view.founding
+        self.endpoint.epoch = view.epoch
+        self.endpoint.founding = view.founding
         self._update_own_membership(view.members.get(self.name))
         for change in changes:
             self._track(change.new)

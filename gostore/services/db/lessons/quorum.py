@@ -445,7 +445,8 @@ class Quorum:
         self._checkpoints = [checkpoint for checkpoint in self._checkpoints if checkpoint.entries <= position]
         start = self._checkpoints[-1] if self._checkpoints else _Checkpoint(0, 0, [])
         self._group.machine.restore(start.pieces)
-        self._applied, self._index = start.entries, start.index
+        self._applied = start.entries
+        self._index = start.index
 
     # Catching up, anti-entropy and leaving
 
@@ -527,7 +528,9 @@ class Quorum:
     def role(self) -> str:
         """This replica's role. Every serving replica is ``primary``, but ``backup`` while it applies others' writes."""
         if self._group.name in self._owners:
-            return "backup" if self._quiet else "primary" if self._ready else "recovering"
+            if self._quiet:
+                return "backup"
+            return "primary" if self._ready else "recovering"
         return "backup" if self._log.entries else "idle"
 
     @property
