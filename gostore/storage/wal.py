@@ -4,7 +4,7 @@
 Theory of operation
 ===================
 
-``append`` and the truncation methods add a record to a buffer and update the in-memory index, without writing to disk.
+``append`` and ``truncate_prefix`` add a record to a buffer and update the in-memory index, without writing to disk.
 ``sync`` waits until everything appended before it is durable. One task, the *flusher*, writes the whole buffer as one
 batch, syncs the file, wakes the callers whose records were in the batch, and takes the next batch. Records appended
 during a sync share the next one (group commit; DeWitt et al., "Implementation Techniques for Main Memory Database
@@ -270,21 +270,6 @@ class Wal:
             index += 1
             location += 1
         self._buffer_size += size
-
-    def truncate_suffix(self, group: int, index: int) -> None:
-        """Discard the replication group's entries from ``index`` onwards. This is durable after the next :meth:`sync`.
-
-        Raises ``ValueError`` if ``index`` is below the first index, and ``Unavailable`` like :meth:`append`.
-        """
-        entries = self._index.groups.get(group)
-        if entries is None or index >= entries.next:
-            return
-        if index < entries.first:
-            raise ValueError(f"group {group} begins at {entries.first}: it cannot be truncated at an earlier index")
-        self._check_room(0)
-        self._push(RawRecord(wal_format.SUFFIX, group, 0, index, 0, b""))
-        self._index.drop_suffix(group, index)
-        self._garbage.set()
 
     def truncate_prefix(self, group: int, index: int) -> None:
         """Discard a replication group's entries below ``index``, which a snapshot covers.

@@ -54,6 +54,7 @@ Record types:
 
 - ``ENTRY`` appends an entry to a group.
 - ``SUFFIX`` discards the group's entries from ``index`` onwards, and ``PREFIX`` discards those below ``index``.
+  ``SUFFIX`` records are replayed, but this release writes none.
 - ``COPY`` rewrites an entry whose segment is about to be deleted.
 - ``OUTLINE`` summarizes a group's entries in earlier segments (see :mod:`gostore.storage.wal_index`). Each segment
   starts with one per group, so older segments can be deleted and the loss of a needed one is detected.

@@ -25,6 +25,7 @@ from gostore.config import StorageConfig
 from gostore.core.errors import GoStoreError
 from gostore.sim import World
 from gostore.storage import Wal
+from tests.support.suffix_records import truncate_suffix
 from tests.support.worlds import run_until
 
 SEGMENT_SIZE_BYTES = 4096
@@ -135,7 +136,7 @@ def test_log(scenario, transcript, machine):
             case "drop", [index]:
                 machine.wal.truncate_prefix(group, int(index))
             case "void", [index]:
-                machine.wal.truncate_suffix(group, int(index))
+                truncate_suffix(machine.wal, group, int(index))
             case "entries", []:
                 return machine.entries()
             case "files", []:

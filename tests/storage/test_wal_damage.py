@@ -22,6 +22,7 @@ from hypothesis.stateful import (
 from gostore.core.errors import Corrupt, NotSupported, Unavailable
 from gostore.storage import Wal
 from gostore.storage.wal_format import RECORD_SIZE_BYTES, decode_head
+from tests.support.suffix_records import truncate_suffix
 
 
 class Driver:
@@ -40,7 +41,7 @@ class Driver:
     def truncate_suffix(self, group: int, back: int) -> None:
         first, entries = self.model.now.get(group, (1, ()))
         index = first + max(0, len(entries) - back)
-        self.wal.truncate_suffix(group, index)
+        truncate_suffix(self.wal, group, index)
         self.model.truncate_suffix(group, index)
 
     def truncate_prefix(self, group: int, keep: int) -> None:

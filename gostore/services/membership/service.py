@@ -176,11 +176,6 @@ class MembershipService:
         """
         await self._ask_master("retire", name, incarnation)
 
-    async def disconnect(self) -> None:
-        """Announce a temporary stop, so that the node leaves the hash rings now, not after its failure is detected."""
-        await self._hand_over()
-        await self._depart(NodeState.DISCONNECTING)
-
     async def _depart(self, state: NodeState) -> None:
         epoch = await self._ask_master("depart", self._state.incarnation, state.value)
         if state is not NodeState.LEFT:  # a node that has left receives no more views

@@ -312,7 +312,8 @@ def test_the_master_hands_over_when_it_leaves_or_disconnects(run: Run) -> None:
         await nodes.wait_masters()
         assert sorted(left.cls.group.configuration.voters) == ["n2", "n3", "n4"]
         second = await nodes.master()
-        await second.cls.disconnect()
+        await second.cls._hand_over()
+        await second.cls._depart(NodeState.DISCONNECTING)
         assert not is_master(second.cls)
         for node in nodes.running.values():
             await node.wait(lambda view: view.master not in (None, "n1", second.name))
