@@ -579,7 +579,7 @@ class Group:
             if isinstance(message, Vote) and self.journal.empty and len(self._early) < EARLY_MAX:
                 self._early[source] = message
             return
-        if type(message) is Vote and self._is_buried(raft):
+        if type(message) is Vote and self._is_behind_tombstone(raft):
             return
         if raft.receive(source, message, self._now_s()):
             self._groups.mark(self)
@@ -587,7 +587,7 @@ class Group:
             for read in raft.confirmed():
                 self._answer(read)
 
-    def _is_buried(self, raft: Raft) -> bool:
+    def _is_behind_tombstone(self, raft: Raft) -> bool:
         """Return whether this replica erased its log and has not caught up to that log's end, so that it must not vote.
 
         See :meth:`clear`.
@@ -638,7 +638,7 @@ class Group:
             else:
                 self.machine.skip(entry.index)
                 self.applied = entry.index
-                changed = self._applied_own(entry) or changed
+                changed = self._on_raft_entry(entry) or changed
             if entry.index in self._waiters:
                 self._resolve(entry, outcome)
         for read in ready.reads:
@@ -647,7 +647,7 @@ class Group:
             if ready.status.role == LEADER:
                 self._env.events.publish("raft_leader", group=self.name, term=ready.status.term, leader=self._env.name)
             else:
-                self._hasten()
+                self._shorten_deadlines()
             if ready.status.term > self._installing_term:
                 self.journal.give_up_installation()  # in a new term, the core restarts the snapshot transfer
         if changed:
@@ -655,7 +655,7 @@ class Group:
         if ready.committed:
             self._consider_compaction()
 
-    def _applied_own(self, entry: LogEntry) -> bool:
+    def _on_raft_entry(self, entry: LogEntry) -> bool:
         """Handle an applied Raft no-op or membership entry.
 
         Return whether to announce a change of the group's status.
@@ -675,7 +675,7 @@ class Group:
             )  # fmt: skip
         return True
 
-    def _hasten(self) -> None:
+    def _shorten_deadlines(self) -> None:
         """Shorten the deadlines of pending commands at a deposed leader: the successor commits them soon or never."""
         until_s = self._now_s() + SUCCESSOR_TIMEOUTS * self._groups.tunables.election_timeout_s
         for index, (_, future) in self._waiters.items():
@@ -741,7 +741,7 @@ class Group:
             return
         if self.applied < self.committed:
             return  # a snapshot in the middle of a replay would copy the rest of the log
-        if self._is_due(times=2) or not self._has_readers():
+        if self._is_due(times=2) or not self._followers_need_entries():
             self._compacting = True
             self._env.tasks.start(self._compact(), name=f"raft-compact-{self.number}")
 
@@ -760,7 +760,7 @@ class Group:
             return True
         return too_many and size > times * state_size // 4
 
-    def _has_readers(self) -> bool:
+    def _followers_need_entries(self) -> bool:
         """Return whether a live follower still needs Raft log entries that a log compaction would drop."""
         if self.raft is None:
             return False

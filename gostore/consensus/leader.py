@@ -121,7 +121,7 @@ class Leadership:
         self._uncommitted_size = log.size_between(log.committed + 1, log.last.index)
         # Entries of earlier terms are committed only together with one of this term, so append one at once.
         self._append(NOOP, [b""], now_s)
-        self._meet_members(now_s)
+        self._track_members(now_s)
         self._plan_heartbeat(now_s)
 
     @property
@@ -260,10 +260,10 @@ class Leadership:
     def _configure(self, configuration: Configuration, now_s: float) -> Point:
         """Append a configuration entry and return its point. It takes effect at once, before it is committed."""
         point = self._append(CONFIGURATION, [configuration.pack()], now_s)
-        self._meet_members(now_s)
+        self._track_members(now_s)
         return point
 
-    def _meet_members(self, now_s: float) -> None:
+    def _track_members(self, now_s: float) -> None:
         """Start tracking the replication progress of each new Raft member, and mark removed members as leaving."""
         members = self._log.configuration.members
         for name in members:

@@ -391,7 +391,7 @@ class _Replay:
         kind = record.kind
         payload = record.payload
         if not self._began and kind not in (BEGIN, INSTALL):
-            raise self._wrong(f"it begins with a record of kind {kind}")
+            raise self._corrupt(f"it begins with a record of kind {kind}")
         in_leading_installation = self._first is not None and self._first is journal._installation
         if in_leading_installation and kind in (ENTRY, TRUNCATE, PIECE, END):
             return  # this record belongs to the log that the leading snapshot is about to replace
@@ -418,9 +418,9 @@ class _Replay:
             self._complete(installation)
             journal._install(installation)
         else:
-            raise self._wrong(f"a record of kind {kind} is out of place")
+            raise self._corrupt(f"a record of kind {kind} is out of place")
 
-    def _wrong(self, why: str) -> Corrupt:
+    def _corrupt(self, why: str) -> Corrupt:
         """Return the error for a damaged log, with ``why`` as the reason."""
         return Corrupt(f"the log of group {self._journal.group} is damaged: {why}. Do not use it: {START_EMPTY}")
 
@@ -460,13 +460,13 @@ class _Replay:
             journal.first = index  # the log starts with the tail that was kept before the snapshot
         offset = index - journal.first
         if not 0 <= offset <= len(journal._positions):
-            raise self._wrong(f"entry {index} follows {journal.last}")
+            raise self._corrupt(f"entry {index} follows {journal.last}")
         if offset == len(journal._positions):
             self._append_entry(record, index, kind)
             return
         known_term = journal._wal.term(journal.group, journal._positions[offset])
         if known_term != record.term:
-            raise self._wrong(f"entry {index} has two terms, {known_term} and {record.term}")
+            raise self._corrupt(f"entry {index} has two terms, {known_term} and {record.term}")
         journal._positions[offset] = record.index
 
     def _append_entry(self, record: Record, index: int, kind: int) -> None:
@@ -477,7 +477,7 @@ class _Replay:
             journal.size_since_snapshot += len(record.payload) - _ENTRY.size
         previous_term = journal._runs[-1][1] if journal._runs else None
         if previous_term is not None and previous_term > record.term:
-            raise self._wrong(f"entry {index} of term {record.term} follows one of term {previous_term}")
+            raise self._corrupt(f"entry {index} of term {record.term} follows one of term {previous_term}")
         if previous_term != record.term:
             journal._runs.append((index, record.term))
         if kind == CONFIGURATION:
@@ -488,7 +488,7 @@ class _Replay:
         try:
             self._state = join_fragments(opening.parts)
         except Corrupt as error:
-            raise self._wrong(error.message) from None
+            raise self._corrupt(error.message) from None
         self._keep_from = opening.position
         if opening is self._first:
             self._first = None
@@ -497,11 +497,11 @@ class _Replay:
         """Validate a Raft log replayed at startup. Return the position of the first needed record, and the snapshot."""
         journal = self._journal
         if self._first is not None:
-            raise self._wrong("it begins with a snapshot that has no end")
+            raise self._corrupt("it begins with a snapshot that has no end")
         # An interrupted snapshot starts over, because its sender no longer knows how far it got.
         journal._compaction = journal._installation = None
         if journal.last < journal.start.index:
-            raise self._wrong(f"it ends at {journal.last}, before its snapshot at {journal.start.index}")
+            raise self._corrupt(f"it ends at {journal.last}, before its snapshot at {journal.start.index}")
         return self._keep_from, self._state
 
 

@@ -97,7 +97,7 @@ class Raft:
         self._votes: dict[str, bool] = {}  # the replies in this replica's current election, by voter
         self._leading: Leadership | None = None  # set exactly while this replica is the leader
         self._contact_s = -math.inf  # when the leader was last heard from
-        self._told = (0, 0)  # (term, index): the known extent of the leader's log
+        self._leader_log_end = (0, 0)  # (term, index): the known extent of the leader's log
         self._contradicted_s = math.inf  # when the leader first claimed that this replica has an entry it lacks
         self._incoming: tuple[tuple[str, int, int], int] | None = None
         """The snapshot being received, as ((leader, term, snapshot number), next expected chunk), or None."""
@@ -109,10 +109,10 @@ class Raft:
         self._send = self._out.send
         self._send_synced = self._out.send_synced
         self._reads = ReadIndexQueue(tunables.reads_max, tunables.election_timeout_s, rng)
-        self._patience = 1.0  # the randomized election timeout, as a multiple of the configured one
+        self._timeout_factor = 1.0  # the randomized election timeout, as a multiple of the configured one
         self._election_s = math.inf
-        self._draw_patience()
-        self._arm(now_s)
+        self._draw_election_timeout()
+        self._reset_election_timer(now_s)
 
     # state
 
@@ -146,7 +146,7 @@ class Raft:
     @property
     def lags(self) -> bool:
         """Whether the Raft leader is known to have entries that this replica lacks, which may change the membership."""
-        _, leader_last_index = self._told
+        _, leader_last_index = self._leader_log_end
         return leader_last_index > self.log.last.index
 
     @property
@@ -187,7 +187,7 @@ class Raft:
         ``TooLarge``. All are definite.
         """
         assert payloads
-        return self._lead().propose(payloads, now_s)
+        return self._require_leadership().propose(payloads, now_s)
 
     def change(self, voters: Sequence[str], learners: Sequence[str], now_s: float) -> Point:
         """Start changing the Raft group's members to these, and return the index and term of the first log entry.
@@ -199,7 +199,7 @@ class Raft:
         Raises ``NotOwner``, ``BadRequest`` (the configuration is invalid) or ``Unavailable`` (another change is in
         progress, the leader has not committed an entry in its term, or a learner has not caught up). All are definite.
         """
-        return self._lead().change(tuple(voters), tuple(learners), now_s)
+        return self._require_leadership().change(tuple(voters), tuple(learners), now_s)
 
     def caught_up(self, name: str) -> bool:
         """Return whether this replica leads and the learner ``name`` lacks few enough log entries to become a voter."""
@@ -221,7 +221,7 @@ class Raft:
         Raises ``NotOwner``, ``Unavailable`` (a transfer is in progress) or ``BadRequest`` (``to`` is not another
         voter). All are definite.
         """
-        return self._lead().transfer(to, now_s)
+        return self._require_leadership().transfer(to, now_s)
 
     def read(self, context: int, now_s: float) -> None:
         """Start a linearizable read of this replica's state machine, on a leader or a follower.
@@ -250,7 +250,7 @@ class Raft:
         if self._leading is not None or not self.log.may_stand(self.name):
             return False
         if self.role != CANDIDATE:
-            self._stand(now_s)
+            self._start_election(now_s)
         return True
 
     def wake(self, now_s: float, *, leader_suspected: bool = False) -> None:
@@ -267,7 +267,7 @@ class Raft:
             self._contact_s = now_s
         if self.quiet:
             self.quiet = False
-            self._arm(now_s)
+            self._reset_election_timer(now_s)
 
     def held_by_all(self, now_s: float) -> int:
         """Return the last index that all responsive followers have; on a non-leader, the last index of its own log."""
@@ -277,7 +277,7 @@ class Raft:
         """Drop the entries up to ``index``, which must be applied and covered by a snapshot."""
         self.log.compact(index)
 
-    def _lead(self) -> Leadership:
+    def _require_leadership(self) -> Leadership:
         """Return this replica's state as the leader. Raises ``NotOwner`` if it does not lead."""
         if self._leading is None:
             known = f"{self.leader} is" if self.leader else "nobody is known to be"
@@ -323,12 +323,12 @@ class Raft:
             # The leader's own log counts toward a quorum only now that it is on disk.
             committed_before = self.log.committed
             self._leading.advance(now_s)
-            self._settle(now_s)
+            self._step_down_if_over(now_s)
             stepped_down = self._leading is None
             return stepped_down or self.log.committed > committed_before
         if self.role == CANDIDATE and self._out.holds(self.term, self.name):
             # The candidate's own vote is on disk, so it cannot vote for another in this term, even after a crash.
-            self._count(self.name, True, now_s)
+            self._count_vote(self.name, True, now_s)
             return True
         return False
 
@@ -339,28 +339,28 @@ class Raft:
         self._reads.expire(now_s)
         if self._leading is not None:
             self._leading.timeout(now_s)
-            self._settle(now_s)
+            self._step_down_if_over(now_s)
         elif now_s >= self._election_s:
             if self.log.may_stand(self.name):
-                self._stand(now_s)
+                self._start_election(now_s)
             else:
                 self._election_s = math.inf
 
-    def _draw_patience(self) -> None:
+    def _draw_election_timeout(self) -> None:
         """Draw a new random election timeout, which makes it unlikely that two replicas split the vote (Raft, 5.2)."""
-        self._patience = 1.0 + self._tunables.election_spread * self._rng.random()
+        self._timeout_factor = 1.0 + self._tunables.election_spread * self._rng.random()
 
-    def _arm(self, now_s: float) -> None:
+    def _reset_election_timer(self, now_s: float) -> None:
         """Restart the election timer, or stop it if this replica may not be a candidate or the group is quiescent."""
         if self.log.may_stand(self.name) and not self.quiet:
             # The timeout adapts to the load of the machine, so read it every time.
-            self._election_s = now_s + self._tunables.election_timeout_s * self._patience
+            self._election_s = now_s + self._tunables.election_timeout_s * self._timeout_factor
         else:
             self._election_s = math.inf
 
     # terms and elections
 
-    def _follow(self, term: int, leader: str | None, now_s: float) -> None:
+    def _become_follower(self, term: int, leader: str | None, now_s: float) -> None:
         """Become a follower in ``term``. ``leader`` is the leader of that term, or None if it is not known."""
         assert term >= self.term
         if self._leading is not None:
@@ -378,50 +378,50 @@ class Raft:
         self.leader = leader
         self.quiet = False
         if role_changed:
-            self._draw_patience()
-            self._arm(now_s)
+            self._draw_election_timeout()
+            self._reset_election_timer(now_s)
         elif self._election_s == math.inf:
             # A running timer is left alone, so that candidates that cannot win do not postpone this one's election.
-            self._arm(now_s)
+            self._reset_election_timer(now_s)
 
-    def _settle(self, now_s: float) -> None:
+    def _step_down_if_over(self, now_s: float) -> None:
         """Become a follower if this replica is a leader that has lost its quorum or was removed from the voters."""
         if self._leading is not None and self._leading.over:
-            self._follow(self.term, None, now_s)
+            self._become_follower(self.term, None, now_s)
 
-    def _stand(self, now_s: float, *, transfer: bool = False) -> None:
+    def _start_election(self, now_s: float, *, transfer: bool = False) -> None:
         """Start an election with a pre-vote, or skip the pre-vote if the leader is transferring its leadership."""
         self._reads.forget()
         self.leader = None
         self.quiet = False
         self._votes = {}
         if transfer:
-            self._run(now_s, transfer=True)
+            self._become_candidate(now_s, transfer=True)
             return
-        self._draw_patience()
-        self._arm(now_s)
+        self._draw_election_timeout()
+        self._reset_election_timer(now_s)
         self.role = PRECANDIDATE
-        self._solicit(Vote(self.term + 1, self.log.last, pre=True), self._out.messages)
-        self._count(self.name, True, now_s)
+        self._request_votes(Vote(self.term + 1, self.log.last, pre=True), self._out.messages)
+        self._count_vote(self.name, True, now_s)
 
-    def _run(self, now_s: float, *, transfer: bool = False) -> None:
+    def _become_candidate(self, now_s: float, *, transfer: bool = False) -> None:
         """Become a candidate in the next term. The replica's own vote counts once it is synced."""
         self.term += 1
         self._vote = self.name
         self.role = CANDIDATE
         self._votes = {}
         self._incoming = None
-        self._draw_patience()
-        self._arm(now_s)
-        self._solicit(Vote(self.term, self.log.last, transfer=transfer), self._out.messages_synced)
+        self._draw_election_timeout()
+        self._reset_election_timer(now_s)
+        self._request_votes(Vote(self.term, self.log.last, transfer=transfer), self._out.messages_synced)
 
-    def _solicit(self, vote: Vote, messages: list[tuple[str, Message]]) -> None:
+    def _request_votes(self, vote: Vote, messages: list[tuple[str, Message]]) -> None:
         """Add the vote request ``vote`` for every other voter to ``messages``, a queue of the outbox."""
         configuration = self.log.configuration
         voters = filter(configuration.is_voter, configuration.members)
         messages.extend((name, vote) for name in voters if name != self.name)
 
-    def _count(self, name: str, granted: bool, now_s: float) -> None:
+    def _count_vote(self, name: str, granted: bool, now_s: float) -> None:
         """Count the reply of the voter ``name``, and act if it decides the election.
 
         Winning the pre-vote starts the real election, and winning that makes this replica the leader.
@@ -429,13 +429,13 @@ class Raft:
         self._votes[name] = granted
         if self.log.configuration.won(self._votes):
             if self.role == PRECANDIDATE:
-                self._run(now_s)
+                self._become_candidate(now_s)
             else:
-                self._win(now_s)
+                self._become_leader(now_s)
         elif self.log.configuration.lost(self._votes):
-            self._follow(self.term, None, now_s)
+            self._become_follower(self.term, None, now_s)
 
-    def _win(self, now_s: float) -> None:
+    def _become_leader(self, now_s: float) -> None:
         """Become the leader of the current term."""
         assert self.role == CANDIDATE
         self.role = LEADER
@@ -467,10 +467,10 @@ class Raft:
             if not grants_pre_vote:
                 refused_as_precandidate = isinstance(message, VoteReply) and message.pre and self.role == PRECANDIDATE
                 deposed_as_leader = isinstance(message, StaleTermReply) and self.role == LEADER
-                self._follow(message.term, None, now_s)
+                self._become_follower(message.term, None, now_s)
                 # Starting the next election at once saves a timeout. If there is a leader already, the others refuse.
                 if (refused_as_precandidate or deposed_as_leader) and self.log.may_stand(self.name):
-                    self._stand(now_s)
+                    self._start_election(now_s)
                     return True
         elif message.term < self.term:
             # Notify a deposed leader of the new term. This also ends the election of an isolated candidate.
@@ -506,14 +506,14 @@ class Raft:
         elif type(message) is ChunkReply:
             leading.on_chunk_reply(progress, message)
         if leading.over:
-            self._settle(now_s)
+            self._step_down_if_over(now_s)
             return True
         return bool(self._out.messages) or progress is None or leading.has_work(progress)
 
     def _on_vote(self, source: str, vote: Vote, now_s: float) -> None:
         """Grant or refuse a request for a vote or a pre-vote (Raft, 5.2 and 5.4.1)."""
         if source == self.leader and vote.term > self.term:
-            self._follow(self.term, None, now_s)  # the leader itself asks for votes, so it no longer leads
+            self._become_follower(self.term, None, now_s)  # the leader itself asks for votes, so it no longer leads
         if not vote.transfer and self._protects_leader(now_s):
             self._send(source, VoteReply(self.term, False, vote.pre))
             if source in self.log.configuration.members:
@@ -531,12 +531,12 @@ class Raft:
             self._send(source, VoteReply(vote.term if granted else self.term, granted, pre=True))
             return
         if vote.term > self.term:
-            self._follow(vote.term, None, now_s)
+            self._become_follower(vote.term, None, now_s)
         vote_is_free = self._vote in (None, source)  # a repeated request gets the same answer
         granted = vote.term == self.term and vote_is_free and up_to_date
         if granted:
             self._vote = source
-            self._arm(now_s)
+            self._reset_election_timer(now_s)
         # The reply waits until the vote is on disk. Otherwise this replica could crash and vote again in this term.
         self._send_synced(source, VoteReply(self.term, granted))
 
@@ -557,17 +557,17 @@ class Raft:
         else:
             is_awaited = self.role == CANDIDATE
         if is_awaited and self.log.configuration.is_voter(source):
-            self._count(source, reply.granted, now_s)
+            self._count_vote(source, reply.granted, now_s)
 
     def _heard_leader(self, source: str, now_s: float) -> None:
         """Record contact with this term's leader and restart the election timer. Raises ``Corrupt`` on two leaders."""
         if self.leader is not None and self.leader != source:
             raise Corrupt(f"{self.leader} and {source} both lead term {self.term}: a vote was lost")
         if self.role != FOLLOWER or self.leader is None:
-            self._follow(self.term, source, now_s)
+            self._become_follower(self.term, source, now_s)
         self.quiet = False
         self._contact_s = now_s
-        self._arm(now_s)
+        self._reset_election_timer(now_s)
 
     def _on_append(self, source: str, message: Append, now_s: float) -> None:
         """Append the leader's entries if the entry before them matches this log, and reject them if not (Raft, 5.3).
@@ -578,7 +578,7 @@ class Raft:
         log = self.log
         previous = message.previous
         last_sent = previous.index + len(message.entries)
-        self._told = max(self._told, (self.term, max(last_sent, message.commit)))
+        self._leader_log_end = max(self._leader_log_end, (self.term, max(last_sent, message.commit)))
         if previous.index <= log.committed:
             self._check_committed(source, message)
         if previous.index < log.committed:
@@ -600,7 +600,7 @@ class Raft:
         log.commit(min(message.commit, last_sent))
         self._send_synced(source, AppendReply(self.term, last_sent))
         if self._election_s == math.inf:
-            self._arm(now_s)  # the entries may have made this replica a voter
+            self._reset_election_timer(now_s)  # the entries may have made this replica a voter
 
     def _check_committed(self, source: str, message: Append) -> None:
         """Raise ``Corrupt`` if the append contradicts an entry that this replica has committed."""
@@ -630,7 +630,7 @@ class Raft:
             self.log.commit(commit)
         if message.quiet and commit == last:
             self.quiet = True
-            self._arm(now_s)
+            self._reset_election_timer(now_s)
         if message.round:  # round 0 requests no reply
             self._send_synced(source, HeartbeatReply(self.term, message.round, self.quiet))
 
@@ -671,14 +671,14 @@ class Raft:
                 log.install(chunk.point, chunk.configuration)
                 self._incoming = None
                 self._send_synced(source, AppendReply(self.term, chunk.point.index))
-                self._arm(now_s)
+                self._reset_election_timer(now_s)
                 return
         self._send_synced(source, ChunkReply(self.term, chunk.snapshot, wanted))
 
     def _on_timeout_now(self, source: str, message: TimeoutNow, now_s: float) -> None:
         """Start an election at once, because the leader is transferring its leadership to this replica."""
         if self.role == FOLLOWER and self.log.may_stand(self.name):
-            self._stand(now_s, transfer=True)
+            self._start_election(now_s, transfer=True)
 
     # follower reads
 

@@ -118,7 +118,7 @@ class Wal:
         self._synced = 0  # number of records synced
         self._synced_size = 0  # synced bytes of the current segment
         self._noted = True  # whether the current segment ends with a sync marker
-        self._note_timer: asyncio.TimerHandle | None = None
+        self._marker_timer: asyncio.TimerHandle | None = None
         self._flushed_s = 0.0
         self._waiting: deque[tuple[int, SyncCallback]] = deque()  # (number of records to be synced, callback)
         self._failed: str | None = None  # why the log accepts no more writes
@@ -233,7 +233,7 @@ class Wal:
             await file.sync()
         self._synced_size = size
         self._noted = False
-        await self._note_synced()
+        await self._write_sync_marker()
 
     # appending
 
@@ -362,10 +362,10 @@ class Wal:
                 while self._buffer:
                     await self._flush()
                 self._release()  # wake the callers whose records were already synced
-                if self._note_timer is None:  # no batch was written for NOTE_AFTER_S
-                    await self._note_synced()
+                if self._marker_timer is None:  # no batch was written for NOTE_AFTER_S
+                    await self._write_sync_marker()
             # On a clean shutdown, sync a final marker so that the last batch is not ambiguous.
-            await self._note_synced()
+            await self._write_sync_marker()
             await self._current_file().sync()
         except Exception as error:
             # The node cannot continue without a flusher, whatever the error was.
@@ -373,8 +373,8 @@ class Wal:
             if not isinstance(error, OSError):
                 raise
         finally:
-            if self._note_timer is not None:
-                self._note_timer.cancel()
+            if self._marker_timer is not None:
+                self._marker_timer.cancel()
             # Failed, cancelled or closed: the waiting calls can no longer succeed.
             self._failed = self._failed or "the log is closed"
             while self._waiting:
@@ -404,8 +404,8 @@ class Wal:
         if self._env.events.active:
             self._env.events.publish("wal_sync", records=records, bytes=size, duration_s=self._flushed_s - started_s)
         self._release()
-        if self._note_timer is None:
-            self._note_timer = loop.call_at(self._flushed_s + NOTE_AFTER_S, self._on_idle)
+        if self._marker_timer is None:
+            self._marker_timer = loop.call_at(self._flushed_s + NOTE_AFTER_S, self._on_idle)
         self._statistics["syncs"] += 1
         self._statistics["records"] += records
         self._statistics["bytes"] += size
@@ -463,13 +463,13 @@ class Wal:
         """
         loop = self._loop
         due_s = self._flushed_s + NOTE_AFTER_S
-        self._note_timer = None
+        self._marker_timer = None
         if loop.time() < due_s:
-            self._note_timer = loop.call_at(due_s, self._on_idle)
+            self._marker_timer = loop.call_at(due_s, self._on_idle)
         else:
             self._dirty.set()
 
-    async def _note_synced(self) -> None:
+    async def _write_sync_marker(self) -> None:
         """Write a sync marker, which records that the whole current segment is durable. The marker is not synced."""
         segment = self._current
         all_synced = self._synced_size == segment.size
@@ -599,6 +599,7 @@ class Wal:
         return Record(record.group, record.term, record.index, record.kind, bytes(record.payload))
 
     def _unreadable(self, number: int, offset: int) -> Corrupt:
+        """Return the error for a record, at ``offset`` of the segment ``number``, that can no longer be decoded."""
         return wal_format.corrupt_log_error(self._segments[number].name, offset, "in a record that was valid earlier")
 
     def _read(self, number: int, offset: int, size: int) -> bytes:
@@ -618,14 +619,14 @@ class Wal:
             while self._failed is None:
                 await self._garbage.wait()
                 self._garbage.clear()
-                while (victim := self._victim()) is not None:
+                while (victim := self._segment_to_clean()) is not None:
                     await self._clean(victim)
         except (OSError, Corrupt) as error:
             self._fail("cleaning the log", error)
         except Unavailable:
             return  # the flusher has reported the reason
 
-    def _victim(self) -> _Segment | None:
+    def _segment_to_clean(self) -> _Segment | None:
         """Return the log's oldest segment file if it should now be deleted to reclaim space, otherwise None."""
         oldest = next(iter(self._segments.values()))
         if oldest is self._current:

@@ -382,7 +382,8 @@ class Database:
                 nonlocal doubtful
                 doubtful = again  # An earlier attempt may have taken effect, whatever the result of this one.
                 commits = [
-                    [self._logged(request, again or repeated), reads, writes] for _, request, reads, writes in items
+                    [self._request_for_log(request, again or repeated), reads, writes]
+                    for _, request, reads, writes in items
                 ]
                 return [commits]
 
@@ -463,7 +464,7 @@ class Database:
         reads, writes, _ = wanted
         self.catalogue.forget(operation.container for operation in (*reads, *writes))
 
-    def _logged(self, request: RequestId, repeated: bool) -> list[Any]:
+    def _request_for_log(self, request: RequestId, repeated: bool) -> list[Any]:
         """Return a request id in the form in which it is stored in a shard's log."""
         logged = [request.client, request.sequence, repeated]
         # The policy quorum orders commands by timestamp, not by real time. An earlier request may be executed after a
@@ -485,12 +486,15 @@ class Database:
         shard, reads, writes = parts[0]
         if len(parts) == 1:
             outcome = await self._router.call_again(
-                shard, "commit", lambda again: [self._logged(request, again or repeated), reads, writes], deadline_s
+                shard,
+                "commit",
+                lambda again: [self._request_for_log(request, again or repeated), reads, writes],
+                deadline_s,
             )
             index = unwrap_outcome(outcome)
             return CommitResult({shard: index} if writes else {})
         outcome, versions = await self._router.call_again(
-            shard, "coordinate", lambda again: [self._logged(request, again or repeated), parts], deadline_s
+            shard, "coordinate", lambda again: [self._request_for_log(request, again or repeated), parts], deadline_s
         )
         index = unwrap_outcome(outcome)
         if not versions:

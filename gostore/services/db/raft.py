@@ -75,7 +75,7 @@ class RaftReplication:
         self._owners: tuple[str, ...] = ()
         self._leader: str | None = None  # the latest known leader
         self._view: View | None = None  # the latest view
-        self._look = asyncio.Event()  # wakes the task that moves replicas and the leadership
+        self._placement_due = asyncio.Event()  # wakes the task that moves replicas and the leadership
         self._viewed = asyncio.Event()  # set, and replaced, at each new view
         self._served = 0  # The latest term in which the state machine was notified that this node leads.
         self._obstacle = ""  # why the latest move failed
@@ -104,7 +104,7 @@ class RaftReplication:
                 self._group.campaign()
         self._notice_restarts(view)
         self._retire_if_former()
-        self._look_if_leading()
+        self._wake_placement()
 
     def _notice_restarts(self, view: View) -> None:
         """Notify the Raft group, if this node leads, of members that restarted and lost the messages in flight."""
@@ -155,7 +155,7 @@ class RaftReplication:
         if group.dismissed:
             self._clear()
         self._retire_if_former()
-        self._look_if_leading()
+        self._wake_placement()
 
     def _publish(self) -> None:
         """Publish the event that this node leads the shard, unless the group's members are changing."""
@@ -209,10 +209,10 @@ class RaftReplication:
         if self._group.role != LEADER:
             leader = self.primary
             raise self._refer(NotOwner(f"shard {self._shard.shard}: its leader is {leader}", owner=leader))
-        if not self._has_witness():
+        if not self._has_read_confirmation():
             await self._group.read_barrier(deadline_s)
 
-    def _has_witness(self) -> bool:
+    def _has_read_confirmation(self) -> bool:
         """Return whether the current read came with a follower's confirmation that replaces a heartbeat round."""
         call = witnessed.get()
         # Other tasks may inherit the variable, but a confirmation is not valid for a read that began after it.
@@ -238,17 +238,17 @@ class RaftReplication:
 
     # Moving replicas
 
-    def _look_if_leading(self) -> None:
+    def _wake_placement(self) -> None:
         """Wake the task that moves replicas, if this node leads."""
         if self._group.role == LEADER:
-            self._look.set()
+            self._placement_due.set()
 
     async def _place_forever(self) -> None:
         """Whenever woken, move replicas and the leadership to where they belong. Retry with backoff after a failure."""
         pause_s = PAUSE_S[0]
         while True:
-            await self._look.wait()
-            self._look.clear()
+            await self._placement_due.wait()
+            self._placement_due.clear()
             try:
                 while await self._place():
                     pause_s = PAUSE_S[0]
@@ -257,14 +257,14 @@ class RaftReplication:
                 self._shard.env.log.info("shard %d: %s", self._shard.shard, error.message)
                 await self._pause(pause_s)
                 pause_s = min(2 * pause_s, PAUSE_S[1])
-                self._look.set()
+                self._placement_due.set()
 
     async def _pause(self, pause_s: float) -> None:
         """Wait for about ``pause_s`` seconds, or until the membership view or the shard's Raft group changes."""
-        self._look.clear()
+        self._placement_due.clear()
         try:
             async with asyncio.timeout(pause_s * self._shard.env.rng.uniform(0.5, 1.0)):
-                await self._look.wait()
+                await self._placement_due.wait()
         except TimeoutError:
             pass
 
@@ -340,6 +340,7 @@ class RaftReplication:
             self._shard.env.tasks.start(self._clear_now(), name=f"db-clear-{self._shard.shard}")
 
     async def _clear_now(self) -> None:
+        """Erase this replica's log and state. :meth:`_clear` runs this as a task."""
         try:
             await self._group.clear()
         finally:

@@ -202,7 +202,7 @@ class Router:
                 last_error = error
                 repeated = repeated or not error.definite
                 self.retries += 1
-                if self._follow(shard, target, error):
+                if self._follow_redirect(shard, target, error):
                     hops += 1
                     if hops <= HOPS_MAX:
                         continue  # Ask the indicated leader without a pause.
@@ -221,7 +221,7 @@ class Router:
         candidates = self._candidates(shard)
         return candidates[turn % len(candidates)] if candidates else None
 
-    def _follow(self, shard: int, name: str | None, error: GoStoreError) -> bool:
+    def _follow_redirect(self, shard: int, name: str | None, error: GoStoreError) -> bool:
         """Evict the failed node from the leader cache and follow any redirect. Return whether a leader is cached."""
         if self._leaders.get(shard) == name:
             self._leaders.pop(shard, None)  # The entry is absent if there was no node to try.

@@ -110,7 +110,7 @@ class DbService(ReportingShardHost):
         to the leader and save a hop.
         """
         separator = await self.database.separator(container)
-        leaders = [None if self._all_serve else self._primary(shard.number) for shard in self._shards]
+        leaders = [None if self._is_leaderless else self._primary(shard.number) for shard in self._shards]
         return [separator, leaders]
 
     @remote

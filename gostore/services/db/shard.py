@@ -224,6 +224,7 @@ class Shard:
         self.machine.skip(index)
 
     def snapshot(self) -> Iterator[bytes]:
+        """Serialize the state machine as a stream of chunks."""
         self.watches.flush()  # A replica that starts from this snapshot lacks the earlier changes.
         return self.machine.snapshot()
 
@@ -274,7 +275,7 @@ class Shard:
         self._changed = asyncio.Event()
         changed.set()
 
-    async def _readable(self, locked: Callable[[], Any], deadline_s: float) -> None:
+    async def _wait_readable(self, locked: Callable[[], Any], deadline_s: float) -> None:
         """Wait until the shard may be read: a read barrier has passed, and ``locked()`` reports no transaction's lock.
 
         Raises ``Unavailable`` on a lock timeout.
@@ -283,13 +284,13 @@ class Shard:
         await self.replication.read_barrier(deadline_s)
         while locked():
             try:
-                await self._unlocked(locked, until_s)
+                await self._wait_unlocked(locked, until_s)
             except Conflict as error:
                 raise Unavailable(error.message) from None  # A reader has no transaction to abort and can only retry.
             # This node may have lost its leadership during the wait.
             await self.replication.read_barrier(deadline_s)
 
-    async def _unlocked(self, locked: Callable[[], Any], until_s: float) -> None:
+    async def _wait_unlocked(self, locked: Callable[[], Any], until_s: float) -> None:
         """Wait until ``locked()`` reports no blocking lock of a prepared transaction.
 
         Raises ``Conflict`` at the time ``until_s``.
@@ -344,7 +345,6 @@ class Shard:
 
     def _propose_checked(self, command: list[Any], deadline_s: float) -> Awaitable[Outcome]:
         """Propose a command that another node has sent. Raises ``BadRequest`` if it is malformed."""
-        # Only well-formed commands may enter the log.
         if not is_well_formed(command):
             raise BadRequest(f"{command[0]!r} of shard {self.number}: wrong types of arguments")
         return self.propose(command, deadline_s)
@@ -371,7 +371,7 @@ class Shard:
             await self.replication.read_barrier(deadline_s)
             self._hold(cut)
         elif function == "pin":
-            await self._readable(lambda: self.machine.prepared, deadline_s)
+            await self._wait_readable(lambda: self.machine.prepared, deadline_s)
             self._context.pins.keep(cut, self.number, self.machine.store)
             return [self._env.name, self.machine.applied]
         elif function == "confirm":
@@ -462,7 +462,7 @@ class Shard:
         """Read an object linearizably, waiting while a prepared transaction has locked it. See :meth:`read`."""
         await self.replication.read_barrier(deadline_s)
         if self.machine.locks.against_read(container, key):
-            await self._readable(lambda: self.machine.locks.against_read(container, key), deadline_s)
+            await self._wait_readable(lambda: self.machine.locks.against_read(container, key), deadline_s)
         return self.read(container, key, path, at)
 
     async def _stale(self, container: str, key: str, path: Path) -> list[Any]:
@@ -496,7 +496,9 @@ class Shard:
         self, container: str, start: str, end: str | None, limit: int, at: int | None, deadline_s: float
     ) -> list[Any]:
         """Scan one key range, and return [rows of (key, version, packed value), whether there are more, index]."""
-        await self._readable(lambda: self.machine.locks.against_range(container, start, end) is not None, deadline_s)
+        await self._wait_readable(
+            lambda: self.machine.locks.against_range(container, start, end) is not None, deadline_s
+        )
         index = self._snapshot_index(container, at)
         rows, has_more = self._rows(container, start, end, at, limit, SCAN_SIZE_BYTES_MAX)
         return [rows, has_more, index]
@@ -523,7 +525,7 @@ class Shard:
     ) -> list[list[Any]]:
         """Scan several ranges like :meth:`_scan`, stopping before a later range that is locked or does not fit."""
         locks = self.machine.locks
-        await self._readable(lambda: locks.against_range(container, *ranges[0]) is not None, deadline_s)
+        await self._wait_readable(lambda: locks.against_range(container, *ranges[0]) is not None, deadline_s)
         index = self._snapshot_index(container, None)
         results: list[list[Any]] = []
         size_max = SCAN_SIZE_BYTES_MAX
@@ -546,7 +548,9 @@ class Shard:
             return await self.leases.serve(action, lease, deadline_s)
         lease, start = args
         end = prefix_end(f"{lease}/")
-        await self._readable(lambda: self.machine.locks.against_range(ATTACHED, start, end) is not None, deadline_s)
+        await self._wait_readable(
+            lambda: self.machine.locks.against_range(ATTACHED, start, end) is not None, deadline_s
+        )
         return self.leases.attachments(lease, start)
 
     def _snapshot_index(self, container: str, at: int | None) -> int:
@@ -565,9 +569,9 @@ class Shard:
     async def _commit(self, request: Any, reads: Any, writes: Any, deadline_s: float) -> Outcome:
         """Commit a single-shard transaction and return its outcome, after waiting for any lock that would reject it."""
         # Waiting only avoids a needless conflict. Validation in the log decides whether the transaction commits.
-        if self._waits(request, reads, writes):
+        if self._should_wait(request, reads, writes):
             until_s = min(deadline_s, asyncio.get_running_loop().time() + LOCK_WAIT_S)
-            await self._unlocked(lambda: self._locked(reads, writes), until_s)
+            await self._wait_unlocked(lambda: self._locked(reads, writes), until_s)
         return await self.propose(["commit", request, reads, writes], deadline_s)
 
     async def _commit_all(self, items: list[Any], deadline_s: float) -> list[Outcome]:
@@ -575,7 +579,7 @@ class Shard:
 
         Raises only if nothing was done.
         """
-        locked = [position for position, item in enumerate(items) if self._waits(*item)]
+        locked = [position for position, item in enumerate(items) if self._should_wait(*item)]
         if not locked:
             return await self._propose_commits(items, deadline_s)
         unlocked = [position for position in range(len(items)) if position not in locked]
@@ -630,7 +634,7 @@ class Shard:
         except GoStoreError as error:
             return error
 
-    def _waits(self, request: Any, reads: Any, writes: Any) -> bool:
+    def _should_wait(self, request: Any, reads: Any, writes: Any) -> bool:
         """Return whether the commit should wait for a prepared transaction's lock.
 
         A retry that may have committed already must not wait.

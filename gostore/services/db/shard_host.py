@@ -77,10 +77,10 @@ class ShardHost:
         self._cls = cls
         self._groups = groups
         self._unwatch: Any = None
-        self._complained = 0
+        self._placement_failed_epoch = 0
         """The last epoch for which a failing placement was reported, or 0."""
         self._started = False
-        self._fits = True
+        self._shard_count_matches = True
         """Whether this node is configured with the same number of shards as its cluster."""
         self._memory = MemoryMonitor(
             env,
@@ -90,7 +90,7 @@ class ShardHost:
         )
         self._pins = Pins()
         policy = policy_of(config, env)
-        self._all_serve = issubclass(policy, Quorum)
+        self._is_leaderless = issubclass(policy, Quorum)
         """Whether the replication policy is leaderless, so that every replica serves reads and writes."""
         self._is_raft = policy is RaftReplication
         self._lease_support = LeaseSupport(endpoint, lambda: cls.view)
@@ -153,7 +153,7 @@ class ShardHost:
         mismatch = describe_shard_mismatch(view, len(self._shards))
         if mismatch:
             # Stop serving and forwarding requests, because keys would be looked up in the wrong shards.
-            self._fits = False
+            self._shard_count_matches = False
             self._started = False
             self._env.fatal(mismatch)
             return
@@ -166,8 +166,8 @@ class ShardHost:
         try:
             return view.ring().owners(shard_key(shard))
         except PolicyError as error:
-            if self._complained != view.epoch:  # This is called repeatedly, so report only once per epoch.
-                self._complained = view.epoch
+            if self._placement_failed_epoch != view.epoch:  # This is called repeatedly, so report only once per epoch.
+                self._placement_failed_epoch = view.epoch
                 self._env.log.error("shard %d has no owners, because the placement failed: %s", shard, error.message)
                 name = view.policy.name if view.policy is not None else ""
                 self._env.events.publish("policy_failed", slot="placement", name=name, error=error.message)
@@ -190,7 +190,7 @@ class ShardHost:
 
     def _candidates(self, shard: int) -> tuple[str, ...]:
         """Return the nodes to try for a shard: the leader known to the local replica, then the owners on the ring."""
-        if not self._fits:
+        if not self._shard_count_matches:
             return ()
         known = self._shards[shard].replication.primary
         owners = self._owners(self._cls.view, shard)
@@ -230,7 +230,7 @@ class ShardHost:
     async def _serve_short(self, shard: Shard, function: str, args: list[Any], deadline_s: float) -> Any:
         """Serve a write while some node is short of memory. Raises ``TooLarge`` if it would add data to such a node."""
         view = self._cls.view
-        if shard.replication.role != "primary" and not self._all_serve:
+        if shard.replication.role != "primary" and not self._is_leaderless:
             # Only a current replica can tell whether a write shrinks an object. A follower redirects the request here.
             await shard.replication.read_barrier(deadline_s)
 

@@ -172,6 +172,7 @@ def is_well_formed(command: Sequence[Any]) -> bool:
 
 
 def unpack_command(payload: bytes) -> list[Any]:
+    """Deserialize the command in a log entry's payload."""
     # Be as lenient as the wire format: anything that was received must be decodable here, so that it can be rejected.
     command: list[Any] = msgpack.unpackb(payload, raw=False, strict_map_key=False)
     return command

@@ -76,7 +76,7 @@ class ReportingShardHost(ShardHost):
         leads = [status.shard for status in statuses if status.role == "primary"]
         holds = [status.shard for status in statuses]
         unsettled = []
-        if self._complained and self._complained == self._cls.view.epoch:
+        if self._placement_failed_epoch and self._placement_failed_epoch == self._cls.view.epoch:
             unsettled.append("cannot assign shards to nodes: the placement raises an exception")
         for status in statuses:
             if status.role == "recovering":
