@@ -6,6 +6,7 @@ import cmath
 import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 from itertools import combinations
 from typing import Any, Final
@@ -35,6 +36,8 @@ CLIENTS: Final = complex(LEFT_PX + 20, TOP_PX + 20)
 ARROW_COLORS: Final = (INK, TYPE_COLORS["light"][2], TYPE_COLORS["light"][5])
 
 Node = Mapping[str, Any]
+Label = Sequence[str]
+"""The name and the value of a label of a node."""
 Segment = tuple[complex, complex]
 """Points are complex numbers, in pixels."""
 
@@ -67,8 +70,11 @@ def draw_protocol(
 
 def _timers(timers: Mapping[str, Sequence[Any]], points: Mapping[str, complex], radius: float) -> Iterator[str]:
     """Yield an arc around a node for each of its timers, which is as long as the time that is left."""
-    for node, own in timers.items() if len(points) <= TIMED_MAX else ():
-        for number, (_, left_s, full_s) in enumerate(own[: 3 if radius > 18 else 1]):
+    if len(points) > TIMED_MAX:
+        return
+    arcs_max = 3 if radius > 18 else 1
+    for node, node_timers in timers.items():
+        for number, (_, left_s, full_s) in enumerate(node_timers[:arcs_max]):
             angle = math.tau * min(left_s / (full_s or 1), 1)
             reach = radius * (1.14 + 0.12 * number)
             arc = [points[node] + cmath.rect(reach, angle * part / 24 - math.pi / 2) for part in range(25)]
@@ -115,7 +121,10 @@ def _projection(picture: Picture) -> Callable[[complex], complex]:
         margin = max(margin, 26 + LINE_PX * max((len(node["labels"]) for node in nodes), default=0))
     scale_y = (HEIGHT_PX - 2 * margin) / (max(ys) - min(ys) or 1e-12)
     stretch = 2 if picture["shape"] == "free" else 1
-    scale_x, scale_y = min(scale_x, stretch * scale_y), min(scale_y, stretch * scale_x)
+    scale_x_max = stretch * scale_y
+    scale_y_max = stretch * scale_x
+    scale_x = min(scale_x, scale_x_max)
+    scale_y = min(scale_y, scale_y_max)
     middle = complex(max(xs) + min(xs), max(ys) + min(ys)) / 2
     centre = complex(LEFT_PX + WIDTH_PX / 2, TOP_PX + HEIGHT_PX / 2)
     return lambda point: centre + complex((point - middle).real * scale_x, (point - middle).imag * scale_y)
@@ -177,9 +186,11 @@ def _links(
 
 def _link_labels(topology: Mapping[str, Any] | None, points: Mapping[str, complex]) -> Iterator[str]:
     """Yield the weights of the links. They are drawn after the arrows, which would strike through them."""
-    for a, b, has_failed, label in topology["links"] if topology else ():
+    if not topology:
+        return
+    for a, b, has_failed, label in topology["links"]:
         if label and not has_failed and a in points and b in points:
-            at = points[a] + (points[b] - points[a]) * (0.62 if topology and topology["directed"] else 0.5)
+            at = points[a] + (points[b] - points[a]) * (0.62 if topology["directed"] else 0.5)
             yield _backed_text(at.real, at.imag + 4, label, MUTED, opacity=1)
 
 
@@ -200,7 +211,8 @@ def _disc(node: Node, at: complex, radius: float) -> str:
     fill = LINE if node["plain"] else node["color"]
     outline = f'stroke="{MUTED}" stroke-width="{radius / 20:.2g}"'
     if node["state"] == "failed":
-        fill, outline = "#f5d7bf", f'stroke="{DROP}" stroke-width="3"'
+        fill = "#f5d7bf"
+        outline = f'stroke="{DROP}" stroke-width="3"'
     elif node["state"] in ("down", "paused", "cut off"):
         fill = PAPER if node["state"] == "down" else fill
         outline = f'stroke="{DROP}" stroke-width="2" stroke-dasharray="3 3"'
@@ -219,32 +231,87 @@ def _disc(node: Node, at: complex, radius: float) -> str:
     )
 
 
+@dataclass(frozen=True)
+class _LabelStyle:
+    """A choice of the labels that are written beside each node, and of their form."""
+
+    shown_names: Sequence[str]
+    is_bare: bool = False
+    """Whether only the value of a single label is written, and its name is in the key. This is the last resort."""
+
+    def format(self, labels: Sequence[Label]) -> list[str]:
+        """Return the lines of text for the labels of one node."""
+        lines = []
+        for name, value in labels:
+            if name in self.shown_names and value:
+                line = value if self.is_bare else f"{name} {value}".strip()
+                lines.append(short(line, 26))
+        return lines
+
+    def tolerates(self, unplaced: int, *, node_count: int) -> bool:
+        """Return whether this style is acceptable if the labels of ``unplaced`` nodes have no free place."""
+        if not unplaced:
+            return True
+        return self.is_bare and 3 * unplaced < node_count
+
+    def remark(self, names: Sequence[str], unplaced: int) -> str:
+        """Return the key's remark on what this style leaves out. ``names`` are the names of all labels."""
+        remarks = []
+        if self.is_bare and any(self.shown_names):
+            remarks.append(f"label: {self.shown_names[0]}")
+        omitted_names = names[len(self.shown_names) :]
+        if omitted_names:
+            remarks.append(_no_room_for(omitted_names))
+        if unplaced:
+            remarks.append(f"no room for {plural(unplaced, 'label')}")
+        return "; ".join(remarks)
+
+
 def _labels(picture: Picture, points: Mapping[str, complex], radius: float) -> tuple[list[str], str]:
     """Return the most detailed labels that do not overlap, and a remark for the key on what they leave out."""
-    labels = {node["id"]: node["labels"] for node in picture["nodes"]}
-    if any(not _fits(name, radius) and not name[1:].replace("_", "").isdecimal() for name in labels):
-        labels = {name: [["", "" if _fits(name, radius) else name], *own] for name, own in labels.items()}
-    names = list(dict.fromkeys(name for own in labels.values() for name, _ in own))
-    plans = [(names[:count], False) for count in range(len(names), 0, -1)] + [(names[:1], True)]
-    if len(labels) > NAMED_LABELS_MAX and len(names) == 1:
-        del plans[0]
-    for shown, is_bare in plans if len(labels) <= LABELLED_MAX else ():
-        texts = {
-            node: [
-                short(value if is_bare else f"{name} {value}".strip(), 26)
-                for name, value in own
-                if name in shown and value
-            ]
-            for node, own in labels.items()
-        }
-        parts, missing = _place_labels(texts, points, radius, picture)
-        if not missing or (is_bare and 3 * missing < len(labels)):
-            remarks = [f"label: {shown[0]}" if is_bare and any(shown) else "", _no_room_for(names[len(shown) :])]
-            if missing:
-                remarks.append(f"no room for {plural(missing, 'label')}")
-            return parts, "; ".join(filter(None, remarks))
-    drawn = [picture["key"]["name"], *(arrows["name"] for arrows in picture["arrows"])]
-    return [], _no_room_for([name for name in names if name and name not in drawn])
+    labels = _labels_by_node(picture, radius)
+    names = _label_names(labels)
+    for style in _styles_by_detail(names, node_count=len(labels)):
+        texts = {node: style.format(node_labels) for node, node_labels in labels.items()}
+        elements, unplaced = _place_labels(texts, points, radius, picture)
+        if style.tolerates(unplaced, node_count=len(labels)):
+            return elements, style.remark(names, unplaced)
+    drawn_otherwise = [picture["key"]["name"], *(arrows["name"] for arrows in picture["arrows"])]
+    return [], _no_room_for([name for name in names if name and name not in drawn_otherwise])
+
+
+def _labels_by_node(picture: Picture, radius: float) -> dict[str, Sequence[Label]]:
+    """Return the labels of each node, preceded by the node's name if the picture needs it beside the disc."""
+    labels: dict[str, Sequence[Label]] = {node["id"]: node["labels"] for node in picture["nodes"]}
+    if all(_fits(node, radius) or _is_numbered(node) for node in labels):
+        return labels
+    with_node_names: dict[str, Sequence[Label]] = {}
+    for node, node_labels in labels.items():
+        name_beside_disc = "" if _fits(node, radius) else node
+        with_node_names[node] = [["", name_beside_disc], *node_labels]
+    return with_node_names
+
+
+def _is_numbered(node: str) -> bool:
+    """Return whether a node's name only numbers it, such as ``n12`` or ``n3_4``."""
+    return node[1:].replace("_", "").isdecimal()
+
+
+def _label_names(labels: Mapping[str, Sequence[Label]]) -> list[str]:
+    """Return the distinct names of all nodes' labels, in order of first appearance."""
+    names = [name for node_labels in labels.values() for name, _ in node_labels]
+    return list(dict.fromkeys(names))
+
+
+def _styles_by_detail(names: Sequence[str], *, node_count: int) -> list[_LabelStyle]:
+    """Return the styles to try, from the one that shows all labels to the one that shows a single bare value."""
+    if node_count > LABELLED_MAX:
+        return []
+    bare = _LabelStyle(names[:1], is_bare=True)
+    if node_count > NAMED_LABELS_MAX and len(names) == 1:
+        return [bare]
+    named = [_LabelStyle(names[:count]) for count in range(len(names), 0, -1)]
+    return [*named, bare]
 
 
 def _no_room_for(names: Sequence[str]) -> str:
