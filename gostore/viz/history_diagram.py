@@ -160,7 +160,8 @@ def _arrow(link: Link, boxes: dict[int, _Box], links: Sequence[Link]) -> Iterato
     """Yield an arrow between two operations: an arc within a row or back along a cycle, and otherwise straight."""
     source = boxes[link.source]
     target = boxes[link.target]
-    (x1, _), (x2, _) = source.centre, target.centre
+    x1, _ = source.centre
+    x2, _ = target.centre
     if source.top == target.top:
         y1, bend = (source.top, -_ROW_GAP_PX) if x1 < x2 else (source.bottom, _ROW_GAP_PX)
         y2 = y1

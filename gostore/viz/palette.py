@@ -63,7 +63,8 @@ def node_identities(names: Sequence[str], *, by_name: bool = False) -> list[tupl
     pairs = identities(len(IDENTITIES) * TEXTURES)
     slots = {name: (int(name[1:]) - 1) % len(pairs) for name in names if re.fullmatch(r"n[1-9][0-9]{0,8}", name)}
     taken = set(slots.values())
-    for name in sorted(names) if by_name else names:
+    in_order_of_choice = sorted(names) if by_name else names
+    for name in in_order_of_choice:
         if name not in slots:
             if len(taken) == len(pairs):
                 taken.clear()

@@ -147,7 +147,9 @@ def predict(
 
         gs.predict("How many of 5 nodes are a majority?", ["2", "3", "4"], lambda: 5 // 2 + 1, answer=str)
     """
-    labels = [str(choice) for choice in ([choices] if isinstance(choices, str) else choices)]
+    if isinstance(choices, str):
+        choices = [choices]
+    labels = [str(choice) for choice in choices]
     if not 2 <= len(dict.fromkeys(labels)) == len(labels) <= CHOICES_MAX:
         raise BadRequest(f"choices = {labels!r:.100}: expected 2 to {CHOICES_MAX} different answers")
     if run is not None and not callable(run):
@@ -167,4 +169,7 @@ def _shown(result: Any) -> str:
         return ""
     html = getattr(result, "_repr_html_", None)
     text = html() if callable(html) else None
-    return str(text) if text else f"<pre>{escape(str(result) if isinstance(result, str) else repr(result))}</pre>"
+    if text:
+        return str(text)
+    plain = str(result) if isinstance(result, str) else repr(result)
+    return f"<pre>{escape(plain)}</pre>"

@@ -124,7 +124,8 @@ class _SvgRenderer:
             self._texture(outline, fill[5:-1], transform)
             return
         if stroke.startswith("url(#"):
-            stroke, own = "#ffffff", {**own, "stroke-dasharray": "2 3"}
+            stroke = "#ffffff"
+            own = {**own, "stroke-dasharray": "2 3"}
         wide = float(own.get("stroke-width", 1)) * self._point
         dashes = [float(part) * self._point / wide for part in own.get("stroke-dasharray", "").split()]
         self._ax.add_artist(PathPatch(

@@ -28,7 +28,10 @@ Words = tuple[str, str]
 def build_explanations(moment: DisplayState) -> dict[str, list[str]]:
     """Return the live view's "why?" explanations of one cluster state, as a mapping from topic to ``[title, text]``."""
     is_large = moment.snapshot.get("kind") == "protocol" and len(moment.states) > EXPLAINED_NODES_MAX
-    names = [f"node:{name}" for name in (moment.named("down", "failed", "stopped") if is_large else moment.states)]
+    if is_large:
+        names = [f"node:{name}" for name in moment.named("down", "failed", "stopped")]
+    else:
+        names = [f"node:{name}" for name in moment.states]
     names += [f"group:{group['name']}" for group in moment.groups[:GROUPS_MAX]]
     if moment.snapshot.get("kind") != "protocol":
         names += ["master", *(f"gauge:{name}" for name in GAUGES)]

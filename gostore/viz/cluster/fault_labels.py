@@ -77,7 +77,13 @@ def _delay(arguments: Mapping[str, Any]) -> str:
 def _some(happens: str) -> Callable[[Mapping[str, Any]], str]:
     def words(arguments: Mapping[str, Any]) -> str:
         share = arguments.get("probability", 1)
-        return f"{'all' if share == 1 else f'{share * 100:g} % of' if share else 'no'} {_messages(arguments)} {happens}"
+        if share == 1:
+            amount = "all"
+        elif share:
+            amount = f"{share * 100:g} % of"
+        else:
+            amount = "no"
+        return f"{amount} {_messages(arguments)} {happens}"
 
     return words
 
@@ -86,10 +92,15 @@ def _skew(arguments: Mapping[str, Any]) -> str:
     node = arguments["node"]
     offset_s = arguments.get("offset_s", 0)
     drift = arguments.get("drift", 0)
-    clock = f"the clock of {node} is " + (
-        f"{abs(offset_s):g} s {'fast' if offset_s > 0 else 'slow'}" if offset_s else "right"
-    )
-    return clock + (f" and {'gains' if drift > 0 else 'loses'} {abs(drift) * 100:g} %" if drift else "")
+    if offset_s:
+        direction = "fast" if offset_s > 0 else "slow"
+        text = f"the clock of {node} is {abs(offset_s):g} s {direction}"
+    else:
+        text = f"the clock of {node} is right"
+    if drift:
+        verb = "gains" if drift > 0 else "loses"
+        text += f" and {verb} {abs(drift) * 100:g} %"
+    return text
 
 
 def _slow_disk(arguments: Mapping[str, Any]) -> str:
@@ -104,7 +115,12 @@ def _busy(arguments: Mapping[str, Any]) -> str:
 
 def _full_disk(arguments: Mapping[str, Any]) -> str:
     free = arguments.get("free_bytes", 0)
-    state = "has free space again" if free < 0 else f"has {format_bytes(free)} left" if free else "is full"
+    if free < 0:
+        state = "has free space again"
+    elif free:
+        state = f"has {format_bytes(free)} left"
+    else:
+        state = "is full"
     return f"the disk of {arguments['node']} {state}"
 
 

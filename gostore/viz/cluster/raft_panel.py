@@ -78,7 +78,10 @@ def single_voter_groups(about: Mapping[str, Any], nodes: int) -> list[str]:
 def _named(names: Sequence[str]) -> str:
     shards = [name.removeprefix("shard ") for name in names if name.startswith("shard ")]
     others = [name for name in names if not name.startswith("shard ")]
-    return ", ".join(others + ([f"shard{'s' if len(shards) > 1 else ''} {', '.join(shards)}"] if shards else []))
+    if not shards:
+        return ", ".join(others)
+    noun = "shards" if len(shards) > 1 else "shard"
+    return ", ".join([*others, f"{noun} {', '.join(shards)}"])
 
 
 def _headline(groups: Sequence[Group]) -> str:
@@ -150,7 +153,12 @@ def _cell(name: str, replica: Mapping[str, Any], group: Group) -> dict[str, Any]
     transfer = _transfer(replica)
     lag = None if last is None else max(group["committed"] - last, 0)
     fill = 0.0 if lag is None else max(1 - math.log1p(lag) / math.log1p(LAG_FULL), 0.0)
-    text = "?" if lag is None else f"\u2212{_short(lag)}" if lag else ""
+    if lag is None:
+        text = "?"
+    elif lag:
+        text = f"\u2212{_short(lag)}"
+    else:
+        text = ""
     if look == "leader" and group["last"] > group["committed"]:
         text = f"+{_short(group['last'] - group['committed'])}"
     elif look == "stands":

@@ -120,12 +120,16 @@ def state_of(node: Mapping[str, Any], side: PartitionSide | None = None, *, doub
     if life == "starting":
         return "starting"
     if member in GONE:  # a running process will rejoin; nothing is known about a remote one
-        return "joining" if life == "running" and member != "left" else "stopped" if member == "left" else "down"
+        if member == "left":
+            return "stopped"
+        return "joining" if life == "running" else "down"
     if member in ARRIVING:
         return "joining"
     if member in DEPARTING:
         return "leaving"
-    return "suspected" if (bool(node.get("suspect")) if doubted is None else doubted) else "online"
+    if doubted is None:
+        doubted = bool(node.get("suspect"))
+    return "suspected" if doubted else "online"
 
 
 def _is_active_member(node: Mapping[str, Any]) -> bool:

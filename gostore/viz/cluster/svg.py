@@ -165,7 +165,8 @@ def _replica_marks(
     """Return the position of a key or file on the ring, a halo around each of its replicas, and a caption."""
     out = [text_at(MARGIN_PX, 46, short(mark["words"], 70), size=11, halo=True)]
     for tick in mark["ticks"]:
-        (x1, y1), (x2, y2) = _at(MIDDLE, radius - BAND_PX - 5, tick["turn"]), _at(MIDDLE, radius + 5, tick["turn"])
+        x1, y1 = _at(MIDDLE, radius - BAND_PX - 5, tick["turn"])
+        x2, y2 = _at(MIDDLE, radius + 5, tick["turn"])
         out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{INK}" stroke-width="3"/>')
         has_threads = tick["main"] and not mark.get("walk")
         for x, y, _ in (places[name] for name in tick["owners"] if has_threads and name in places):
@@ -210,7 +211,10 @@ def node_places(
         on_ring = False
         reach = radius * 0.88
     gap = 2 * math.pi * reach / max(len(nodes), 1)
-    disc = min(26.0, gap * (0.3 if on_ring else 0.38)) if len(nodes) > 1 else 26.0
+    disc = 26.0
+    if len(nodes) > 1:
+        share_of_gap = 0.3 if on_ring else 0.38
+        disc = min(disc, gap * share_of_gap)
     if not ringed:
         disc = max(6.0, min(24.0, 0.42 * radius / math.sqrt(len(nodes) or 1)))
     return {
@@ -223,8 +227,10 @@ def arc_path(middle: tuple[float, float], inner: float, outer: float, start: flo
     if width > 0.4:  # split it: near half a circle, the rounded end points do not determine the centre precisely
         half = width / 2
         return arc_path(middle, inner, outer, start, half) + arc_path(middle, inner, outer, start + half, half)
-    (x1, y1), (x2, y2) = _at(middle, outer, start), _at(middle, outer, start + width)
-    (x3, y3), (x4, y4) = _at(middle, inner, start + width), _at(middle, inner, start)
+    x1, y1 = _at(middle, outer, start)
+    x2, y2 = _at(middle, outer, start + width)
+    x3, y3 = _at(middle, inner, start + width)
+    x4, y4 = _at(middle, inner, start)
     return (
         f"M{x1:.1f} {y1:.1f}A{outer:g} {outer:g} 0 0 1 {x2:.1f} {y2:.1f}"
         f"L{x3:.1f} {y3:.1f}A{inner:g} {inner:g} 0 0 0 {x4:.1f} {y4:.1f}Z"
@@ -286,7 +292,8 @@ def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -
     for link in picture["links"]:
         if link["look"] == "blocked" and picture.get("walls"):
             continue  # the partition's boundary already shows this
-        (x1, y1, _), (x2, y2, r2) = places[link["a"]], places[link["b"]]
+        x1, y1, _ = places[link["a"]]
+        x2, y2, r2 = places[link["b"]]
         if link["look"] in ("blocked", "slow"):
             out.append(
                 f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{DROP}" stroke-width="1.5" '
@@ -306,7 +313,8 @@ def _curve(start: tuple[float, float], end: tuple[float, float], radius: float, 
     The JavaScript front end computes the same points. ``aside`` is how far the curve bends or, for a self-loop, the
     index of the loop.
     """
-    (x1, y1), (x2, y2) = start, end
+    x1, y1 = start
+    x2, y2 = end
     if start == end:
         near = 0.6 * radius
         far = radius * (4.5 + 2.5 * aside)
@@ -339,7 +347,9 @@ def _edge(link: Mapping[str, Any], start: tuple[float, float], end: tuple[float,
             f'L{x2 - ux * back + uy * 4:.1f} {y2 - uy * back - ux * 4:.1f}Z" fill="{color}"/>'
         )
     if link["label"]:
-        x, y = (x1 + 2 * kx + x2) / 4, (y1 + 2 * ky + y2) / 4  # the middle of the curve
+        # The label is at the middle of the curve.
+        x = (x1 + 2 * kx + x2) / 4
+        y = (y1 + 2 * ky + y2) / 4
         out += text_at(x, y - 4, link["label"], size=11, color=MUTED, anchor="middle", halo=True)
     return out
 
@@ -433,7 +443,12 @@ def _stroke_px(look: str, radius: float, *, woven: bool) -> float:
 def _label(node: Mapping[str, Any], x: float, y: float, radius: float, *, on_ring: bool) -> list[str]:
     ink = MUTED if node["look"] == "gone" else INK
     if on_ring:
-        side = "middle" if abs(node["x"]) < 0.3 else "start" if node["x"] > 0 else "end"
+        if abs(node["x"]) < 0.3:
+            side = "middle"
+        elif node["x"] > 0:
+            side = "start"
+        else:
+            side = "end"
         x = x + node["x"] * (radius + 5)
         y = y + node["y"] * (radius + 10) + 4
         return [text_at(x, y, node["label"], size=11, color=ink, anchor=side)]
@@ -464,11 +479,12 @@ def _side(picture: Picture, x: float) -> list[str]:
         panels, y = _protocol_panels(picture, x, y)
         out += panels
         y += 10
-    for gauge in () if "types" in picture else picture["gauges"]:
-        out.append(text_at(x, y + 14, gauge["label"], size=12, color=MUTED))
-        out.append(text_at(x + SIDE_PX - 40, y + 14, gauge["text"], size=12, weight=600, anchor="end"))
-        out.append(_spark(gauge["points"], x + 110, y, 90, 18, DROP if gauge["id"] == "missing" else MUTED))
-        y += 28
+    else:
+        for gauge in picture["gauges"]:
+            out.append(text_at(x, y + 14, gauge["label"], size=12, color=MUTED))
+            out.append(text_at(x + SIDE_PX - 40, y + 14, gauge["text"], size=12, weight=600, anchor="end"))
+            out.append(_spark(gauge["points"], x + 110, y, 90, 18, DROP if gauge["id"] == "missing" else MUTED))
+            y += 28
     y += 16
     if picture["ticker"]:
         out.append(text_at(x, y, "Events", size=13, weight=600))

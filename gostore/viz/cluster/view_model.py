@@ -368,7 +368,8 @@ def given_position(data: Mapping[str, Any]) -> tuple[float, float] | None:
     if position is None:
         position = data.get("x"), data.get("y")
     try:
-        x, y = float(position[0]), float(position[1])
+        x = float(position[0])
+        y = float(position[1])
     except (TypeError, ValueError, IndexError, KeyError):
         return None
     return (x, y) if math.isfinite(x + y) else None
@@ -384,7 +385,12 @@ def _edge_bends(edges: Sequence[tuple[Any, Any, Any]]) -> list[float]:
         first = edges[indexes[0]][0]
         for number, index in enumerate(indexes):
             bend = ASIDE * (number - (len(indexes) - 1) / 2)
-            asides[index] = number if len(ends) == 1 else bend if edges[index][0] == first else -bend
+            if len(ends) == 1:
+                asides[index] = number
+            elif edges[index][0] == first:
+                asides[index] = bend
+            else:  # a bend is relative to the direction of its edge
+                asides[index] = -bend
     return asides
 
 

@@ -82,7 +82,9 @@ class Document:
         self.marks: list[tuple[str, int, str]] = []
         """The kind (``violation``, ``fact``, ``event``, ``turning``, ``landmark``, ``origin``), row and label."""
         self._selection: list[int] | None = None
-        self._nodes, self._texts, self._types = _Table(), _Table(), _Table()
+        self._nodes = _Table()
+        self._texts = _Table()
+        self._types = _Table()
         self._nodes.update((name, index) for index, name in enumerate(nodes))
         self._rows: dict[str, list[Any]] = {name: [] for name in ("node", "step", "time", "kind", "first")}
         self._what: list[int] = []
@@ -117,7 +119,11 @@ class Document:
         """Append the rows of ``run``. Those before the index ``first`` only restate the messages that are in flight."""
         if len(self):
             self._encode_changes()
-        self._run, self._start, self._row_of_input, self._rows_of_node, self._encoded = run, len(self), {}, {}, 0
+        self._run = run
+        self._start = len(self)
+        self._row_of_input = {}
+        self._rows_of_node = {}
+        self._encoded = 0
         shown = self._add_rows(run, first, self._restated(run.rows[:first]))
         self._add_bands(run, shown, first)
         self._add_marks(run, shown)

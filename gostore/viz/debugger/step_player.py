@@ -78,7 +78,9 @@ def frames_of(
     the client's request. ``nodes`` maps node names to their changed ``attributes`` and status label (``state``).
     """
     changed = {(change.node, change.time_s): change.values for change in changes}
-    for row in build_timeline(causality.events, StateHistory()) if rows is None else rows:
+    if rows is None:
+        rows = build_timeline(causality.events, StateHistory())
+    for row in rows:
         first = row.events[0] if row.events else None
         parts = [describe_diagram_event(event, causality.cause(event)) for event in row.events]
         frame = {"time_s": row.time_s, "kind": row.kind, "node": row.node, "from": None, "text": "", "nodes": {}}

@@ -135,7 +135,9 @@ class Debugger(DebuggerWidget):
     @collection_paused()
     def __init__(self, diagram: SpaceTime, *, start: int | None = None) -> None:
         self.game: Any = None
-        self._diagram, self._run, self._start = diagram, diagram.whole_run(), start
+        self._diagram = diagram
+        self._run = diagram.whole_run()
+        self._start = start
         self._note = self._turning = ""
         self._run.history.advance(PORTION)
         self._build()
@@ -207,7 +209,8 @@ class Debugger(DebuggerWidget):
         except GoStoreError as error:
             self._note = error.message
         else:
-            run.too_late, self._turning = point.marked_step, point.sentence
+            run.too_late = point.marked_step
+            self._turning = point.sentence
             if point.marked_step is None and len(run.rows) > ANALYSED_ROWS:  # the user has asked, and gets no mark
                 self._note = point.sentence
             self._build()
@@ -218,7 +221,8 @@ class Debugger(DebuggerWidget):
             forget_debugger(self)
             if self.game is not None:
                 self.game.close()
-            self.game, self._diagram = None, replace(self._diagram, run=None)
+            self.game = None
+            self._diagram = replace(self._diagram, run=None)
             self._run = self._diagram.whole_run()
             self._build()
         super().close()

@@ -121,7 +121,8 @@ def frame_signature(picture: Picture) -> list[Any]:
     nodes = ([node["id"], node["state"], node["master"], has_roles and node.get("role")] for node in picture["nodes"])
     # The arrows of an algorithm that has finished are its result.
     motion = picture.get("motion")
-    result = picture["arrows"] if motion and not (motion["flights"] or motion["timers"]) else []
+    has_finished = motion and not motion["flights"] and not motion["timers"]
+    result = picture["arrows"] if has_finished else []
     return [picture["news"], picture.get("caption"), picture["mark"], result, *nodes]
 
 

@@ -13,7 +13,8 @@ class ClassChanges:
     """Compares the classes of a cluster with those that have their names now."""
 
     def __init__(self, origin: ClusterOrigin | None) -> None:
-        self._sources = {cls: _source_of(cls) for cls in (origin.classes() if origin else ())}
+        classes = origin.classes() if origin else ()
+        self._sources = {cls: _source_of(cls) for cls in classes}
         self.redefined: dict[type, type] = {}
         """Maps each outdated class to its current definition."""
         self.check()

@@ -167,7 +167,8 @@ class LiveViewController(Following, Filming):
         self._begin_film(self._snapshot)
         self._subscribe()
         self._draw()
-        self._kept, self._kept_s = frame_signature(self.picture), self.picture["time_s"]
+        self._kept = frame_signature(self.picture)
+        self._kept_s = self.picture["time_s"]
         self._ticks.start()
         self._snapshots.start()
         if self._navigator is not None:
@@ -186,9 +187,14 @@ class LiveViewController(Following, Filming):
             if watch.control is None:
                 cluster.watch_sync("message")
             with self._counting:
-                self._source, self._protocol, self._sampler = cast("ViewSource", cluster), watch, Sampler()
+                sampler = Sampler()
+                self._source = cast("ViewSource", cluster)
+                self._protocol = watch
+                self._sampler = sampler
                 self._recent_events.clear()
-            self._sampler.ticker.digits, self._sampler.ticker.started_ms = 3, watch.snapshot()["started_ms"]
+            started_ms = watch.snapshot()["started_ms"]
+            self._sampler.ticker.digits = 3
+            self._sampler.ticker.started_ms = started_ms
             self._subscribe()
 
     def _subscribe(self) -> None:
@@ -453,7 +459,8 @@ class LiveViewController(Following, Filming):
             self._note = note
             self._draw()
             if (summary := frame_signature(self.picture)) != self._kept:
-                self._kept, self._kept_s = summary, self.picture["time_s"]
+                self._kept = summary
+                self._kept_s = self.picture["time_s"]
                 self._keep()
         return snapshot
 
@@ -485,10 +492,12 @@ class LiveViewController(Following, Filming):
         picture = cluster_picture(graph, self._past)
         changes = []
         ring = self._with_joined_keys(ring_of(graph))
-        picture["mark"], picture["note"] = shown_mark(self._mark, picture, ring), self._note
+        picture["mark"] = shown_mark(self._mark, picture, ring)
+        picture["note"] = self._note
         if self._protocol is not None:
             self._protocol.decorate(picture, self._snapshot)
-            picture["motion"], changes = self._motion(self._protocol), self._protocol.take_changes()
+            picture["motion"] = self._motion(self._protocol)
+            changes = self._protocol.take_changes()
             ring |= self._protocol.links()
             self._add_navigation(picture, self._snapshot)
         with self._counting:

@@ -239,7 +239,8 @@ def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any
                 member["suspect"] = []
             case "member" if member is not None and data["epoch"] >= epoch:
                 # An event with an older epoch is a late report from a lagging node.
-                member["state"], member["suspect"] = str(data["state"]).lower(), []
+                member["state"] = str(data["state"]).lower()
+                member["suspect"] = []
                 epoch = data["epoch"]
             case "fault" if data["fault"] in DEADLY:
                 # Show the death at once: the next snapshot is delayed by timeouts on the dead nodes, and until then

@@ -301,9 +301,9 @@ def _play_two(stage: DemoContext) -> Ending:
         for victim in pair:
             stage.cluster.faults.kill_sync(victim)
     count = stage.readable(STUCK_TIMEOUT_S)
-    right = 0 if count == FILES else 1 if count else 2
-    if right == 0:
-        return right, f"All {FILES} can be read: every Raft group with their metadata still has a majority."
+    if count == FILES:
+        return 0, f"All {FILES} can be read: every Raft group with their metadata still has a majority."
+    right = 1 if count else 2
     for victim in pair:
         stage.cluster.faults.restart_sync(victim)
     stage.cluster.wait_settled_sync()
@@ -326,7 +326,13 @@ def _play_tokens(stage: DemoContext) -> Ending:
     with_one = stage.spread()
     stage.cluster.install_sync("placement", HundredTokens)
     with_hundred = stage.spread()
-    return 0 if with_one < 2 else 1 if with_one <= 4 else 2, (
+    if with_one < 2:
+        right = 0
+    elif with_one <= 4:
+        right = 1
+    else:
+        right = 2
+    return right, (
         f"The largest share was {with_one:.1f} times the smallest. "
         f"Now each of the {number_of(len(stage.names))} nodes has a hundred tokens: the ratio is {with_hundred:.1f}."
     )
@@ -378,7 +384,8 @@ class DemoRunner:
             return
         before = self._thread
         self.close()
-        self._ended, self._go = threading.Event(), threading.Event()
+        self._ended = threading.Event()
+        self._go = threading.Event()
         self.shown = {
             "title": title, "step": "prepare", "text": "All nodes are started, and clients write files.",
             "question": "", "choices": [], "chosen": -1, "right": -1, "t": None,

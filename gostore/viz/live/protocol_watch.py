@@ -183,7 +183,9 @@ class ProtocolWatch:
         unknown = [(key, name) for key, names in self.encodings.channels.items() for name in names if name not in paths]
         if show is not None and not callable(show):
             unknown += [("show", name) for name in show if not any(matches(name, path) for path in paths)]
-        for channel, name in unknown if self._running else ():
+        if not self._running:
+            return
+        for channel, name in unknown:
             assignment = re.compile(rf"self\.{re.escape(name.partition('.')[0])}\s*[:,=]")
             is_assigned_later = any(map(assignment.search, self._sources))
             if not is_assigned_later or any(path.startswith(f"{name.partition('.')[0]}.") for path in paths):
@@ -300,7 +302,8 @@ class ProtocolWatch:
         assert control is not None
         with control.lock, self._lock:
             before = self._appearance()
-            self._progress, self._names = control.progress, set(self.cluster.nodes)
+            self._progress = control.progress
+            self._names = set(self.cluster.nodes)
             while self._observed:
                 node, fields, time_s = self._observed.popleft()
                 self._changes += self._state.observe(node, Outline(fields), time_s)

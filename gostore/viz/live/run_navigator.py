@@ -135,7 +135,10 @@ class RunNavigator:
         if present is not self.present:
             self._run_number += 1
             self._indexed = None
-        self.present, self.rerun, self._left_at = present, rerun, _activity(self.original)
+        activity = _activity(self.original)
+        self.present = present
+        self.rerun = rerun
+        self._left_at = activity
         self._attach(rerun.cluster if rerun else present, rerun, is_same_run)
         for cluster in before:
             if cluster not in self._own_clusters():

@@ -21,9 +21,10 @@ class ServiceWatch(ProtocolWatch):
         cluster: Any = self.cluster
         snapshot: dict[str, Any] = cluster.snapshot_sync()
         by_node: dict[str, dict[str, Any]] = {}
-        for service in cluster.services if snapshot["running"] else ():
-            for node, copy in self._objects_of(service).items():
-                by_node.setdefault(node, {})[service] = copy
+        if snapshot["running"]:
+            for service in cluster.services:
+                for node, copy in self._objects_of(service).items():
+                    by_node.setdefault(node, {})[service] = copy
         self._names = set(cluster.nodes)
         outlines = {}
         for node, objects in by_node.items():

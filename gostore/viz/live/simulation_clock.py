@@ -103,7 +103,8 @@ class SimulationClock:
                 else:
                     self._sleep(elapsed_s * self.speed)
             except Exception as error:  # no caller could handle it, so the view shows it
-                self.playing, self._error = False, str(error)
+                self._error = str(error)
+                self.playing = False
             return True
 
     def shown(self) -> dict[str, Any]:

@@ -299,7 +299,10 @@ class Steering:
         # Without the nodes' input logs, the debugger infers the steps, and may count them differently.
         cursor = runs.cursor()
         last = max((row.step for row in rows), default=0)
-        self._debugged_step = cursor["step"] if cursor and last == (cursor["last"] or cursor["step"]) else None
+        if cursor and last == (cursor["last"] or cursor["step"]):
+            self._debugged_step = cursor["step"]
+        else:
+            self._debugged_step = None
         return Debugger(diagram, start=max(count - 1, 0))
 
 

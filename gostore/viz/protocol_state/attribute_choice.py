@@ -127,7 +127,8 @@ class AttributeChooser:
     """
 
     def __init__(self, show: Sequence[str] | None = None, *, show_all: bool = False) -> None:
-        self._show, self._is_explicit = show, show_all or show is not None
+        self._show = show
+        self._is_explicit = show_all or show is not None
         self._evidence: dict[str, _Evidence] = {}
         self.channels: Mapping[str, Sequence[str]] = {}
         """The paths that the user has chosen for a channel."""

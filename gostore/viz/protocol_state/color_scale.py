@@ -48,7 +48,8 @@ class ColorScale:
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self._low, self._high = math.inf, -math.inf
+        self._low = math.inf
+        self._high = -math.inf
         self._categories: dict[str, str] = {}
 
     def paint(self, fields: Mapping[str, Field]) -> tuple[dict[str, str], dict[str, Any]]:
@@ -62,7 +63,8 @@ class ColorScale:
         is_named_color = words_in(self.name) & COLOR_WORDS and not self.name.endswith("()")  # "color()" is a lambda
         is_colouring = is_named_color and are_integers and len(counts) <= len(CATEGORY_COLORS)
         if numbers and others <= NOT_NUMBERS and not is_colouring:
-            self._low, self._high = min(self._low, *numbers.values()), max(self._high, *numbers.values())
+            self._low = min(self._low, *numbers.values())
+            self._high = max(self._high, *numbers.values())
             colors = dict.fromkeys(fields, GONE) | {node: self._shade(number) for node, number in numbers.items()}
             listed = sorted(others)
             if len(counts) <= SWATCHES_MAX and are_integers:

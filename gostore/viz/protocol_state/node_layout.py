@@ -147,7 +147,9 @@ def _on_map(known: Mapping[str, Point], names: Sequence[str], edges: Sequence[Pa
     for name in sorted(names, key=lambda name: name not in known):
         x, y = known.get(name) or beside.get(name) or (min(xs), min(ys) - 2 * gap)
         count = crowds[x, y] = crowds.get((x, y), -1) + 1
-        radius, angle = gap * math.sqrt(count), 2.4 * count  # a sunflower's spiral
+        # Nodes with the same position spread out in a sunflower's spiral.
+        radius = gap * math.sqrt(count)
+        angle = 2.4 * count
         points[name] = x + radius * math.cos(angle), -y + radius * math.sin(angle)
     return NodePositions("map", points)
 

@@ -68,7 +68,9 @@ class StatePicture:
 
     def adopt_style(self, other: StatePicture) -> None:
         """Take the choices, colours, positions and chart of another moment of the same run, so that nothing jumps."""
-        self._chooser, self._scale, self._layout = other._chooser, other._scale, other._layout
+        self._chooser = other._chooser
+        self._scale = other._scale
+        self._layout = other._layout
         self.series = other.series
 
     def copy_style(self, other: StatePicture) -> None:
@@ -141,7 +143,9 @@ class StatePicture:
         for node in picture["nodes"]:
             name = node["id"]
             texts = {one.path: one.text for one in outlines[name].fields}
-            node["role"], node["requests"], process = "", [], node["state"]
+            node["role"] = ""
+            node["requests"] = []
+            process = node["state"]
             if name in running:
                 node["role"] = choices[name].role or (classes[name] if has_classes else "")
                 node["requests"] = list(outlines[name].requests)

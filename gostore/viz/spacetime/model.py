@@ -225,7 +225,11 @@ def space_time(
     _within("width_px", width_px, WIDTH_PX_MIN, WIDTH_PX_MAX)
     causality = _causality(source)
     categories = None if categories is None else tuple(categories)
-    targets = _known(causality, [] if event is None else [event] if isinstance(event, Event) else event)
+    targets: list[Event] = []
+    if isinstance(event, Event):
+        targets = _known(causality, [event])
+    elif event is not None:
+        targets = _known(causality, event)
     run = Run(
         causality, states, facts=_known(causality, violation) or targets, is_violation=bool(violation), branch=branch,
         too_late=_known(causality, [too_late])[0] if isinstance(too_late, Event) else too_late, analyse=analyse,
@@ -283,7 +287,8 @@ def _select(
 
     This also sets the selection with which the debugger opens the run.
     """
-    causality, (since_s, until_s) = run.causality, window
+    causality = run.causality
+    since_s, until_s = window
     wanted = CATEGORIES if categories is None else categories
     is_filtered = any(limit is not None for limit in (nodes, categories, since_s, until_s))
     fitting = causality.events
@@ -320,8 +325,12 @@ def _select(
         # For a causal past or a truncated window, show the faults in the time range of the events shown. Otherwise show
         # those of the whole window.
         times = [e.time_s for e in (*shown, *targets)]
-        begin_s = since_s if since_s is not None else float("-inf") if is_whole else min(times)
-        end_s = until_s if until_s is not None else float("inf") if event is None else max(times)
+        begin_s = since_s
+        if begin_s is None:
+            begin_s = float("-inf") if is_whole else min(times)
+        end_s = until_s
+        if end_s is None:
+            end_s = float("inf") if event is None else max(times)
         visible = [e for e in faults if begin_s <= e.time_s <= end_s][-events_max:]
         visible += [e for e in required.values() if e.kind == "fault" and e not in visible]
     if isinstance(event, Sequence):

@@ -62,7 +62,8 @@ class Run:
             history: StateHistory | None = None if journal.states is None else journal.states()
             return history
 
-        self.states, self.origin_s = states, journal.origin_s
+        self.states = states
+        self.origin_s = journal.origin_s
         self._cluster = cluster  # a real cluster has the input logs, so it must live as long as this run
         self.is_real = cluster is not None and cluster.backend != "simulation"
         if self.branch is None and cluster is not None:

@@ -364,8 +364,10 @@ class _ArrowLabels:
     def put(self, row: int, x1: float, y1: float, x2: float, y2: float, label: str) -> None:
         """Place a label on an arrow, near the sender if possible, because arrows converge at a common receiver."""
         text = _cut(label, ARROW_CHARACTERS)
+        if not text:
+            return
         half = len(text) * 5.6 / 2 + 2
-        for part in ARROW_LABELS if text else ():
+        for part in ARROW_LABELS:
             x = x1 + (x2 - x1) * part
             y = y1 + (y2 - y1) * part
             if all(abs(y - other_y) >= 11 or abs(x - other) >= half + wide for other, other_y, wide in self._boxes):
@@ -442,9 +444,15 @@ def _label(row: DiagramRow, y: float, layout: Layout, *, focus: bool) -> str:
     who = "" if event.node == TESTBED else short(event.node, NAME_CHARACTERS)
     room = layout.characters - len(who) - 1
     quiet = event.kind in ("send", "recv") and not focus
-    look = "muted" if quiet else "strong" if focus else {"fault": "fault", "drop": "drop"}.get(event.kind, "ink")
+    if quiet:
+        look = "muted"
+    elif focus:
+        look = "strong"
+    else:
+        look = {"fault": "fault", "drop": "drop"}.get(event.kind, "ink")
+    name_look = "muted" if quiet else "name"
     # Put the space between the two spans: librsvg drops a trailing space inside a span.
-    name = f"<tspan {ink('muted' if quiet else 'name')}>{escape(who)}</tspan> " if who else ""
+    name = f"<tspan {ink(name_look)}>{escape(who)}</tspan> " if who else ""
     return (
         f'<text x="{layout.labels:.1f}" y="{y + 4:.1f}">{name}'
         f"<tspan {ink(look)}>{escape(_cut_quoted(row.words, room if not focus else int(room * 0.92)))}</tspan></text>"

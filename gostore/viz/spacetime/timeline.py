@@ -91,7 +91,9 @@ def _put_crashes_last(rows: Sequence[Row]) -> None:
         for row in rows
         if row.kind == "fault" and row.events[0].data["fault"] in DEADLY
     }
-    for row in rows if crashes else ():
+    if not crashes:
+        return
+    for row in rows:
         crash = crashes.get((row.node, row.time_s))
         if crash is None:
             continue
