@@ -164,7 +164,9 @@ def bench_explore(peers: Sequence[str], *, rounds: int, full: bool, progress: Ca
 
 
 def _rows(instance: Instance, ours: Sequence[Measurement], theirs: Sequence[Measurement]) -> list[Case]:
-    peer_name = None if not theirs else "Spin without symmetry" if instance.symmetric else "Spin"
+    peer_name: str | None = None
+    if theirs:
+        peer_name = "Spin without symmetry" if instance.symmetric else "Spin"
     rows = []
     for what, unit, digits, figure in _FIGURES:
         own, peer = (statistics.median(map(figure, runs)) if runs else None for runs in (ours, theirs))

@@ -116,7 +116,8 @@ class Synod:
         return True
 
     def begin(self, phase: str, own_reply: Any) -> None:
-        self.phase, self.replies = phase, {self.me.name: own_reply}
+        self.phase = phase
+        self.replies = {self.me.name: own_reply}
         for peer in self.me.peers:
             self.me.send(peer, (phase, self.ballot, self.proposal if phase == "accept" else None))
 
@@ -167,7 +168,8 @@ class AbdRegister:
 
     def begin(self, version: tuple[int, str, Any] | None) -> None:
         """Ask all peers for their latest version: in odd rounds only that, in even ones after storing ``version``."""
-        self.round, self.acknowledged = self.round + 1, {self.me.name}
+        self.round += 1
+        self.acknowledged = {self.me.name}
         for peer in self.me.peers:
             self.me.send(peer, ("exchange", self.round, version))
 

@@ -32,7 +32,10 @@ class Raft:
     def on_timer(self, name: str) -> None:
         self.on_start()
         if self.role != "leader":
-            self.term, self.voted, self.role, self.votes = self.term + 1, self.me.name, "candidate", {self.me.name}
+            self.term += 1
+            self.voted = self.me.name
+            self.role = "candidate"
+            self.votes = {self.me.name}
             self.save()
             self.broadcast("vote?", self.last_entry())
 
@@ -74,7 +77,8 @@ class Raft:
         elif kind == "vote" and self.role == "candidate":
             self.votes.add(sender)
             if 2 * len(self.votes) > len(self.me.nodes()):
-                self.role, self.matched = "leader", dict.fromkeys(self.me.peers, 0)
+                self.role = "leader"
+                self.matched = dict.fromkeys(self.me.peers, 0)
         elif kind == "entries":
             self.role = "follower"
             if self.log[: len(value)] != value:
@@ -136,7 +140,8 @@ class ViewstampedReplica:
             self.me.send(peer, (kind, self.view, value))
 
     def change_view(self, view: int) -> None:
-        self.view, self.reports = view, {self.me.name: (self.normal_view, self.log)}
+        self.view = view
+        self.reports = {self.me.name: (self.normal_view, self.log)}
         self.broadcast("start view change", None)
         if self.primary() != self.me.name:
             self.me.send(self.primary(), ("do view change", view, (self.normal_view, self.log)))
@@ -161,7 +166,8 @@ class ViewstampedReplica:
             self.committed = max(self.committed, value)
         elif kind == "do view change" and view > self.normal_view:
             self.reports[sender] = value
-            self.normal_view, self.log = view, self.choose_log()
+            self.normal_view = view
+            self.log = self.choose_log()
             self.broadcast("prepare", self.log)
 
 
@@ -192,11 +198,13 @@ class PaxosRegister:
         self.replies: dict[str, Any] = {}
 
     def on_request(self, request: Any) -> None:
-        self.request, self.promised = request, (self.promised[0] + 1, self.me.name)
+        self.request = request
+        self.promised = (self.promised[0] + 1, self.me.name)
         self.begin("prepare", None)
 
     def begin(self, phase: str, value: Any) -> None:
-        self.awaited, self.replies = (f"{phase} ok", self.promised), {self.me.name: self.accepted}
+        self.awaited = (f"{phase} ok", self.promised)
+        self.replies = {self.me.name: self.accepted}
         for peer in self.me.peers:
             self.me.send(peer, (phase, self.promised, value))
 
@@ -208,7 +216,9 @@ class PaxosRegister:
         if kind in ("prepare", "accept") and ballot < self.promised:
             self.me.send(sender, ("refused", self.promised, None))
         elif kind in ("prepare", "accept"):
-            self.promised, self.accepted = ballot, (ballot, value) if kind == "accept" else self.accepted
+            self.promised = ballot
+            if kind == "accept":
+                self.accepted = (ballot, value)
             self.me.send(sender, (f"{kind} ok", ballot, self.accepted if kind == "prepare" else None))
         elif kind == "refused":
             self.promised = max(self.promised, ballot)

@@ -26,7 +26,7 @@ from gostore.bench.processes import NO_PROXY
 
 Spec = dict[str, Any]
 HOST: Final = "127.0.0.1"
-SECRET: Final = "the secret of a benchmark"  # noqa: S105
+SECRET: Final = "the secret of a benchmark"  # noqa: S105 - only for the benchmark's own servers
 WARM_UP_CALLS: Final = 200
 MESSAGE_SIZE_BYTES_MAX: Final = 16 * 1024 * 1024
 
@@ -170,7 +170,8 @@ class PyZmq:
         self._socket = zmq.asyncio.Context.instance().socket(zmq.DEALER)
         self._socket.connect(f"tcp://{HOST}:{port}")
         self._waiting: dict[int, asyncio.Future[Any]] = {}
-        self._last, self._pack = 0, msgpack.packb
+        self._last = 0
+        self._pack = msgpack.packb
 
         async def receive() -> None:
             while True:
@@ -223,7 +224,8 @@ class RawAsyncio(asyncio.Protocol):
     def __init__(self, *, answers: bool = False) -> None:
         import msgpack
 
-        self._pack, self._unpack = msgpack.packb, msgpack.unpackb
+        self._pack = msgpack.packb
+        self._unpack = msgpack.unpackb
         self._answers = answers
         self._buffer = bytearray()
         self._waiting: dict[int, asyncio.Future[Any]] = {}

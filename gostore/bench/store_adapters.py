@@ -125,7 +125,8 @@ class Etcd(BenchStore):
         need_program("etcd", "apt-get install etcd-server")
         need_module("grpc", "grpcio")
         ports = free_ports(2 * MEMBERS)
-        self._clients, peers = ports[:MEMBERS], ports[MEMBERS:]
+        self._clients = ports[:MEMBERS]
+        peers = ports[MEMBERS:]
         initial_cluster = ",".join(f"m{number}=http://127.0.0.1:{port}" for number, port in enumerate(peers))
         for number, (client, peer) in enumerate(zip(self._clients, peers, strict=True)):
             urls = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"

@@ -434,7 +434,9 @@ class ProtocolSubject(Subject):
             self._count(shared.clusters, shared.evidence, shared.withheld)
             return shared.result
         earlier = self.clusters, self.evidence, self.withheld
-        self.clusters, self.evidence, self.withheld = [], CheckEvidence(), None
+        self.clusters = []
+        self.evidence = CheckEvidence()
+        self.withheld = None
         try:
             result = scenario(self, Draws(draws.number))
             # Keep only the latest: a run holds its whole journal.

@@ -368,9 +368,10 @@ def _importing_from(lab: Path) -> Iterator[None]:
     finally:
         del sys.path[len(sys.path) - 1 - sys.path[::-1].index(path)]
         sys.path_importer_cache.pop(path, None)
-        for name in sys.modules.keys() - earlier if path not in sys.path else ():
-            if str(getattr(sys.modules[name], "__dict__", {}).get("__file__")).startswith(path + os.sep):
-                del sys.modules[name]
+        if path not in sys.path:
+            for name in sys.modules.keys() - earlier:
+                if str(getattr(sys.modules[name], "__dict__", {}).get("__file__")).startswith(path + os.sep):
+                    del sys.modules[name]
 
 
 @functools.lru_cache(maxsize=200)

@@ -92,19 +92,21 @@ def prove(
         result = _grade_many(lab, source, seed, seeds)
         bad = [f"{name}: {check.name}, seed {check.seed}: {check.message}" for check in result.checks if check.message]
         bad += [f"{name}: {remark}" for remark in result.remarks if remark == SETS]
-        fine[name], checks[name] = not bad, result.checks
+        fine[name] = not bad
+        checks[name] = result.checks
         failures += bad
         say(f"{name}: {result.points} of {result.points_max} points")
     if mistakes and (lab.folder / "break_it.py").is_file():
         failures += find_unexposed_bugs(lab)
     caught = []
     results = []
-    for mistake in mistakes_of(lab) if mistakes else ():
-        outcome, intended = _try(lab, mistake, solutions["reference"], seed, say)
-        caught.append(outcome)
-        results.append(intended)
-        by = f"{outcome.check}, seed {outcome.seed}" if outcome.check else "by nothing"
-        say(f"{'caught' if outcome.caught else 'MISSED'}: {mistake.name} ({by})")
+    if mistakes:
+        for mistake in mistakes_of(lab):
+            outcome, intended = _try(lab, mistake, solutions["reference"], seed, say)
+            caught.append(outcome)
+            results.append(intended)
+            by = f"{outcome.check}, seed {outcome.seed}" if outcome.check else "by nothing"
+            say(f"{'caught' if outcome.caught else 'MISSED'}: {mistake.name} ({by})")
     return Proof(
         lab.name, seeds, fine, tuple(caught), tuple(failures), checks, tuple(describe_sufficient_limits(results))
     )

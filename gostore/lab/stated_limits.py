@@ -49,7 +49,8 @@ def solution_at_limits(lab: Lab) -> str | None:
         return None
     text = file.read_text(encoding="utf-8")
     try:
-        own, reference = ast.parse(text), ast.parse(lab.reference.read_text(encoding="utf-8"))
+        own = ast.parse(text)
+        reference = ast.parse(lab.reference.read_text(encoding="utf-8"))
     except SyntaxError as error:
         raise BadRequest(f"{file} or reference.py is not valid Python: {error}") from None
     has_class = any(isinstance(statement, ast.ClassDef) for statement in own.body)

@@ -185,8 +185,11 @@ class IdleDetector:
         """
         if not pointer:
             return NEVER
-        left = self._seconds(pointer)
-        return _deadline(left - (_wall() if wall else CLOCK()) if moment else left)
+        timeout_s = self._seconds(pointer)
+        if not moment:
+            return _deadline(timeout_s)
+        now_s = _wall() if wall else CLOCK()
+        return _deadline(timeout_s - now_s)
 
     def _seconds(self, pointer: int) -> float:
         """Read a ``timespec`` from the process's memory and return it in seconds, or 0 if it cannot be read."""

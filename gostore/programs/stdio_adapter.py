@@ -161,7 +161,12 @@ class StdioNode:
         client, msg_id, kind = self._pending.pop(request)
         value = as_plain_json(unpack(data))
         if ok:
-            fields = value if isinstance(value, dict) else {} if value is None else {"value": value}
+            if isinstance(value, dict):
+                fields = value
+            elif value is None:
+                fields = {}
+            else:
+                fields = {"value": value}
             self._print(client, {"type": f"{kind}_ok", **fields, "in_reply_to": msg_id})
         else:
             code = re.match(r"\d+\b", value)

@@ -152,7 +152,9 @@ class KafkaChecker:
                 for key, pairs in poll.result.items():
                     read[exchange.node, key].update((freeze(message), offset) for offset, message in pairs)
         for (key, message), send in self._sends.items():
-            for node in self._read_nodes if send.known else ():
+            if not send.known:
+                continue
+            for node in self._read_nodes:
                 self._evaluate("unseen")
                 if message not in read[node, key]:
                     name = "lost-write" if send.result < max(read[node, key].values(), default=-1) else "unseen"

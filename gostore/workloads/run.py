@@ -240,7 +240,8 @@ class WorkloadRun:
         self._workload = kind(names, random.Random(rng.getrandbits(64)), plan.options)
         self._monitor = NodeMonitor(cluster)
         self.history = History(kind.model, now=lambda: cluster.sim.now)
-        self.history.run, self.history.seed = cluster, cluster.seed
+        self.history.run = cluster
+        self.history.seed = cluster.seed
         # A node that has no client during the load still needs one for its final read.
         self._clients = max(plan.workers, len(names)) if kind.final else plan.workers
         self._workers = [

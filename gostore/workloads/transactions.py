@@ -159,9 +159,13 @@ def _lines(history: History) -> list[HistoryLine]:
 
     Aborted transactions are included with the steps of their invocation, so that the checker knows their writes.
     """
-    return [
-        HistoryLine(number, o.process, "invoke", "txn", o.argument, None, o.invoked_s)
-        if begins
-        else HistoryLine(number, o.process, str(o.outcome), "txn", o.result if o.known else None, None, o.returned_s)
-        for number, (o, begins) in enumerate(history.moments(), 1)
-    ]
+    lines = []
+    for number, (operation, begins) in enumerate(history.moments(), 1):
+        process = operation.process
+        if begins:
+            line = HistoryLine(number, process, "invoke", "txn", operation.argument, None, operation.invoked_s)
+        else:
+            result = operation.result if operation.known else None
+            line = HistoryLine(number, process, str(operation.outcome), "txn", result, None, operation.returned_s)
+        lines.append(line)
+    return lines

@@ -150,5 +150,6 @@ class Episode(SteeredRun):
             return True
         if not self.share:
             return False
-        self.share, self.requests_left = self.share - 1, self.requests_left - 1
+        self.share -= 1
+        self.requests_left -= 1
         return True

@@ -42,7 +42,9 @@ class PhaseRun:
     def __init__(self, episode: Episode, phase: Phase) -> None:
         self._episode = episode
         self._phase = phase
-        self._target, self._cluster, self._network = episode.target, episode.cluster, episode.network
+        self._target = episode.target
+        self._cluster = episode.cluster
+        self._network = episode.network
         self._rng = Random(phase.seed)
         self._topology = episode.add_topology(phase, self._rng)
         self._asked = self._topology.actors or self._topology.asked or self._target.entry_nodes
@@ -80,9 +82,10 @@ class PhaseRun:
         if len(self._episode.topologies) == 1:
             self._episode.interrupted = set(filter(self._has_link, pending))
         self._hold_back(pending)
-        for message in self._delivered.values() if any(self._target.faults.duplicate) else ():
-            if self._episode.has_faults(message):
-                self._episode.delivered.setdefault((message.sender, message.receiver), []).append(message)
+        if any(self._target.faults.duplicate):
+            for message in self._delivered.values():
+                if self._episode.has_faults(message):
+                    self._episode.delivered.setdefault((message.sender, message.receiver), []).append(message)
 
     async def _send_stale_requests(self) -> None:
         episode = self._episode
@@ -120,8 +123,9 @@ class PhaseRun:
         waits = topology.members if topology.actors else ()
         await episode.restart(node for node in episode.nodes if node not in (*down, *waits))
         self._tick()
-        for node in topology.cut_off if phase.backlog else ():
-            self._ask(node, phase.backlog + phase.backlog // 2)
+        if phase.backlog:
+            for node in topology.cut_off:
+                self._ask(node, phase.backlog + phase.backlog // 2)
         await self._await_actors()
         await episode.restart(waits)
         self._news_s = self._cluster.sim.now

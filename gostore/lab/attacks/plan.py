@@ -139,19 +139,33 @@ def draw_phase(rng: Random, target: type[Target], *, is_first: bool) -> Phase:
         return Phase(rng.getrandbits(32), Shape.DUEL, concurrency=rng.choice((1, 2)), crashes_members=crashes)
     has_actors = shape in (Shape.QUORUM, Shape.DUEL)
     only_delays = not (target.faults.max_down or any(target.faults.loss))
+    # The order of the draws below decides which plan a seed gives.
+    seed = rng.getrandbits(32)
+    cut_short_probability = 0.5 if shape is Shape.QUORUM else 0.2
+    steps = rng.randint(1, 7) if rng.random() < cut_short_probability else None
+    requests = rng.choice((0, 1, 1, 1, 2) if shape is Shape.QUORUM else (1, 1, 2))
+    concurrency = rng.choice((1, 1, 1, 2, 3))
+    if target.has_quorums:
+        duration = 0.0
+    elif shape is Shape.ISOLATE:
+        duration = rng.choice((1.0, 1.0, 1.0, 0.2))
+    else:
+        duration = 0.2
+    hold_probability = 0.7 if only_delays else 0.25
+    release_probability = 0.7 if only_delays else 0.3
     phase = Phase(
-        rng.getrandbits(32),
+        seed,
         shape,
-        steps=rng.randint(1, 7) if rng.random() < (0.5 if shape is Shape.QUORUM else 0.2) else None,
-        requests=rng.choice((0, 1, 1, 1, 2) if shape is Shape.QUORUM else (1, 1, 2)),
-        concurrency=rng.choice((1, 1, 1, 2, 3)),
-        duration=0.0 if target.has_quorums else rng.choice((1.0, 1.0, 1.0, 0.2)) if shape is Shape.ISOLATE else 0.2,
+        steps=steps,
+        requests=requests,
+        concurrency=concurrency,
+        duration=duration,
         is_patient=not has_actors or rng.random() < (0.7 if shape is Shape.QUORUM else 0.3),
         stale_requests=rng.choice((0, 1, 2, 4)) if target.has_quorums else 0,
         pauses=target.pauses and rng.random() < (0.5 if shape is Shape.DUEL else 0.2 * (shape is Shape.ALL)),
         replays=not is_first and rng.random() < 0.3,
-        hold=0.25 if rng.random() < (0.7 if only_delays else 0.25) else 0.0,
-        release=0.4 if rng.random() < (0.7 if only_delays else 0.3) else 0.0,
+        hold=0.25 if rng.random() < hold_probability else 0.0,
+        release=0.4 if rng.random() < release_probability else 0.0,
     )
     if not target.faults.max_down:
         return phase

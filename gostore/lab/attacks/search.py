@@ -161,7 +161,8 @@ def _diagnose(failed: FailedEpisode, budget: float) -> JudgedRun:
         run = _minimize(failed, minimizer) if protocol.minimizes else minimizer.best
     finally:
         protocol.shown = was_shown
-    protocol.clusters[:], protocol.minimized = [*earlier, run.cluster], run.cluster
+    protocol.clusters[:] = [*earlier, run.cluster]
+    protocol.minimized = run.cluster
     if run.wrong is not None:
         run.wrong.hint = hint
     return run

@@ -131,5 +131,6 @@ def _unfinished_work(rng: Random, calm: Phase, target: type[Target]) -> Iterator
 
 
 def _repeated_values(rng: Random, target: type[Target]) -> Iterator[StagedPlan]:
-    for _ in STEPS if target.has_repeated_values else ():
-        yield StagedPlan(draw_plan(rng, target), repeats_values=True)
+    if target.has_repeated_values:
+        for _ in STEPS:
+            yield StagedPlan(draw_plan(rng, target), repeats_values=True)

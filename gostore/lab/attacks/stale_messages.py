@@ -61,7 +61,8 @@ class StaleMessages:
     """The old messages of one phase, and the situations in which they have been delivered."""
 
     def __init__(self, episode: Episode) -> None:
-        self._episode, self._network = episode, episode.network
+        self._episode = episode
+        self._network = episode.network
         self._tried: defaultdict[str, set[Hashable]] = defaultdict(set)
         self._first: defaultdict[tuple[str, str], dict[Hashable, Message]] = defaultdict(dict)
         self._contents: set[tuple[str, str, bytes]] = set()

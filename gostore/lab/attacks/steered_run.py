@@ -34,7 +34,8 @@ class SteeredRun:
     """One run under the adversary's control. A subclass chooses the actions, from a plan or from a schedule."""
 
     def __init__(self, target: Target) -> None:
-        self.target, self.cluster = target, target.cluster
+        self.target = target
+        self.cluster = target.cluster
         self.nodes = list(target.nodes)
         self.requests: list[asyncio.Task[bool]] = []
         self.schedule: list[actions.ScheduledAction] = []
@@ -70,8 +71,9 @@ class SteeredRun:
 
     def _slow_disks(self, sync_s: float) -> None:
         # Any disk may take this long, so it is not injected as a fault, which diagrams would show.
-        for node in self.nodes if self.target.faults.max_down else ():
-            self.cluster.sim.node(node).disk_slow_s = sync_s
+        if self.target.faults.max_down:
+            for node in self.nodes:
+                self.cluster.sim.node(node).disk_slow_s = sync_s
 
     # Requests and messages
 

@@ -318,7 +318,8 @@ def _describe_restarts(check: Check, subject: Subject, wrong: Wrong, call: Calla
     if not subject.shown and subject.clusters[-1] is not subject.minimized:
         if subject.is_trusted or subject.used_real_nodes:  # a proof needs no feedback, and real runs do not repeat
             return ""
-        subject.shown, evidence = True, subject.evidence
+        evidence = subject.evidence
+        subject.shown = True
         subject.forget_runs()
         again, _ = _run_once(check, subject, call)
         subject.evidence = evidence

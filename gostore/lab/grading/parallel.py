@@ -165,7 +165,8 @@ def _prepare(run: Run, pickled: bytes, source: PolicySource) -> Callable[[_Job],
         seed, names = job
         passed = {}
         for name in filter(checks.__contains__, names):
-            subject.scenario, before_s = None, subject.spent_s
+            before_s = subject.spent_s
+            subject.scenario = None
             with quiet():
                 wrong, value = run(checks[name], subject, seed)
             evidence = subject.evidence

@@ -291,8 +291,9 @@ class _Owners:
         for index, person in enumerate(sheet.people):
             if number := _number(sheet, person):
                 self._people[number] = index
-                for name in in_file_names(person[column]) if column else ():
-                    self._groups.setdefault(name, []).append(index)
+                if column:
+                    for name in in_file_names(person[column]):
+                        self._groups.setdefault(name, []).append(index)
         for folder in filter(None, (moodle_folder(Path(row.file)) for row in rows)):
             self._numbers.setdefault(folder.name, set()).add(folder.number)
 

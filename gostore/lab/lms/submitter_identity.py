@@ -151,8 +151,8 @@ def _platform_identity(file: Path) -> str:
         return known.number
     if location := nbgrader_place(file):
         return location.student
-    if (exported := exported_folder(file)) and (people := _submitters(exported)):
-        return people
+    if exported := exported_folder(file):
+        return _submitters(exported)
     return ""
 
 

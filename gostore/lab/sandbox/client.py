@@ -142,7 +142,8 @@ class SandboxProcess:
     def begin(self) -> None:
         """Reset the per-check CPU time budget at the start of a check."""
         self.returned_set = ""
-        self._asked, self._since_s = 0, self._connection.processor_s() or 0.0
+        self._asked = 0
+        self._since_s = self._connection.processor_s() or 0.0
         self.spent_s = self._since_s
 
     def ask(self, *question: Any, now: tuple[float, float] | None = None) -> Any:
@@ -349,7 +350,8 @@ class RemoteProgram:
     def in_role(self, role: bytes) -> RemoteProgram:
         """Return this class with the roles and parameters that ``role`` holds."""
         program = copy.copy(self)
-        program.role, program.source = role, source_in_role(self.source, role)
+        program.role = role
+        program.source = source_in_role(self.source, role)
         return program
 
     def callbacks(self, answers: str, shared: set[tuple[str, str]], clock: bool) -> RemoteCallbacks:
@@ -384,7 +386,8 @@ class RemoteCore:
         self._known = {name, *destinations(peers)}
         self._open: set[int] = set()
         self._first = ("start", name, peers_to_wire(peers), *start)
-        self._wall_s, self._steady_s = clock.wall_s, clock.steady_s or clock.wall_s
+        self._wall_s = clock.wall_s
+        self._steady_s = clock.steady_s or clock.wall_s
 
     @property
     def app(self) -> Any:
@@ -481,5 +484,6 @@ class RemoteCore:
         return actions
 
     def _end(self, event: str, error: GoStoreError) -> list[Action]:
-        self.failed, callback = True, f"on_{event}"
+        self.failed = True
+        callback = f"on_{event}"
         return [Failed(callback, error, {"callback": callback, "error": error.message, "line": 0, "text": ""})]

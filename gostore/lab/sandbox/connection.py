@@ -189,7 +189,9 @@ class SandboxConnection:
         if self._growth_bytes > MEMORY_BYTES_MAX and MEMORY_IS_POLLED in self.missing:
             raise StudentError("MemoryError: it takes more memory than a node may have")
         if self._is_new_call:
-            self._is_new_call, self._began_s, self._asleep_s = False, self._inspected_s, 0.0
+            self._is_new_call = False
+            self._began_s = self._inspected_s
+            self._asleep_s = 0.0
             self._call_began_cpu_s = self._progress_cpu_s = used_s or 0.0
         elif used_s is None:
             self._inspect_real_time()

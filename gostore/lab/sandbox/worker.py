@@ -404,7 +404,7 @@ def main() -> None:
     questions, answers = private_streams()
     nothing = os.open(os.devnull, os.O_RDWR)
     os.dup2(nothing, 1)
-    sys.stdin = open(os.devnull, encoding="utf-8")  # noqa: SIM115
+    sys.stdin = open(os.devnull, encoding="utf-8")  # noqa: SIM115 - open until the process ends
     read = partial(os.read, questions)
     write = partial(os.write, answers)
     with contextlib.suppress(EOFError):

@@ -64,7 +64,12 @@ class NotebookGrade(Grade):
             metric = f" (metric: {check.value:g})" if check.value is not None else ""
             again = check.message not in ("", GIVEN) and what == above
             figure = [f"metric: {check.value:g}"] if check.value is not None and not check.message else []
-            rows.append([f"passed{metric}"] if check else [SAME] if again else [*check.told, *figure])
+            if check:
+                rows.append([f"passed{metric}"])
+            elif again:
+                rows.append([SAME])
+            else:
+                rows.append([*check.told, *figure])
             above = what
         return rows
 

@@ -239,7 +239,12 @@ def _drawn(index: int, bar: Bar, y: int) -> str:
     x = LEFT + bar.begin * UNIT
     length = (_end(bar) - bar.begin) * UNIT
     color = OKABE_ITO[0] if bar.kind == "write" else OKABE_ITO[1]
-    words = f"write {bar.value}" if bar.kind == "write" else f"read: {'nothing' if bar.value is None else bar.value}"
+    if bar.kind == "write":
+        words = f"write {bar.value}"
+    elif bar.value is None:
+        words = "read: nothing"
+    else:
+        words = f"read: {bar.value}"
     dashed = ' stroke-dasharray="5 4"' if bar.end is None else ""
     ends = [("begin", x), *([("end", x + length)] if bar.end is not None else [])]
     handles = "".join(

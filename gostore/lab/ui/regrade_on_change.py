@@ -40,7 +40,8 @@ class GradeWatcher:
         from IPython.core.interactiveshell import InteractiveShell
 
         self.marks: NotebookGrade | None = None
-        self._lab, self._name = lab, cls.__name__
+        self._lab = lab
+        self._name = cls.__name__
         self._place = secrets.token_hex(8)
         self._source: PolicySource | None = None
         self._table: Table | None = None
