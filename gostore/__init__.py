@@ -8,14 +8,14 @@ from gostore.system import stdlib_shadowing
 
 stdlib_shadowing.install()
 
-from typing import TYPE_CHECKING  # noqa: E402
+from typing import TYPE_CHECKING  # noqa: E402 - after stdlib_shadowing.install()
 
-from gostore import compat  # noqa: E402
+from gostore import compat  # noqa: E402 - after stdlib_shadowing.install()
 
 compat.install()
 
-from gostore.lazy import lazy  # noqa: E402
-from gostore.system.browser import IN_TAB  # noqa: E402
+from gostore.lazy import lazy  # noqa: E402 - after compat.install()
+from gostore.system.browser import IN_TAB  # noqa: E402 - after compat.install()
 
 if TYPE_CHECKING:
     from gostore import algorithms

@@ -126,8 +126,12 @@ def check(
             inconclusive(failed), details=answer.details, checked=answer.checked, properties=answer.properties
         )
     seed = getattr(source, "seed", None)
-    given = (spec.always if spec.check is None else spec.check) if is_spec else check
-    return replace(answer, seed=getattr(run, "seed", None) if seed is None else seed, run=run, model=given, spec=spec)
+    if seed is None:
+        seed = getattr(run, "seed", None)
+    model: Any = check
+    if is_spec:
+        model = spec.always if spec.check is None else spec.check
+    return replace(answer, seed=seed, run=run, model=model, spec=spec)
 
 
 def _specification(

@@ -60,7 +60,12 @@ class Lock(BuiltinModel):
 
     def call(self, operation: Operation) -> Call:
         call = super().call(operation)
-        kind = "acquire" if operation.kind in ACQUIRE else WITHDRAW if operation.kind == WITHDRAW else "release"
+        if operation.kind in ACQUIRE:
+            kind = "acquire"
+        elif operation.kind == WITHDRAW:
+            kind = WITHDRAW
+        else:
+            kind = "release"
         return Call(kind, client_of(operation), call.result, call.known, call.reads)
 
     def _check(self, operation: Operation, known: bool) -> bool:

@@ -140,10 +140,9 @@ def agreement(deliveries: Sequence[Delivery], correct: Iterable[str] | None = No
     if (violation := conflict(deliveries)) is not None:
         return violation
     lists = by_node(deliveries)
-    values = {
-        node: {freeze(delivery.value): delivery for delivery in lists.get(node, ())}
-        for node in (lists if correct is None else correct)
-    }
+    if correct is None:
+        correct = list(lists)
+    values = {node: {freeze(delivery.value): delivery for delivery in lists.get(node, ())} for node in correct}
     first_deliveries = {value: delivery for own in reversed(values.values()) for value, delivery in own.items()}
     for node, own in values.items():
         if len(own) < len(first_deliveries):

@@ -153,7 +153,9 @@ class History:
         """Return a new history with these ``operations`` and ``model``, keeping the run's seed and node failures."""
         derived = History(model)
         derived.operations = list(operations)
-        derived.seed, derived.run, derived._saved_failures = self.seed, self.run, self._saved_failures
+        derived.seed = self.seed
+        derived.run = self.run
+        derived._saved_failures = self._saved_failures
         return derived
 
     def invoke(
@@ -261,7 +263,8 @@ class History:
         operation.outcome = outcome
         operation.result = result
         operation.error = error
-        operation.returned, operation.returned_s = self._position, self._time_s(time_s)
+        operation.returned_s = self._time_s(time_s)
+        operation.returned = self._position
         self.latest = operation
         self._position += 1
 

@@ -242,11 +242,17 @@ class Register(BuiltinModel):
 
     def compares(self, call: Call) -> tuple[FrozenValue, ...]:
         """Return the expected value of a compare-and-set that failed or may have, as a 1-tuple, or an empty tuple."""
-        return (call.argument[1],) if call.kind == "cas" and (call.reads or not call.known) else ()
+        if call.kind == "cas" and (call.reads or not call.known):
+            return (call.argument[1],)
+        return ()
 
     def writes(self, call: Call) -> tuple[FrozenValue, ...]:
         """Return the value that this call may write, as a 1-tuple, or an empty tuple for a read-only call."""
-        return () if call.reads else (call.argument if call.kind == "write" else call.argument[2],)
+        if call.reads:
+            return ()
+        if call.kind == "write":
+            return (call.argument,)
+        return (call.argument[2],)  # the new value of a compare-and-set
 
     def step(self, state: State, call: Call) -> State | RefusedType:
         if call.kind == "read":

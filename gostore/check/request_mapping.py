@@ -7,7 +7,7 @@ argument ``kinds`` of :func:`as_model` adds others.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass, replace
 from itertools import count
 from typing import Any, Final
@@ -79,7 +79,8 @@ def as_model(history: History, model: str | CustomModel, kinds: Mapping[str, str
         raise BadRequest(f"requests cannot be checked against {model!r}; the models are {', '.join(NAMES)}")
     names: dict[str, str | None] = {**NAMES[model], **(kinds or {})}
     converted = []
-    for operation in _with_unnamed_clients(history) if model == "lock" else history:
+    requests: Iterable[Operation] = _with_unnamed_clients(history) if model == "lock" else history
+    for operation in requests:
         if operation.kind not in names:
             raise BadRequest(
                 f"a {model} has no request {operation.kind!r}; it has {', '.join(NAMES[model])}. Map it to one: "
@@ -140,7 +141,11 @@ def _for_own(history: History, model: CustomModel, kinds: Mapping[str, str | Non
         args = list(operation.argument["args"])
         if kind is not None:
             key = args.pop(0) if model.keyed and args else None
-            argument = None if not args else args[0] if len(args) == 1 else args
+            argument: Any = None
+            if len(args) == 1:
+                argument = args[0]
+            elif args:
+                argument = args
             converted.append(replace(operation, kind=kind, key=key, argument=argument))
     return history.derive(model.name, converted)
 
@@ -154,5 +159,7 @@ def _translated(operation: Operation, kind: str, model: str) -> Operation:
             f"{operation.kind}({', '.join(map(repr, operation.argument['args']))}): a {model}'s {kind} takes {wanted} "
             f"argument{'s' * (wanted != 1)}{', after a key' if model in _KEYED else ''}"
         )
-    argument = None if not args else args if kind == "cas" else args[0]
+    argument: Any = None
+    if args:
+        argument = args if kind == "cas" else args[0]
     return replace(operation, kind=kind, key=key, argument=argument)

@@ -419,8 +419,9 @@ class Specification:
         """
         if not self.symmetric:
             return ()
-        groups: list[list[str]] = [[]]
-        for item in [self.symmetric] if isinstance(self.symmetric, str) else self.symmetric:
+        items = [self.symmetric] if isinstance(self.symmetric, str) else self.symmetric
+        groups: list[list[str]] = [[]]  # the first group collects the single names
+        for item in items:
             keys = [item] if isinstance(item, str) else item
             nodes = [name for key in keys for name in self._nodes_called("symmetric", key)]
             if isinstance(item, str) and len(nodes) == 1:

@@ -212,13 +212,12 @@ class InvariantMonitor:
             self._gaps[reason] = None
 
     def judge(self) -> JournalResult:
-        verdict = (
-            InvariantVerdict.VIOLATED
-            if self.violations
-            else InvariantVerdict.UNKNOWN
-            if self._gaps
-            else InvariantVerdict.FINE
-        )
+        if self.violations:
+            verdict = InvariantVerdict.VIOLATED
+        elif self._gaps:
+            verdict = InvariantVerdict.UNKNOWN
+        else:
+            verdict = InvariantVerdict.FINE
         return JournalResult(verdict, tuple(self.violations), tuple(self._gaps), self.events, tuple(self._evaluated))
 
 

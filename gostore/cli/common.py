@@ -192,10 +192,13 @@ def escape_control_characters(text: str, *, lines: bool = False) -> str:
 
     With ``lines``, newlines are kept.
     """
-    return "".join(
-        c if c.isprintable() or (lines and c == "\n") else c.encode("unicode_escape", "surrogatepass").decode()
-        for c in text
-    )
+    parts = []
+    for character in text:
+        if character.isprintable() or (lines and character == "\n"):
+            parts.append(character)
+        else:
+            parts.append(character.encode("unicode_escape", "surrogatepass").decode())
+    return "".join(parts)
 
 
 def escape_for_terminal(name: str) -> str:

@@ -353,7 +353,8 @@ def _requests(texts: tuple[str, ...], names: Mapping[str, Any]) -> dict[str, lis
             client = next(name for name in further if name not in named and name not in by_client)
         try:
             calls = ast.parse(f"[{requests}]", mode="eval").body
-            by_client[client] = [_request(item, names) for item in (calls.elts if isinstance(calls, ast.List) else [])]
+            items = calls.elts if isinstance(calls, ast.List) else []
+            by_client[client] = [_request(item, names) for item in items]
         except (SyntaxError, ValueError, TypeError):
             by_client[client] = []
         if not by_client[client]:
@@ -366,10 +367,14 @@ def _request(item: Any, names: Mapping[str, Any]) -> tuple[Any, ...]:
 
     ``names`` are the globals of the protocol's file. Raises ``ValueError`` for other syntax.
     """
-    if isinstance(item, ast.Call) and item.keywords:
-        raise ValueError("a request has no keyword arguments")
-    args = [_value(arg, names) for arg in (item.args if isinstance(item, ast.Call) else ())]
-    match item.func if isinstance(item, ast.Call) else item:
+    callee = item
+    args: list[Any] = []
+    if isinstance(item, ast.Call):
+        if item.keywords:
+            raise ValueError("a request has no keyword arguments")
+        callee = item.func
+        args = [_value(arg, names) for arg in item.args]
+    match callee:
         case ast.Name(kind):
             return kind, *args
         case ast.Attribute(ast.Name(node), kind):

@@ -126,11 +126,15 @@ def test(
 
 def _share(text: str | None) -> float | None:
     """Parse ``--availability`` into a fraction from 0 to 1. ``total`` means 1."""
+    if text is None:
+        return None
+    if text == "total":
+        return 1.0
     try:
-        share = None if text is None else 1.0 if text == "total" else float(text)
+        share = float(text)
     except ValueError:
-        share = -1.0
-    if share is not None and not 0 <= share <= 1:
+        share = -1.0  # rejected below
+    if not 0 <= share <= 1:
         raise BadRequest(f"--availability {text}: expected a share from 0 to 1, or total")
     return share
 

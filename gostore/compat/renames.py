@@ -66,7 +66,7 @@ def _accept_in_constructor(cls: Any, present_names: Mapping[str, str]) -> None:
     initialize = cls.__init__
 
     @wraps(initialize)
-    def __init__(self: Any, *args: Any, **kwargs: Any) -> None:  # noqa: N807
+    def __init__(self: Any, *args: Any, **kwargs: Any) -> None:  # noqa: N807 - it becomes the class's constructor
         # dataclasses.replace() passes every field under its present name too, so the old name takes precedence.
         for old in keywords.keys() & kwargs.keys():
             kwargs[keywords[old]] = kwargs.pop(old)

@@ -94,7 +94,9 @@ class PolicySource:
     def place(self, line: int) -> str:
         """Return where the user wrote a line of the source sent to nodes, like "cell 3, line 7", or "" if unknown."""
         cell, number = self.place_of(line)
-        return "" if not number else f"cell {cell}, line {number}" if cell else f"line {number}"
+        if not number:
+            return ""
+        return f"cell {cell}, line {number}" if cell else f"line {number}"
 
     def place_like(self, number: int, text: str) -> str:
         """Find the notebook cell whose line ``number`` reads ``text``, and return a location such as "cell 3, line 7".
@@ -105,4 +107,6 @@ class PolicySource:
         locations = {
             self.place(line) for line, content in lines if content.strip() == text and self.place_of(line)[1] == number
         }
-        return locations.pop() if len(locations) == 1 else f"line {number}" if number else ""
+        if len(locations) == 1:
+            return locations.pop()
+        return f"line {number}" if number else ""

@@ -138,7 +138,11 @@ class Verdict:
 
 def outcome_of(violation: object, reason: str) -> CheckOutcome:
     """Return a check's outcome: violated if it found a violation, inconclusive if ``reason`` is set, else holds."""
-    return VIOLATED if violation else INCONCLUSIVE if reason else HOLDS
+    if violation:
+        return VIOLATED
+    if reason:
+        return INCONCLUSIVE
+    return HOLDS
 
 
 def property_term(name: str) -> str:

@@ -25,7 +25,7 @@ def _git(*arguments: str) -> str:
     """
     here = str(Path(gostore.__file__).parent)
     return subprocess.run(
-        ["git", "-C", here, *arguments],  # noqa: S607
+        ["git", "-C", here, *arguments],  # noqa: S607 - the location of git differs between systems
         capture_output=True, text=True, check=True, timeout=10,
     ).stdout.strip()  # fmt: skip
 

@@ -198,7 +198,8 @@ class Moment:
         import html
 
         rows = self.rows()
-        head = "".join(f"<th>{html.escape(column)}</th>" for column in (rows[0] if rows else ()))
+        columns = list(rows[0]) if rows else []
+        head = "".join(f"<th>{html.escape(column)}</th>" for column in columns)
         body = "".join(
             "<tr>" + "".join(f"<td>{html.escape(str(value))}</td>" for value in row.values()) + "</tr>" for row in rows
         )

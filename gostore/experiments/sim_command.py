@@ -57,10 +57,15 @@ def _verdict_of(rows: Sequence[dict[str, Any]], plan: SoakPlan) -> SeedsVerdict:
         nodes=plan.nodes, seconds=plan.seconds, faults=plan.profile,
     )  # fmt: skip
     failed = next((row for row in rows if row["violations"]), None)
-    violation = f"seed {failed['seed']}: {failed['violations'][0]}" if failed else ""
-    unknown = (f"seed {row['seed']}: {row['unknown'][0]}" for row in rows if row["unknown"])
-    reason = "" if failed else next(unknown, "" if checked.seen["operations"] else "no operation completed")
-    token = failed["token"] if failed else next((row["token"] for row in rows if row["unknown"]), "")
+    violation = reason = token = ""
+    if failed:
+        violation = f"seed {failed['seed']}: {failed['violations'][0]}"
+        token = failed["token"]
+    elif undecided := next((row for row in rows if row["unknown"]), None):
+        reason = f"seed {undecided['seed']}: {undecided['unknown'][0]}"
+        token = undecided["token"]
+    elif not checked.seen["operations"]:
+        reason = "no operation completed"
     return SeedsVerdict(outcome_of(violation, reason), checked, reason, violation, token)
 
 

@@ -180,7 +180,9 @@ class SimulatedRun:
         try:
             _perform(self.cluster, run, self._categories)
         finally:
-            run.virtual_s, run.events, run.trace_sha256 = sim.now, sim.callbacks, sim.trace.sha256
+            run.virtual_s = sim.now
+            run.events = sim.callbacks
+            run.trace_sha256 = sim.trace.sha256
             run.wall_s = time.perf_counter() - self._begun
         return run
 

@@ -97,7 +97,8 @@ def _check_step(step: Step, nodes: Collection[str]) -> None:
 
 def _check_nodes(given: Any, nodes: Collection[object]) -> None:
     is_group = isinstance(given, list | set) or (isinstance(given, tuple) and given not in nodes)  # a label may be one
-    for name in given if is_group else [given]:
+    names = given if is_group else [given]
+    for name in names:
         if name not in nodes:
             raise BadRequest(f"node {name!r} does not exist; existing nodes: {', '.join(map(str, nodes))}")
 

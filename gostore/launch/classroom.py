@@ -120,7 +120,7 @@ class Classroom(AttachedCluster):
         If the package spake2 or a port is not available, only the long code is offered.
         """
         with contextlib.suppress(ImportError, OSError):
-            import spake2  # noqa: F401
+            import spake2  # noqa: F401 - only tests whether it is installed
 
             local_code = await self._invitation.open(next(iter(self._here._processes.values())).host)
             self.short_code = str(JoinCode.read(local_code)._replace(host=JoinCode.read(self.code).host))

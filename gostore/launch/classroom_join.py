@@ -91,7 +91,13 @@ class ClassroomClient(Client):
         directory = ClusterDirectory(None)
         directory.boot()
         # If the classroom is on another computer, this node must be reachable from the network too.
-        host = LOOPBACK[0] if code.host in LOOPBACK else "::" if ":" in code.host else "0.0.0.0"  # noqa: S104
+        host: str
+        if code.host in LOOPBACK:
+            host = LOOPBACK[0]
+        elif ":" in code.host:
+            host = "::"
+        else:
+            host = "0.0.0.0"  # noqa: S104 - the other nodes of the class connect to this one
         self._own = _StudentNodeCluster(
             directory, name=CLUSTER, secret=code.secret, timeout_s=JOIN_TIMEOUT_S,
             settings={**SETTINGS, "host": host, "db": {"shards": status["shard_count"]}},

@@ -42,7 +42,9 @@ def check_node_name(name: str, others: Iterable[str] = ()) -> None:
         raise ConfigError(f"name = {name!r}: the cluster's directory has a file of this name; choose another one")
     if is_forbidden_name(name):
         raise ConfigError(f"name = {name!r}: {SYSTEM_NAME} allows no directory of this name; choose another one")
-    for other in () if LINUX else others:
+    if LINUX:
+        return
+    for other in others:
         if other != name and other.casefold() == folded:
             raise ConfigError(f"name = {name!r}: its directory would be that of the node {other}; choose another one")
 

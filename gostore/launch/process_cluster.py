@@ -252,7 +252,12 @@ class ProcessClusterBase(Cluster):
         seeds = (str(self._processes[first].address),)
         new = not any((self._place.root / name / "wal").exists() for name in self._processes)
         for name in self._processes:
-            join = self._others(name) if self._born else () if name == first else seeds
+            if self._born:
+                join = self._others(name)
+            elif name == first:
+                join = ()
+            else:
+                join = seeds
             await self._start_process(name, join, new=new and not self._born)
         await self._wait_started(list(self._processes.values()))
 
@@ -310,7 +315,8 @@ class ProcessClusterBase(Cluster):
 
     async def _came_up(self) -> None:
         if not self._born or self._proven != self._settings:
-            self._born, self._proven = True, self._settings
+            self._born = True
+            self._proven = self._settings
             self._write_record()
 
     async def _connect(self) -> Connection:
@@ -582,7 +588,7 @@ class ProcessClusterBase(Cluster):
         if port is None or not process.life.alive:
             return None
         # A node that listens on all addresses is reached through loopback.
-        host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(process.host, process.host)  # noqa: S104
+        host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(process.host, process.host)  # noqa: S104 - binds nothing
         return f"http://{Address(host, port, 0)}"
 
     def _time(self) -> tuple[float, int]:

@@ -94,14 +94,20 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
         self._others_run = overrides if self._roles is None else self._roles.others
         self.classes = table_of((self._program, *overrides.values(), *(self._roles.programs if self._roles else ())))
         self._given_names = nodes if isinstance(nodes, tuple) else ()
-        nodes = len(nodes) if isinstance(nodes, tuple) else nodes if self._roles is None else len(self._roles.names)
+        node_count: int | None
+        if isinstance(nodes, tuple):
+            node_count = len(nodes)
+        elif self._roles is not None:
+            node_count = len(self._roles.names)
+        else:
+            node_count = nodes
         self._known: dict[str, None] = {}
         """The names of all nodes on which the protocol has started, including removed ones."""
         self._left: Recording | None = None
         """The recording that was saved when the cluster stopped, or None before that."""
         settings = {"rest": {"port": -1}}
         is_restarted = (place.root / RECORD).exists()
-        super().__init__(place, nodes, name=name, secret=secret, timeout_s=timeout_s, settings=settings)
+        super().__init__(place, node_count, name=name, secret=secret, timeout_s=timeout_s, settings=settings)
         if is_restarted:
             # The nodes may remember the requests of earlier runs, and would take a new one for a retry. No client sends
             # a request each microsecond, so its earlier counts are all below this.
@@ -172,7 +178,8 @@ class ProtocolProcesses(ProcessClusterBase, ProtocolCluster):
 
     def _set_topology(self, topology: Topology | None) -> None:
         known = self.topology.network_attributes() if self.topology else []
-        if ignored := [key for key in (topology.network_attributes() if topology else ()) if key not in known]:
+        given = topology.network_attributes() if topology else []
+        if ignored := [key for key in given if key not in known]:
             warnings.warn(
                 f"real processes use the network of this machine, and do not honour the graph's {', '.join(ignored)}; "
                 "use gs.simulate, or cluster.faults.delay and cluster.faults.loss",

@@ -180,8 +180,9 @@ class _CauseResolver:
         # In a protocol's run, only sends are causes. Their numbers are negative.
         only_sends = not any(event.cause and event.cause[1] >= 0 for line in lines.values() for event in line)
         for line in lines.values():
-            for event in [event for event in line if event.kind == "send"] if only_sends else line:
-                self._named.setdefault(event.id, []).append(event)
+            for event in line:
+                if not only_sends or event.kind == "send":
+                    self._named.setdefault(event.id, []).append(event)
 
     def of(self, event: Event) -> Event | None:
         if event.cause is None or id(event) in self._forgotten:

@@ -120,8 +120,14 @@ def trace_events(causality: Causality) -> Iterator[dict[str, Any]]:
             yield common | slice_id | {"ph": "b", "ts": begin_us}
             yield {"name": common["name"], "cat": event.category, "ph": "e", "ts": at_us, **slice_id, **track}
         else:
-            scope = "t" if event.category != "fault" else "g" if event.node == TESTBED else "p"
-            yield common | {"ph": "i", "ts": at_us, "s": scope}
+            yield common | {"ph": "i", "ts": at_us, "s": _instant_scope(event)}
+
+
+def _instant_scope(event: Event) -> str:
+    """Return across what a viewer draws an instant event: its thread (t), its process (p) or the whole trace (g)."""
+    if event.category != "fault":
+        return "t"
+    return "g" if event.node == TESTBED else "p"
 
 
 def _names(causality: Causality, processes: dict[str, int], threads: dict[str, int]) -> Iterator[dict[str, Any]]:

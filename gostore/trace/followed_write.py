@@ -63,7 +63,9 @@ class FollowedWrite:
     @property
     def outcome(self) -> str:
         """``acknowledged``, ``failed`` (the write certainly did not happen) or ``unknown`` (it may have happened)."""
-        return "acknowledged" if self.error is None else "failed" if self.error.definite else "unknown"
+        if self.error is None:
+            return "acknowledged"
+        return "failed" if self.error.definite else "unknown"
 
     def __repr__(self) -> str:
         lines = [

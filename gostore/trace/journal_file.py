@@ -157,7 +157,9 @@ def _json(source: LimitedInput, path: Path, number: int, line: bytes, expected: 
 
 def _shown(line: bytes) -> str:
     text = line.decode(errors="replace").strip()
-    return repr(text if len(text) <= 80 else text[:79] + "…") if text else "an empty line"
+    if not text:
+        return "an empty line"
+    return repr(text if len(text) <= 80 else text[:79] + "…")
 
 
 def _format_error(path: Path, line: int, expected: str, actual: str) -> BadRequest:

@@ -357,7 +357,10 @@ class _Narrator:
         if end is None:
             return
         enough = all(2 * len(stored[chunk]) > len(names) for chunk, names in lists.items())
-        caption = f"{_join(confirmed)} {'has' if len(confirmed) == 1 else 'have'} the data on disk" if confirmed else ""
+        caption = ""
+        if confirmed:
+            verb = "has" if len(confirmed) == 1 else "have"
+            caption = f"{_join(confirmed)} {verb} the data on disk"
         if lacking := [name for name in owners if name not in confirmed]:
             caption += f"{', but no' if confirmed else 'No'} confirmation comes from {self._named(lacking)}"
         arrows = [Arrow(name, node, "reply") for name in confirmed]

@@ -69,7 +69,9 @@ class ForcedOrder:
             for earlier in direct:
                 successors[earlier].append(index)
         waits = [len(direct) for direct in self._direct]
-        self._sorted, self.before = [index for index in range(count) if not waits[index]], [0] * count
+        self.before = [0] * count
+        # Kahn's topological sort: the list grows during the loop, by each entry whose predecessors are all in it.
+        self._sorted = [index for index in range(count) if not waits[index]]
         for index in self._sorted:
             passed = self.before[index] | 1 << index
             for later in successors[index]:

@@ -147,7 +147,8 @@ class _Check:
         if self.consistency != SEQUENTIAL and (passed := _CHECKS[self.consistency](found)):
             self.remark = f"as {passed}" if isinstance(passed, str) else ""
             return True
-        self._found, self._refuted = found, self.consistency
+        self._found = found
+        self._refuted = self.consistency
         return False
 
     def _decide_by_neighbours(self) -> bool | None:

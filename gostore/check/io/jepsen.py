@@ -394,6 +394,8 @@ def _finish(history: History, operation: Operation, entry: HistoryLine, model: s
         history.info(operation, time_s=entry.time_s)
     elif entry.type == "fail" and kind == "cas" and value is not None and reading.refused_cas:
         history.ok(operation, False, time_s=entry.time_s)
+    elif reads:
+        finish(history, operation, entry, value)
     else:
-        finish(history, operation, entry, value if reads else True if kind == "cas" else None)
+        finish(history, operation, entry, True if kind == "cas" else None)
     return ""

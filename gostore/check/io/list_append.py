@@ -113,8 +113,10 @@ def _writers(
 def _steps(entry: HistoryLine, name: str) -> list[Step]:
     if (entry.value is None and entry.type != "invoke") or isinstance(entry.value, Keyword):
         return []
+    if not isinstance(entry.value, list):
+        raise line_error(name, entry.line, _EXPECTED, entry.text)
     steps: list[Step] = []
-    for step in entry.value if isinstance(entry.value, list) else [None]:
+    for step in entry.value:
         match step:
             case [str(kind), key, *rest] if kind.removeprefix(":") in _KINDS and len(rest) < 2:
                 steps.append((_KINDS[kind.removeprefix(":")], key, rest[0] if rest else None))
@@ -152,7 +154,8 @@ class _ListVersions:
                     # An append with an unknown outcome may have been rolled back, so the certain ones count first.
                     size = len(self._certain(key, items)), len(items)
                     if size > sizes.get(key, (0, 0)):
-                        sizes[key], self.longest[key] = size, items
+                        sizes[key] = size
+                        self.longest[key] = items
         for key, items in self.longest.items():
             self.versions[key] = {item: version for version, item in enumerate(items, 1)}
         for operation, steps in self.transactions:
@@ -216,8 +219,9 @@ class _ListVersions:
             faults += [["internal", internal]] * bool(internal) + impossible + dirty
             if not (impossible or dirty):  # such a read has no committed version to enter into the graph
                 reads[label, versions[foreign[-1]] if foreign else 0] = None
-        for key, mine in own.items() if operation.outcome is not Outcome.FAIL else ():
-            faults += self._interleaved(me, key, mine)
+        if operation.outcome is not Outcome.FAIL:
+            for key, mine in own.items():
+                faults += self._interleaved(me, key, mine)
         return {"reads": [list(read) for read in reads], "writes": writes, "later": later, "faults": faults}
 
     def _interleaved(self, me: str, key: FrozenValue, mine: list[FrozenValue]) -> list[list[str]]:

@@ -22,7 +22,7 @@ The name of a cycle that includes a real-time edge ends in ``-realtime``. Such a
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import pairwise
@@ -148,7 +148,10 @@ class Anomaly:
         """The weakest guarantee or isolation level that this anomaly violates."""
         guarantee = BREAKS[self.name.removesuffix("-realtime")]
         if self.name.startswith("G2"):
-            guarantee = "snapshot isolation" if self.apart else "serializability (PL-3)" if self.phantom else guarantee
+            if self.apart:
+                guarantee = "snapshot isolation"
+            elif self.phantom:
+                guarantee = "serializability (PL-3)"
         return f"strict {guarantee}" if self.name.endswith("-realtime") else guarantee
 
 
@@ -230,11 +233,20 @@ def check_serializable(
     anomalies += found
     if strict:
         anomalies += (a for a in cycles(graph, ("rt",), steps_max) if a.name.endswith("-realtime"))
-    verdict = Serializable.NOT if anomalies else Serializable.UNKNOWN if graph.doubts else Serializable.SERIALIZABLE
+    verdict = serializability_verdict(anomalies, graph.doubts)
     given = CheckerInput(history if isinstance(history, History) else _outcomes(transactions), steps_max, strict=strict)
     return Serializability(
         verdict, len(transactions), graph.edges, tuple(anomalies), tuple(graph.doubts), checker_input=given
     )
+
+
+def serializability_verdict(anomalies: Sequence[Anomaly], doubts: Sequence[str]) -> Serializable:
+    """Return the verdict for these findings. An anomaly decides it, even if the check was incomplete."""
+    if anomalies:
+        return Serializable.NOT
+    if doubts:
+        return Serializable.UNKNOWN
+    return Serializable.SERIALIZABLE
 
 
 def _outcomes(transactions: Iterable[Transaction]) -> Iterator[Operation]:

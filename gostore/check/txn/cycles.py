@@ -123,7 +123,8 @@ def nonadjacent_cycle(graph: Graph, inside: Set[int], kinds: Sequence[str], apar
         for target, edges in graph.get(node, {}).items():
             kind = next((kind for kind in kinds if kind in edges and kind != apart), apart)
             if target in inside and kind in edges:
-                for source in (2 * node,) if kind == apart else (2 * node, 2 * node + 1):
+                sources = (2 * node,) if kind == apart else (2 * node, 2 * node + 1)
+                for source in sources:
                     doubled.setdefault(source, {})[2 * target + (kind == apart)] = {kind: edges[kind]}
     for component in components(doubled, kinds):
         start = min(component)

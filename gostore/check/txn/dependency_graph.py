@@ -188,7 +188,9 @@ class _Builder:
             for before, after in pairwise(order):
                 self.result.add(Edge(self.writers[key][before], self.writers[key][after], "ww", key, before, after))
         for node, transaction in enumerate(self.transactions):
-            for key in transaction.later if self.committed[node] else ():
+            if not self.committed[node]:
+                continue
+            for key in transaction.later:
                 self.result.later.setdefault(key, []).append(node)
                 if last := self._order.get(key, [])[-1:]:
                     self.result.add(Edge(self.writers[key][last[0]], node, "ww", key, last[0], last[0] + 1))
@@ -200,7 +202,9 @@ class _Builder:
         Each of those overwrites the numbered version, whether before or after the transaction's own last write.
         """
         for (key, version), node in self.passing.items():
-            for after in self.result.later.get(key, ()) if key in self.transactions[node].later else ():
+            if key not in self.transactions[node].later:
+                continue
+            for after in self.result.later.get(key, ()):
                 self.result.add(Edge(node, after, "ww", key, version, version + 1))
 
     def _reads(self, transaction: Transaction) -> Iterator[Access]:

@@ -31,10 +31,25 @@ from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.models import freeze
 from gostore.check.shrinking import minimal_subset
-from gostore.check.txn.checker import Anomaly, Serializability, Serializable, check_serializable, cycles
+from gostore.check.txn.checker import (
+    Anomaly,
+    Serializability,
+    Serializable,
+    check_serializable,
+    cycles,
+    serializability_verdict,
+)
 from gostore.check.txn.cycles import Edge
 from gostore.check.txn.dependency_graph import Dependencies
-from gostore.check.txn.reads_from import RegisterValue, find_reads_from, known_order, read_anomaly, show, txn_of
+from gostore.check.txn.reads_from import (
+    RegisterValue,
+    find_reads_from,
+    known_order,
+    read_anomaly,
+    recorded_steps,
+    show,
+    txn_of,
+)
 from gostore.check.txn.register_checker import NO_ORDER, check_registers, first_values
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.txn.transactions import Transaction, show_transaction, transactions_of
@@ -108,14 +123,14 @@ def _certain_writes(history: History) -> list[Transaction]:
 
 
 def _judged(result: Serializability, level: str, anomalies: Sequence[Anomaly]) -> Serializability:
-    verdict = Serializable.NOT if anomalies else Serializable.UNKNOWN if result.doubts else Serializable.SERIALIZABLE
+    verdict = serializability_verdict(anomalies, result.doubts)
     return replace(result, verdict=verdict, anomalies=tuple(anomalies), level=level)
 
 
 def _accesses(operation: Operation, kind: str) -> Iterator[RegisterValue]:
     """Yield the values that a transaction has written, or has read without having written them before."""
     written: set[RegisterValue] = set()
-    for step, key, value in operation.result if operation.known else operation.argument or ():
+    for step, key, value in recorded_steps(operation):
         access = freeze(key), freeze(value)
         if step == kind and (step == "write" or (operation.known and access not in written)):
             yield access
@@ -198,7 +213,7 @@ def _split(history: History) -> History:
         reads = []
         writes = []
         written = {}
-        for kind, key, value in operation.result if operation.known else operation.argument or ():
+        for kind, key, value in recorded_steps(operation):
             if kind == "write":
                 written[freeze(key)] = key
                 writes.append(["write", ["value", key], value])

@@ -11,9 +11,9 @@ from __future__ import annotations
 import sys
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Any, Final, cast
 
 from gostore.check.history import Operation, Outcome
 from gostore.check.models import FrozenValue, freeze, show_value, thaw
@@ -47,11 +47,18 @@ class Txn:
     faults: list[tuple[str, str]] = field(default_factory=list)
 
 
+def recorded_steps(operation: Operation) -> Iterable[Sequence[Any]]:
+    """Return a transaction's steps ``(kind, key, value)``: those of its result if that is known, else as requested."""
+    if operation.known:
+        return cast("Iterable[Sequence[Any]]", operation.result)
+    return operation.argument or ()
+
+
 def txn_of(operation: Operation) -> Txn:
     """Convert a transaction in a history to a :class:`Txn`, noting reads that contradict its earlier accesses."""
     known = operation.outcome is Outcome.OK
     txn = Txn(f"T{operation.id}", operation.outcome, operation.invoked, operation.returned if known else None)
-    for kind, raw, raw_value in operation.result if known else operation.argument or ():
+    for kind, raw, raw_value in recorded_steps(operation):
         key = freeze(raw)
         value = freeze(raw_value)
         if kind == "write":

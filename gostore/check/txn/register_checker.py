@@ -152,7 +152,9 @@ class _RegisterChecker:
                 f"greedy execution found no serial order, and a full search is limited to {FORCED_MAX:,} transactions; "
                 "check a shorter run"
             )
-        for strict in (False, True) if self._strict else (False,):
+        # Search without real time first, so that only an anomaly that depends on it is named "-realtime".
+        passes = (False, True) if self._strict else (False,)
+        for strict in passes:
             name = f"{NO_ORDER}-realtime" if strict else NO_ORDER
             forced = OrderConstraints(reads_from, strict=strict, spend=self._spend)
             if forced.cycle:

@@ -107,9 +107,10 @@ def _run_toml(path: Path) -> None:
         _known(path, "plot.", figure, PLOT_KEYS)
         output = Path(figure.pop("output", f"{path.stem}.svg"))
         output.parent.mkdir(parents=True, exist_ok=True)
-        for name in ("x",) if figure.get("kind") == "cdf" else ("x", "y"):
-            if name not in figure:
-                raise ConfigError(f"{path}: plot.{name} is missing; name a column of the table")
+        required_axes = ("x",) if figure.get("kind") == "cdf" else ("x", "y")
+        for axis in required_axes:
+            if axis not in figure:
+                raise ConfigError(f"{path}: plot.{axis} is missing; name a column of the table")
     table = run.sweep(function, **values, **settings)
     if figure is not None:
         import matplotlib.pyplot

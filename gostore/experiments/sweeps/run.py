@@ -398,10 +398,8 @@ def _check_arguments(function: Callable[..., Any], settings: Mapping[str, Any]) 
     try:
         signature.bind(seed=0, **settings)
     except TypeError as error:
-        name, arguments = (
-            getattr(function, "__name__", "function"),
-            ", ".join(f"{name}=..." for name in ("seed", *settings)),
-        )
+        name = getattr(function, "__name__", "function")
+        arguments = ", ".join(f"{keyword}=..." for keyword in ("seed", *settings))
         raise ConfigError(f"{name}{signature} is called as {name}({arguments}): {error}") from None
 
 

@@ -254,8 +254,10 @@ def count_proportion_trials(column: str, rows: pd.DataFrame) -> int:
 
     raw = rows[column].dropna()
     values = pandas.Series(values_of(rows[SAMPLES], fmean), dtype=float)
-    truths = not raw.empty and all(type(value).__name__ in ("bool", "bool_") for value in raw)
-    return infer_trials(values) if truths or (len(values) and is_proportion(column, values)) else 0
+    is_boolean = not raw.empty and all(type(value).__name__ in ("bool", "bool_") for value in raw)
+    if is_boolean or (len(values) and is_proportion(column, values)):
+        return infer_trials(values)
+    return 0
 
 
 def hashable(value: Any) -> Any:
