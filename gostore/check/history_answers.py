@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
@@ -20,7 +19,7 @@ from gostore.check.consistency.hierarchy import (
 )
 from gostore.check.consistency.result import Consistency
 from gostore.check.history import History
-from gostore.check.inconclusive_reasons import HistoryResult, history_coverage, why_history_inconclusive
+from gostore.check.history_verdict import answer_for
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.io.list_append import REGISTERS
 from gostore.check.io.maelstrom import OPERATIONS as WORKLOAD_OPERATIONS
@@ -28,20 +27,21 @@ from gostore.check.linearizability.checker import Linearizability, check_lineari
 from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import as_model
-from gostore.check.result import CheckResult, MultilineText, inconclusive
+from gostore.check.result import CheckResult, MultilineText
 from gostore.check.txn.checker import Serializability, check_serializable
 from gostore.check.txn.from_requests import as_transactions, has_steps
 from gostore.check.txn.isolation import check_isolation
 from gostore.check.txn.register_checker import check_registers
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
-from gostore.check.violation_summary import links_of, summarize_violation
 from gostore.core.errors import BadRequest
-from gostore.core.plural import plural
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, consistency_term
 from gostore.system.files.input_limits import deep_values
 
 if TYPE_CHECKING:
     from gostore.check.models import Model
+
+HistoryResult = Linearizability | Consistency | Serializability
+"""The full result of any checker of histories."""
 
 _OF_TRANSACTIONS: Final = (TRANSACTIONS, REGISTERS)
 
@@ -144,48 +144,6 @@ def check_history(
     consistency = STRICT_SERIALIZABLE if strict and consistency == SERIALIZABLE else consistency
     result = judge_consistency(history, model, consistency, initial=initial, steps_max=steps_max)
     return answer_for(history, result, strict, steps_max)
-
-
-def answer_for(history: History, result: HistoryResult, strict: bool, steps_max: int) -> CheckResult:
-    """Convert the result of a checker of histories into the :class:`CheckResult` of ``gs.check``.
-
-    A checker accepts a history in which nothing happened; the answer for such a history is inconclusive.
-    """
-    if isinstance(result, Consistency):
-        name = result.name
-        verdict = result.name
-        is_violated = result.outcome == VIOLATED
-    elif isinstance(result, Serializability):
-        name = result.level or (STRICT_SERIALIZABLE if strict else SERIALIZABLE)
-        verdict = result.level or SERIALIZABLE
-        is_violated = result.verdict.value == "not"
-    else:
-        name = LINEARIZABLE
-        verdict = LINEARIZABLE
-        is_violated = result.verdict.value == "not"
-    is_lock = isinstance(result, Linearizability) and result.model == "lock"
-    term = "lock" if is_lock else consistency_term(name)
-    common: dict[str, Any] = {
-        "initial": None if result.initial is MODELS_OWN else result.initial,
-        "checked": history_coverage(history, result, strict, steps_max),
-        "consistency": name,
-        "metrics": result.figures(),
-        "properties": (term,),
-    }
-    if is_violated:
-        text, time_s, about, anomaly = summarize_violation(history, result)
-        links = links_of(result, about)
-        common["properties"] = (f"{term} ({anomaly})" if anomaly else term,)
-        return CheckResult("not", text, MultilineText(result.text()), time_s, about=about, links=links, **common)
-    if reason := why_history_inconclusive(history, result):
-        return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
-    size = plural(len(history), "operation") if is_lock else _size_of(result)
-    return CheckResult(verdict, f"({size})", **common)
-
-
-def _size_of(result: HistoryResult) -> str:
-    """Return what the first line of a checker's text says after its verdict, without nested parentheses."""
-    return re.sub(r" \((.*?)\)(?=;|$)", r"; \1", result.text().partition(": ")[2], count=1)
 
 
 def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> CheckResult:

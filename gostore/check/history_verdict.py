@@ -1,19 +1,31 @@
-"""Gives the detailed results of the history checkers the verdict that ``gs.check`` derives from them."""
+"""Gives the detailed results of the history checkers the verdict that ``gs.check`` derives from them.
+
+The checkers import this module for the base class of their results. So neither it nor the modules that word a verdict
+(``result``, ``violation_summary``, ``inconclusive_reasons``) import a checker, except for type annotations.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from copy import copy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, cast
 
+from gostore.check.consistency.hierarchy import LINEARIZABLE, SERIALIZABLE, STRICT_SERIALIZABLE
+from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation
-from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict
+from gostore.check.inconclusive_reasons import history_coverage, why_history_inconclusive
+from gostore.check.initial_value import MODELS_OWN
+from gostore.check.result import CheckResult, MultilineText, inconclusive
+from gostore.check.txn.transactions import TransactionCheckResult
+from gostore.check.violation_summary import links_of, summarize_violation
+from gostore.core.plural import plural
+from gostore.core.verdict import VIOLATED, CheckCoverage, CheckOutcome, Verdict, consistency_term
 from gostore.tab_completion import hidden_members
 
 if TYPE_CHECKING:
-    from gostore.check.inconclusive_reasons import HistoryResult
-    from gostore.check.result import CheckResult
+    from gostore.check.history_answers import HistoryResult
 
 
 class CheckerInput:
@@ -35,8 +47,6 @@ class HistoryVerdict(Verdict):
     checker_input: CheckerInput = field(kw_only=True, repr=False, compare=False)
 
     def _answer(self) -> CheckResult:
-        from gostore.check.history_answers import answer_for  # that module imports the checkers
-
         given = self.checker_input
         return answer_for(given.history, cast("HistoryResult", self), given.strict, given.steps_max)
 
@@ -68,3 +78,46 @@ class HistoryVerdict(Verdict):
     def space_time(self, **options: Any) -> Any:
         """Draw the operations that contradict each other. Raises :class:`BadRequest` if there are none."""
         return self._answer().space_time(**options)
+
+
+def answer_for(history: History, result: HistoryResult, strict: bool, steps_max: int) -> CheckResult:
+    """Convert the result of a checker of histories into the :class:`CheckResult` of ``gs.check``.
+
+    A checker accepts a history in which nothing happened; the answer for such a history is inconclusive.
+    """
+    is_lock = False
+    if isinstance(result, Consistency):
+        name = result.name
+        verdict = result.name
+        is_violated = result.outcome == VIOLATED
+    elif isinstance(result, TransactionCheckResult):
+        name = result.level or (STRICT_SERIALIZABLE if strict else SERIALIZABLE)
+        verdict = result.level or SERIALIZABLE
+        is_violated = result.verdict.value == "not"
+    else:
+        name = LINEARIZABLE
+        verdict = LINEARIZABLE
+        is_violated = result.verdict.value == "not"
+        is_lock = result.model == "lock"
+    term = "lock" if is_lock else consistency_term(name)
+    common: dict[str, Any] = {
+        "initial": None if result.initial is MODELS_OWN else result.initial,
+        "checked": history_coverage(history, result, strict, steps_max),
+        "consistency": name,
+        "metrics": result.figures(),
+        "properties": (term,),
+    }
+    if is_violated:
+        text, time_s, about, anomaly = summarize_violation(history, result)
+        links = links_of(result, about)
+        common["properties"] = (f"{term} ({anomaly})" if anomaly else term,)
+        return CheckResult("not", text, MultilineText(result.text()), time_s, about=about, links=links, **common)
+    if reason := why_history_inconclusive(history, result):
+        return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
+    size = plural(len(history), "operation") if is_lock else _size_of(result)
+    return CheckResult(verdict, f"({size})", **common)
+
+
+def _size_of(result: HistoryResult) -> str:
+    """Return what the first line of a checker's text says after its verdict, without nested parentheses."""
+    return re.sub(r" \((.*?)\)(?=;|$)", r"; \1", result.text().partition(": ")[2], count=1)

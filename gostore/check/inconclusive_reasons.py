@@ -6,18 +6,17 @@ Each ``why_...`` function returns its reason as a clause, or "" if there is none
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from gostore.check.consistency.result import Consistency
 from gostore.check.deliveries import Delivery
 from gostore.check.history import History, Outcome
-from gostore.check.linearizability.checker import Linearizability
 from gostore.check.models import MODELS, BuiltinModel
-from gostore.check.txn.checker import Serializability
+from gostore.check.txn.transactions import TransactionCheckResult
 from gostore.core.verdict import CheckCoverage
 
-HistoryResult = Linearizability | Consistency | Serializability
-"""The full result of any checker of histories."""
+if TYPE_CHECKING:
+    from gostore.check.history_answers import HistoryResult
 
 
 def why_nodes_failed(failures: Sequence[str]) -> str:
@@ -35,7 +34,7 @@ def why_history_inconclusive(history: History, result: HistoryResult) -> str:
         return reason
     if result.fine:
         return ""
-    if isinstance(result, Serializability):
+    if isinstance(result, TransactionCheckResult):
         return result.doubts[0]
     if isinstance(result, Consistency):
         return result.remark
@@ -55,7 +54,7 @@ def why_nothing_completed(history: History) -> str:
 def _why_nothing_judged(history: History, result: HistoryResult) -> str:
     if reason := why_nothing_completed(history):
         return reason
-    model = None if isinstance(result, Serializability) else MODELS.get(result.model)
+    model = None if isinstance(result, TransactionCheckResult) else MODELS.get(result.model)
     if isinstance(model, BuiltinModel) and all(model.rejected(operation) for operation in history if operation.known):
         return "every operation that completed was refused, so nothing took effect"
     only_adds = all(one.kind == "add" and one.result is None for one in history if one.known)
@@ -67,7 +66,7 @@ def _why_nothing_judged(history: History, result: HistoryResult) -> str:
 def history_coverage(history: History, result: HistoryResult, strict: bool, steps_max: int) -> CheckCoverage:
     """Return what the check of a history covered: the property, the step budget, and counts of operations and keys."""
     seen = {"operations": len(history), "completed": sum(operation.known for operation in history)}
-    if isinstance(result, Serializability):
+    if isinstance(result, TransactionCheckResult):
         name = result.level or ("strict serializability" if strict else "serializability")
     elif isinstance(result, Consistency):
         name = f"{result.name} {result.model}"

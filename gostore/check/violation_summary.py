@@ -5,18 +5,21 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.check.builtin_models import ACQUIRE, RELEASE
 from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation, Outcome
-from gostore.check.inconclusive_reasons import HistoryResult
 from gostore.check.initial_value import MODELS_OWN
-from gostore.check.linearizability.checker import KeyVerdict, Linearizable
 from gostore.check.linearizability.counterexample import Counterexample
 from gostore.check.models import show_operation, show_value
 from gostore.check.request_mapping import client_of
-from gostore.check.txn.checker import Serializability
+from gostore.check.txn.transactions import TransactionCheckResult
+
+if TYPE_CHECKING:
+    from gostore.check.history_answers import HistoryResult
+    from gostore.check.linearizability.checker import KeyVerdict
+    from gostore.check.txn.checker import Serializability
 
 OTHERS_SHOWN_MAX: Final = 3
 """The most operations that a summary names besides the impossible one."""
@@ -51,7 +54,7 @@ def links_of(result: HistoryResult, about: Sequence[Operation]) -> tuple[Link, .
     links = []
     if isinstance(result, Consistency) and result.violation is not None:
         links = [Link(update.id, read.id) for update, read in result.violation.reads_from]
-    elif isinstance(result, Serializability) and (anomaly := result.anomalies[0]).is_cycle:
+    elif isinstance(result, TransactionCheckResult) and (anomaly := result.anomalies[0]).is_cycle:
         ids = [int(name[1:]) if name[1:].isdecimal() else -1 for name in anomaly.transactions]
         kinds = anomaly.kinds or ("before",) * len(ids)
         links = [Link(*pair, kind) for pair, kind in zip(pairwise([*ids, *ids[:1]]), kinds, strict=True)]
@@ -74,7 +77,7 @@ def _summarize_anomaly(history: History, result: Serializability) -> ViolationSu
 
 def summarize_violation(history: History, result: HistoryResult) -> ViolationSummary:
     """Summarize the violation that a checker has found in ``history``."""
-    if isinstance(result, Serializability):
+    if isinstance(result, TransactionCheckResult):
         return _summarize_anomaly(history, result)
     if isinstance(result, Consistency):
         assert result.violation is not None, "only the model checker asks for a verdict without a counterexample"
@@ -83,7 +86,7 @@ def summarize_violation(history: History, result: HistoryResult) -> ViolationSum
         return ViolationSummary(text, violation.last.returned_s, violation.operations)
     if result.model == "lock" and (found := _two_holders(history) or _foreign_release(history)) is not None:
         return found
-    key = next(key for key in result.keys if key.verdict is Linearizable.NOT)
+    key = next(key for key in result.keys if key.verdict.value == "not")
     return _impossible(history, key, result.initial)
 
 

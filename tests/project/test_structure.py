@@ -110,7 +110,7 @@ def imports_that_run(statements: list[ast.AST], modules: set[str]) -> Iterator[s
         yield from imports_that_run(list(ast.iter_child_nodes(statement)), modules)
 
 
-@pytest.mark.parametrize("package", ["cli", "client", "lab", "usercode"])
+@pytest.mark.parametrize("package", ["check", "cli", "client", "lab", "usercode"])
 def test_no_import_cycle_hides_in_a_function(package: str) -> None:
     trees = {module_of(file): ast.parse(file.read_text(encoding="utf-8")) for file in (ROOT / package).rglob("*.py")}
     graph = {module: set(imports_that_run(tree.body, set(trees))) for module, tree in trees.items()}

@@ -35,7 +35,7 @@ from gostore.check.linearizability.search import STEPS_MAX, Budget
 from gostore.check.models import show_value
 from gostore.check.txn.cycles import Edge, components, edges_of, nonadjacent_cycle, shortest_path
 from gostore.check.txn.dependency_graph import Dependencies, dependencies
-from gostore.check.txn.transactions import Transaction, transactions_of
+from gostore.check.txn.transactions import Transaction, TransactionCheckResult, transactions_of
 from gostore.check.txn.unordered_writes import OutOfSteps, contradiction
 from gostore.system.files.input_limits import deep_values
 
@@ -156,7 +156,7 @@ class Anomaly:
 
 
 @dataclass(frozen=True, slots=True)
-class Serializability(HistoryVerdict):
+class Serializability(HistoryVerdict, TransactionCheckResult):
     """The result of a serializability check, with the anomalies that it found.
 
     ``doubts`` lists the reasons why the check is incomplete. If there are any, and no anomaly, the verdict is

@@ -28,6 +28,15 @@ MODEL: Final = "transactions"
 _FIELDS: Final = frozenset({"reads", "writes", "deletes", "ranges", "later", "faults"})
 
 
+class TransactionCheckResult:
+    """Marks the result of a checker of transactions, for the modules that the checkers import.
+
+    Those modules cannot import :class:`gostore.check.txn.checker.Serializability`, its only subclass, without a cycle.
+    """
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class Access:
     """A read or write of one version of a key. The version of a write is None if it is unknown."""

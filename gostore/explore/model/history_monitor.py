@@ -14,7 +14,8 @@ from typing import Any
 from gostore.check.consistency.hierarchy import LINEARIZABLE, STRICT_SERIALIZABLE, STRONGEST
 from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation
-from gostore.check.history_answers import answer_for, judge_consistency, prepare_history
+from gostore.check.history_answers import judge_consistency, prepare_history
+from gostore.check.history_verdict import answer_for
 from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.models import NEVER_BLOCKING
 from gostore.check.planned_requests import PlannedRequest
