@@ -31,8 +31,6 @@ if TYPE_CHECKING:
 SETTLE_S: Final = 60.0
 """The virtual seconds within which a cluster must become stable after all faults are healed (bounded liveness)."""
 
-SEEDS_MAX: Final = 1_000_000
-
 SNAPSHOT_ENTRIES: Final = 16
 """The default number of log entries after which a shard takes a snapshot. It is small, so that runs test snapshots."""
 
