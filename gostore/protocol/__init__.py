@@ -54,8 +54,10 @@ def prepare(protocol: type | Role | PolicySource | Runnable) -> Runnable:
             )
         return prepare_role(protocol)
     if not isinstance(protocol, type | PolicySource) and callable(getattr(protocol, "core", None)):
-        return protocol
-    return prepared(Program(protocol) if isinstance(protocol, PolicySource) else Program.of(cast(type, protocol)))
+        return protocol  # a Runnable
+    if isinstance(protocol, PolicySource):
+        return prepared(Program(protocol))
+    return prepared(Program.of(cast(type, protocol)))
 
 
 class NodePrograms(NamedTuple):
@@ -80,7 +82,8 @@ def prepare_nodes(
     from gostore.protocol.graph_conversion import keyed_by_name
 
     prepared = _prepare_classes(protocol, keyed_by_name(others, names), channels, names)
-    for program in {id(one): one for one in (prepared.program, *prepared.overrides.values())}.values():
+    distinct = {id(program): program for program in (prepared.program, *prepared.overrides.values())}
+    for program in distinct.values():
         _check_network(program, channels, names)
     return prepared
 
@@ -90,8 +93,11 @@ def _check_network(program: Runnable, channels: str, names: Sequence[str] | None
     from gostore.protocol.class_loading import Program
     from gostore.protocol.topology import Topology
 
-    applies = {"on_round": channels == "synchronous", "on_link": isinstance(names, Topology)}
-    callbacks = [name for name in applies if applies[name]]
+    callbacks = []
+    if channels == "synchronous":
+        callbacks.append("on_round")
+    if isinstance(names, Topology):
+        callbacks.append("on_link")
     if isinstance(program, Program):
         program.check_network(callbacks)
         program.warn_of_weak_channels(channels)
@@ -103,14 +109,17 @@ def _check_network(program: Runnable, channels: str, names: Sequence[str] | None
 
 
 def _prepare_classes(protocol: Any, others: Any, channels: str, names: Sequence[str] | None) -> NodePrograms:
+    """Prepare the class of each node, without checking the classes against the network."""
     if not isinstance(protocol, Mapping):
         return NodePrograms(prepare(protocol), programs(others, channels), None)
     from gostore.protocol.role_programs import RolePrograms
 
+    # This only validates the two options. With roles, RolePrograms prepares the classes in ``others``.
     programs(None if isinstance(others, Mapping) else others, channels)
     roles = RolePrograms(protocol, others, names)
     overrides = {name: roles.others.get(name) or roles.program_of(name) for name in roles.names}
-    return NodePrograms(next(iter(overrides.values())), overrides | roles.others, roles)
+    first_program = next(iter(overrides.values()))
+    return NodePrograms(first_program, overrides | roles.others, roles)
 
 
 def programs(others: Mapping[str, Any] | None, channels: str) -> dict[str, Runnable]:
@@ -135,7 +144,8 @@ def open_programs(
     """
     instances = {id(one): one.opened() if hasattr(one, "opened") else one for one in (program, *others.values())}
     closers = [instance.close for instance in instances.values() if hasattr(instance, "close")]
-    return instances[id(program)], {name: instances[id(other)] for name, other in others.items()}, closers
+    opened_others = {name: instances[id(other)] for name, other in others.items()}
+    return instances[id(program)], opened_others, closers
 
 
 def names_of(program: Runnable, nodes: int | Sequence[str]) -> list[str]:

@@ -16,6 +16,8 @@ def activities_of(name: str, driver: Driver, *, timers: bool) -> Iterator[str]:
         yield f"{name} is saving"
     if needs_round(pending):
         yield f"{name} has asked for another round"
-    for timer, _ in pending if timers else ():
+    if not timers:
+        return
+    for timer, _ in pending:
         if timer != ROUND_TIMER:
             yield f"{name} has the timer {short(repr(timer))}"

@@ -76,12 +76,14 @@ class Assumptions:
     sticky_clients: bool | None = None
 
     def __post_init__(self) -> None:
+        """Validate the fields. Raises :class:`ConfigError`."""
         _check_choice("channels", self.channels, CHANNELS)
         _check_choice("topology", self.topology, SHAPES)
         _check_choice("faults", self.faults, FAULT_MODELS)
         if self.nodes_min is not None and not (type(self.nodes_min) is int and 1 <= self.nodes_min <= NODES_MAX):
             raise ConfigError(f"nodes_min must be a number from 1 to {NODES_MAX:,}, got {self.nodes_min!r:.60}")
-        if not (type(self.tolerates) is int and self.tolerates >= 0):
+        is_node_count = type(self.tolerates) is int and self.tolerates >= 0
+        if not is_node_count:
             _check_choice("tolerates", self.tolerates, tuple(_TOLERANCES), "a number of nodes or ")
         if self.tolerates is not None and self.faults is None:
             raise ConfigError("tolerates= counts faulty nodes, so it needs their kind, as in faults='crash-stop'")
@@ -159,14 +161,19 @@ class Assumptions:
 
     def broken_by_delays(self, max_delay_s: float | None) -> list[str]:
         """Return the assumption that delays of up to ``max_delay_s``, or without a bound, break."""
-        if self.max_delay_s is None or (max_delay_s is not None and max_delay_s <= self.max_delay_s):
+        if self.max_delay_s is None:
+            return []
+        if max_delay_s is not None and max_delay_s <= self.max_delay_s:
             return []
         return [f"delays of at most {self.max_delay_s:g} s"]
 
 
 def _check_choice(name: str, value: object, choices: Sequence[str], alternative: str = "") -> None:
-    if value is not None and not (isinstance(value, str) and value in choices):
-        raise ConfigError(f"{name} must be {alternative}one of {', '.join(map(repr, choices))}, got {value!r:.60}")
+    """Raise :class:`ConfigError` unless ``value`` is None or one of ``choices``. Its text offers ``alternative``."""
+    if value is None or (isinstance(value, str) and value in choices):
+        return
+    listed = ", ".join(map(repr, choices))
+    raise ConfigError(f"{name} must be {alternative}one of {listed}, got {value!r:.60}")
 
 
 def assumes(
@@ -221,7 +228,7 @@ def assumes(
             raise ConfigError(f"gs.assumes decorates a protocol class, got {cls!r:.60}")
         declared = dict(getattr(cls, _ATTRIBUTE, ()))
         declared |= {name: value for name, value in given.items() if value is not None}
-        Assumptions(**declared)
+        Assumptions(**declared)  # validates them, together with the inherited ones
         setattr(cls, _ATTRIBUTE, tuple(declared.items()))
         return cls
 
@@ -240,11 +247,11 @@ def assumptions_of(protocol: Any) -> Assumptions:
         return Assumptions(**dict(getattr(protocol, _ATTRIBUTE, ())))
     if not isinstance(protocol, Mapping):
         return Assumptions()
-    of_roles = [assumptions_of(role) for role in protocol.values()]
+    role_assumptions = [assumptions_of(role) for role in protocol.values()]
     merged: dict[str, Any] = {}
     for field in fields(Assumptions):
-        values = list(dict.fromkeys(getattr(one, field.name) for one in of_roles))
-        declared = [value for value in values if value is not None]
+        distinct = dict.fromkeys(getattr(assumptions, field.name) for assumptions in role_assumptions)
+        declared = [value for value in distinct if value is not None]
         if len(declared) > 1:
             raise ConfigError(
                 f"the roles assume both {field.name}={declared[0]!r} and {field.name}={declared[1]!r}; "

@@ -61,14 +61,23 @@ def pack_attributes(holder: Any) -> dict[str, Any]:
     writer = _TableWriter(holder)
     fields = writer.fields({name: value for name, value in attributes.items() if not is_plain_value(value)})
     # A constant of the class, such as a compiled pattern, is equal in the reader's class.
-    constants = {name for name in fields.keys() - own_attributes(holder) if name.isupper() and len(fields[name]) > 1}
+    of_class = fields.keys() - own_attributes(holder)
+    constants = {name for name in of_class if name.isupper() and _is_uncopied(fields[name])}
     packed = {name: _packed(value, DEPTH_MAX) for name, value in attributes.items() if name not in constants}
-    return packed | {_EXACT: pack([{name: fields[name] for name in fields if name not in constants}, writer.rows])}
+    exact_fields = {name: field for name, field in fields.items() if name not in constants}
+    return packed | {_EXACT: pack([exact_fields, writer.rows])}
+
+
+def _is_uncopied(field: list[Any]) -> bool:
+    """Return whether an entry of :data:`Fields` has a reason in place of a reference."""
+    return len(field) > 1
 
 
 def _attributes_to_copy(holder: Any) -> dict[str, Any]:
+    """Return the attributes that a copy of ``holder`` gets, by name. Of ``me`` and a request, only public ones."""
     if isinstance(holder, Me | Request):
-        return {name: getattr(holder, name) for name in (_OF_ME if isinstance(holder, Me) else _OF_REQUEST)}
+        names = _OF_ME if isinstance(holder, Me) else _OF_REQUEST
+        return {name: getattr(holder, name) for name in names}
     if isinstance(holder, tuple):  # The class of a named tuple has only data about its fields.
         return own_attributes(holder)
     return class_attributes(type(holder)) | own_attributes(holder)
@@ -79,7 +88,10 @@ def _packed(value: Any, depth: int) -> bytes | dict[str, Any] | None:
     try:
         return pack(list(value) if isinstance(value, deque) else value)
     except (TypeError, ValueError):
-        if not depth or callable(value) or not (attributes := _attributes_to_copy(value)):
+        if not depth or callable(value):
+            return None
+        attributes = _attributes_to_copy(value)
+        if not attributes:
             return None
         packed = {name: _packed(part, depth - 1) for name, part in attributes.items()}
         return packed | {_CLASS_NAME: pack(type(value).__name__)}
@@ -99,6 +111,7 @@ class _TableWriter:
         """Keeps the visited objects alive, so that their ``id`` is not reused."""
 
     def fields(self, attributes: Mapping[str, Any]) -> Fields:
+        """Describe each of ``attributes`` by a reference, or by the reason why it cannot be copied."""
         fields: Fields = {}
         for name, value in attributes.items():
             try:
@@ -110,10 +123,13 @@ class _TableWriter:
         return fields
 
     def _reference(self, value: Any) -> Any:
+        """Return a scalar itself, and ``[row]`` for any other value. An object gets its row on the first visit."""
         if type(value) in ATOMS:
             return value
         if id(value) not in self._indexes:
-            index = self._indexes[id(value)] = len(self.rows)
+            # The row is reserved before it is filled, because the value's parts may refer back to it.
+            index = len(self.rows)
+            self._indexes[id(value)] = index
             self._visited.append(value)
             self.rows.append(None)
             try:
@@ -124,6 +140,14 @@ class _TableWriter:
         return [self._indexes[id(value)]]
 
     def _row(self, value: Any) -> list[Any]:
+        """Describe an object as a row of the table, which has one of three forms.
+
+        - ``["function", name]`` stands for a function or a class.
+        - ``["value", data]`` holds a value that is serialized like a message.
+        - ``["object", class name, container type, items, option, fields]`` describes an object by its parts.
+
+        Raises :class:`_UncopyableError`.
+        """
         if isinstance(value, Storage):
             return self._row(dict(value))
         cls = type(value)
@@ -131,26 +155,29 @@ class _TableWriter:
             return ["function", getattr(value, "__name__", cls.__name__)]
         base = next((name for name, kind in _CONTAINERS.items() if isinstance(value, kind)), None)
         has_attributes = hasattr(value, "__dict__") or hasattr(value, "__slots__")
-        is_ours = is_opaque(cls) and not isinstance(value, Me | Request)
-        if _is_immutable_record(value) or is_ours or not (base or has_attributes) or isinstance(value, tuple(ATOMS)):
+        has_parts = base is not None or has_attributes
+        is_of_runtime = is_opaque(cls) and not isinstance(value, Me | Request)
+        if _is_immutable_record(value) or is_of_runtime or not has_parts or isinstance(value, tuple(ATOMS)):
             try:
                 return ["value", pack(value)]
             except (TypeError, ValueError):
-                if not (base or has_attributes):
+                if not has_parts:
                     raise _UncopyableError(f"a {cls.__name__}") from None
-        if is_ours and not base and not dataclasses.is_dataclass(value):
+        if is_of_runtime and not base and not dataclasses.is_dataclass(value):
             raise _UncopyableError(f"a {cls.__name__}")
         items, option = _contents_of(value) if base else ([], None)
         fields = {} if cls in _CONTAINERS.values() else self.fields(_attributes_to_copy(value))
         # The reader's class may not lead to that of a layer, which can be a parameter.
         name = f"{cls.__module__}:{cls.__name__}" if is_protocol_code(cls.__module__) else cls.__name__
-        return ["object", name, base, [self._reference(item) for item in items], self._reference(option), fields]
+        item_references = [self._reference(item) for item in items]
+        return ["object", name, base, item_references, self._reference(option), fields]
 
 
 def _contents_of(container: Any) -> tuple[list[Any], Any]:
     """Return the items of a container, with each key before its value, and the argument that it was created with."""
     if isinstance(container, dict):
-        return [part for pair in container.items() for part in pair], getattr(container, "default_factory", None)
+        keys_and_values = [part for pair in container.items() for part in pair]
+        return keys_and_values, getattr(container, "default_factory", None)
     return list(container), getattr(container, "maxlen", None)
 
 
@@ -183,6 +210,10 @@ class _TableReader:
         self._objects: dict[int, Any] = {}
 
     def root(self, packed: dict[str, Any], cls: type) -> Any:
+        """Rebuild the object that :func:`pack_attributes` has described, as an instance of ``cls``.
+
+        An attribute comes from the exact table if that has it, and otherwise from its packed value.
+        """
         fields: Fields = {}
         if _EXACT in packed:
             fields, self._rows = unpack(packed[_EXACT])
@@ -190,18 +221,23 @@ class _TableReader:
             name: data for name, data in packed.items() if name not in fields and name not in (_EXACT, _CLASS_NAME)
         }
         missing = {name: [None, "a value of an unknown kind"] for name, data in plain.items() if data is None}
-        copy = self._objects[0] = _empty_instance(cls, object, missing | fields, [*plain, *fields])
+        copy = _empty_instance(cls, object, missing | fields, [*plain, *fields])
+        self._objects[0] = copy
         for name, data in packed.items():
             if name in fields and len(fields[name]) == 1:
-                object.__setattr__(copy, name, self._value(fields[name][0]))
-            elif name in plain and isinstance(data, dict):
-                inner = self._known.get(unpack(data[_CLASS_NAME]), object) if _CLASS_NAME in data else object
-                object.__setattr__(copy, name, self.root(data, inner))
+                (reference,) = fields[name]
+                object.__setattr__(copy, name, self._value(reference))
+            elif name in plain and isinstance(data, dict):  # a nested object that the table does not describe
+                inner_class: type = object
+                if _CLASS_NAME in data:
+                    inner_class = self._known.get(unpack(data[_CLASS_NAME]), object)
+                object.__setattr__(copy, name, self.root(data, inner_class))
             elif name in plain and data is not None:
                 object.__setattr__(copy, name, unpack(data, self._classes))
         return copy
 
     def _value(self, reference: Any) -> Any:
+        """Return the value for a result of :meth:`_TableWriter._reference`. Each row is built only once."""
         if not isinstance(reference, list):
             return reference
         (index,) = reference
@@ -220,6 +256,7 @@ class _TableReader:
     def _build(
         self, index: int, name: str, base_name: str | None, items: list[Any], option: Any, fields: Fields
     ) -> None:
+        """Build the object of the row ``index``, whose parts are the other arguments, and register it."""
         base = _CONTAINERS[base_name] if base_name else object
         cls = base if name == base_name else self._class_named(name, base)
         if base in (tuple, frozenset):
@@ -233,18 +270,24 @@ class _TableReader:
                 object.__setattr__(copy, attribute, self._value(reference))
 
     def _class_named(self, qualified: str, base: type) -> type:
+        """Return the reader's class for ``module:name`` or a bare name, or else an empty subclass of ``base``."""
         module, _, name = qualified.rpartition(":")
         if is_protocol_code(module) and isinstance(cls := getattr(sys.modules[module], name, None), type):
             return cls
         return self._known.get(name) or _stand_in_class(name, base)
 
     def _fill(self, copy: Any, base: Any, items: list[Any], option: Any) -> None:
+        """Put the referenced ``items`` into an empty container of the built-in type ``base``.
+
+        ``option`` is the ``maxlen`` of a deque, or the factory of a ``defaultdict``. The methods of ``base`` are used,
+        so that none of a user's subclass runs.
+        """
         parts = [self._value(item) for item in items]
         if base is deque:
             deque.__init__(copy, parts, option)
         elif base in (list, set):
             base.__init__(copy, parts)
-        elif base is not object:
+        elif base is not object:  # a dictionary, whose keys and values alternate
             for key, value in zip(parts[::2], parts[1::2], strict=True):
                 base.__setitem__(copy, key, value)
         if base is defaultdict:
@@ -253,22 +296,27 @@ class _TableReader:
 
 def _stand_in_class(name: str, base: type) -> type:
     """Return a class for an object whose own class the reader lacks. That of ``me`` is still no part of the state."""
-    return type(name, (Handle,) if name in (Me.__name__, LayerMe.__name__) else (base,), {})
+    if name in (Me.__name__, LayerMe.__name__):
+        return type(name, (Handle,), {})
+    return type(name, (base,), {})
 
 
 def _empty_instance(cls: type, base: Any, fields: Fields, names: list[str]) -> Any:
     """Return an instance that can hold the attributes ``names``, and that reports those of ``fields`` that it lacks."""
-    uncopied = {name: UncopiedAttribute(name, field[1]) for name, field in fields.items() if len(field) > 1}
+    uncopied = {name: UncopiedAttribute(name, field[1]) for name, field in fields.items() if _is_uncopied(field)}
     has_room = cls.__dictoffset__ != 0 or set(names) <= set(slots_of(cls))
     try:
-        return base.__new__(
-            cls if has_room and not uncopied and cls is not object else type(cls.__name__, (cls,), uncopied)
-        )
+        if has_room and not uncopied and cls is not object:
+            return base.__new__(cls)
+        # A subclass has a __dict__, and can take the descriptors of the missing attributes.
+        return base.__new__(type(cls.__name__, (cls,), uncopied))
     except TypeError:  # The class is abstract, or has a built-in base such as Exception.
         return base.__new__(type(cls.__name__, (base,), uncopied))
 
 
 def _missing_function(name: str) -> Callable[..., NoReturn]:
+    """Return a stand-in for a function that the reader lacks. Calling it raises :class:`NotSupported`."""
+
     def refuse(*args: object, **keywords: object) -> NoReturn:
         raise NotSupported(f"the function {name} cannot be copied from a node's process; use peek=, or gs.simulate")
 

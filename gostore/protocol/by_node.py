@@ -19,6 +19,7 @@ class ByNode(dict[str, T]):
         self._topology = topology
 
     def __missing__(self, node: Any) -> T:
+        """Look up a key that is no node's name as a label."""
         name = self._topology.name_of(node)
         if name not in self:
             raise KeyError(name)

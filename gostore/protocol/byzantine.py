@@ -71,25 +71,30 @@ def with_byzantine(protocol: Any, nodes: int | Sequence[str] | None, others: Any
     names = nodes if isinstance(nodes, Sequence) else None
     others = dict(keyed_by_name(others, names) or {})
     # A replay passes the classes of its run as ``others``, and those are marked already.
-    faulty = {node: how for node, how in keyed_by_name(byzantine, names).items() if not is_byzantine(others.get(node))}
-    for node, how in faulty.items():
-        if how == "silent":
+    behaviours = keyed_by_name(byzantine, names)
+    faulty = {node: behaviour for node, behaviour in behaviours.items() if not is_byzantine(others.get(node))}
+    for node, behaviour in faulty.items():
+        if behaviour == "silent":
             others[node] = Program(PolicySource("Silent", _SILENT))
-        elif how is not None and not isinstance(how, str | bool):
-            others[node] = how
-        elif how != "twins":
-            raise ConfigError(f"byzantine[{node!r}] = {how!r:.100}: expected {_EXPECTED}")
+        elif behaviour is not None and not isinstance(behaviour, str | bool):  # the user's own class
+            others[node] = behaviour
+        elif behaviour != "twins":
+            raise ConfigError(f"byzantine[{node!r}] = {behaviour!r:.100}: expected {_EXPECTED}")
+    # Twins and marks extend a class's source, which exists only once the class is prepared.
     program, overrides, roles = prepare_nodes(protocol, others, channels, names)
     existing = roles.names if roles else nodes and names_of(program, nodes)
-    for node, how in faulty.items():
+    for node, behaviour in faulty.items():
         if existing and node not in existing:
             raise ConfigError(f"byzantine: node {node!r} does not exist; existing nodes: {', '.join(existing):.500}")
-        own = overrides.get(node, program)
-        others[node] = _marked(_twins_of(own) if how == "twins" else own)
+        node_program = overrides.get(node, program)
+        if behaviour == "twins":
+            node_program = _twins_of(node_program)
+        others[node] = _marked(node_program)
     return others
 
 
 def _twins_of(honest: Runnable) -> Program:
+    """Return a program that runs two copies of ``honest`` as one node; see :mod:`gostore.protocol.twins`."""
     if not isinstance(honest, Program):
         raise ConfigError(f"byzantine: {honest.name} runs in another process, so it has no twins; give a class instead")
     source = _extended(honest.source, _TWINS.format(name=honest.name))
@@ -97,13 +102,17 @@ def _twins_of(honest: Runnable) -> Program:
 
 
 def _marked(program: Runnable) -> Runnable:
+    """Return ``program`` with the mark of a Byzantine node in its source. Raises :class:`ConfigError`."""
     if hasattr(program, "command"):
         raise ConfigError(f"byzantine: {program.name} is an external program; give a class, or use others=")
     source = _extended(program.source, _MARK)
-    return prepared(program.with_source(source)) if isinstance(program, Program) else _MarkedProgram(program, source)
+    if isinstance(program, Program):
+        return prepared(program.with_source(source))
+    return _MarkedProgram(program, source)
 
 
 def _extended(source: PolicySource, statement: str) -> PolicySource:
+    """Return ``source`` with ``statement`` after the user's code."""
     return replace(source, source=insert_before_bundle(source.source, statement))
 
 

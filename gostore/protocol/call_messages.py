@@ -56,8 +56,13 @@ def call_id(data: bytes) -> CallId | None:
     if not data.startswith(PREFIXES):
         return None
     unpacker = msgpack.Unpacker(read_size=_TWO_INTEGERS_BYTES)
-    unpacker.feed(data[len(PREFIXES[0]) :][:_TWO_INTEGERS_BYTES])
-    return CallId(unpacker.unpack(), unpacker.unpack(), is_reply=not data.startswith(PREFIXES[0]))
+    # Only the two integers after the prefix are decoded. All prefixes are equally long.
+    call_prefix = PREFIXES[0]
+    start = len(call_prefix)
+    unpacker.feed(data[start : start + _TWO_INTEGERS_BYTES])
+    life = unpacker.unpack()
+    number = unpacker.unpack()
+    return CallId(life, number, is_reply=not data.startswith(call_prefix))
 
 
 def answered_call(data: bytes) -> tuple[int, int] | None:
@@ -77,12 +82,18 @@ def with_call_number(data: bytes, number: int) -> bytes:
 
 def call_label(message: list[Any], label_of: Callable[[Any], str]) -> str:
     """Return the label of a call or reply in statistics, such as ``Get`` or ``Get reply``."""
-    return label_of(message[-1]) if message[0] == CALL else f"{message[3]!s:.{_LABEL_CHARACTERS_MAX}} reply"
+    if message[0] == CALL:
+        return label_of(message[-1])
+    label_of_call = message[3]
+    return f"{label_of_call!s:.{_LABEL_CHARACTERS_MAX}} reply"
 
 
 def call_text(message: list[Any], text_of: Callable[[Any], str]) -> str:
     """Describe a call or reply: ``call 1: Get()``, or ``reply 1 to Get: 7``."""
-    if message[0] == CALL:
-        return f"call {message[2]}: {text_of(message[-1])}"
-    value = text_of(message[-1]) if message[0] == REPLY else "no on_call"
-    return f"reply {message[2]} to {message[3]}: {value}"
+    marker = message[0]
+    number = message[2]
+    if marker == CALL:
+        return f"call {number}: {text_of(message[-1])}"
+    label_of_call = message[3]
+    value = text_of(message[-1]) if marker == REPLY else "no on_call"
+    return f"reply {number} to {label_of_call}: {value}"

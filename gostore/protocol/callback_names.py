@@ -50,7 +50,9 @@ def layer_classes(
     those among the ``parameters`` of ``cls`` and among the defaults of all these classes.
     """
     names = _names_of_layers(_parsed(texts))
-    candidates = [*parameters.values(), *(scope[name] for scope in scopes for name in names if name in scope)]
+    candidates = list(parameters.values())
+    for scope in scopes:
+        candidates += [scope[name] for name in names if name in scope]
     found = [cls]
     for owner in found:  # grows during the loop
         constructor = inspect.getattr_static(owner, "__init__")
@@ -66,6 +68,7 @@ def layer_classes(
 
 @functools.lru_cache(maxsize=64)
 def _names_of_layers(tree: ast.Module) -> list[str]:
+    """Return each name that the code passes to a method ``use`` as its first argument."""
     names = []
     for node in ast.walk(tree):
         match node:
@@ -93,11 +96,13 @@ def misspelled(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]) -> t
 
 def is_never_called(name: str, cls: type, texts: tuple[str, ...]) -> bool:
     """Return whether a class has the method ``name``, but its own code certainly does not call it."""
-    return name in _methods(_parsed(texts), cls) and not _may_be_used(name, _parsed(texts))
+    tree = _parsed(texts)
+    return name in _methods(tree, cls) and not _may_be_used(name, tree)
 
 
 @functools.lru_cache(maxsize=64)
 def _parsed(texts: tuple[str, ...]) -> ast.Module:
+    """Return one syntax tree with the statements of all ``texts``."""
     return ast.Module([statement for text in texts for statement in parse(text).body], [])
 
 
@@ -106,14 +111,14 @@ def _methods(tree: ast.Module, cls: type) -> list[str]:
 
     Decorated methods are omitted, because a decorator may register them.
     """
-    classes = {base.__name__ for base in cls.__mro__}
-    return [
-        method.name
-        for part in _class_statements(tree)
-        if part.name in classes
-        for method in part.body
-        if isinstance(method, ast.FunctionDef | ast.AsyncFunctionDef) and not method.decorator_list
-    ]
+    class_names = {base.__name__ for base in cls.__mro__}
+    names: list[str] = []
+    for class_statement in _class_statements(tree):
+        if class_statement.name not in class_names:
+            continue
+        methods = [part for part in class_statement.body if isinstance(part, ast.FunctionDef | ast.AsyncFunctionDef)]
+        names += [method.name for method in methods if not method.decorator_list]
+    return names
 
 
 @functools.lru_cache(maxsize=64)
@@ -123,6 +128,7 @@ def _class_statements(tree: ast.Module) -> list[ast.ClassDef]:
 
 @functools.lru_cache(maxsize=256)
 def _may_be_used(name: str, tree: ast.Module) -> bool:
+    """Return whether the code mentions ``name``, or looks up attributes by names that it computes."""
     for part in ast.walk(tree):
         match part:
             case ast.Call(func=ast.Name(id="getattr"), args=[_, ast.Constant(), *_]):

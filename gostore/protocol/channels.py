@@ -40,6 +40,7 @@ class FifoChannelEndpoint:
         """Maps each peer to its incarnation and the next sequence number expected from it."""
 
     def send(self, to: str, message: tuple[Any, ...]) -> None:
+        """Queue a message, whose last item is its serialized value, and start sending to ``to`` if necessary."""
         waiting = self._waiting.setdefault(to, deque())
         if len(waiting) >= WAITING_MAX:
             waiting.popleft()
@@ -61,15 +62,10 @@ class FifoChannelEndpoint:
         waiting.clear()
 
     async def _pump(self, to: str, waiting: deque[tuple[Any, ...]]) -> None:
+        """Send the messages that wait for one peer in batches, and repeat each batch until it is acknowledged."""
         try:
             while waiting:
-                batch: list[list[Any]] = []
-                size = 0
-                for message in waiting:
-                    if batch and size > BATCH_SIZE_BYTES:
-                        break
-                    batch.append(list(message))
-                    size += len(message[-1])
+                batch = _next_batch(waiting)
                 first = self._first.get(to, 0)
                 try:
                     await self._endpoint.call(
@@ -80,10 +76,12 @@ class FifoChannelEndpoint:
                 except GoStoreError:
                     await asyncio.sleep(RETRY_S)
                     continue
-                gone = first + len(batch) - self._first.get(to, 0)
-                for _ in range(gone):
+                # During the call, an overflow or `discard` may have removed some or all of the batch from the queue.
+                first_now = self._first.get(to, 0)
+                still_queued = max(first + len(batch) - first_now, 0)
+                for _ in range(still_queued):
                     waiting.popleft()
-                self._first[to] = self._first.get(to, 0) + max(gone, 0)
+                self._first[to] = first_now + still_queued
         finally:
             del self._sending[to]
 
@@ -96,6 +94,22 @@ class FifoChannelEndpoint:
         known_life, expected = self._next.get(sender, (life, first))
         if life < known_life:
             return []
-        duplicates = max(expected - first, 0) if life == known_life else 0
-        self._next[sender] = (life, max(first + len(messages), expected if life == known_life else 0))
+        if life == known_life:
+            duplicates = max(expected - first, 0)
+        else:  # a new incarnation numbers its messages from the start
+            duplicates = 0
+            expected = 0
+        self._next[sender] = (life, max(first + len(messages), expected))
         return messages[duplicates:]
+
+
+def _next_batch(waiting: deque[tuple[Any, ...]]) -> list[list[Any]]:
+    """Return the first messages of a queue, up to the one with which they exceed :data:`BATCH_SIZE_BYTES`."""
+    batch: list[list[Any]] = []
+    size_bytes = 0
+    for message in waiting:
+        if batch and size_bytes > BATCH_SIZE_BYTES:
+            break
+        batch.append(list(message))
+        size_bytes += len(message[-1])
+    return batch

@@ -19,10 +19,14 @@ def value_classes_in(definitions: Iterable[Any], modules: Iterable[types.ModuleT
     that it imports. Messages may also be installed as a package, so an installed module from which this code imports
     something contributes the classes at its top level. Classes of Python and of GoStore's engines never count.
     """
-    waiting = [*definitions, *(value for module in modules for value in list(vars(module).values()))]
-    installed = dict.fromkeys(filter(None, map(_installed_module, waiting)))
-    waiting += [cls for module in installed for cls in _classes(vars(module).values()) if code_of(cls)]
-    found = dict.fromkeys(_classes(waiting))
+    candidates = list(definitions)
+    for module in modules:
+        candidates += list(vars(module).values())
+    installed_modules = dict.fromkeys(filter(None, map(_installed_module, candidates)))
+    for module in installed_modules:
+        candidates += [cls for cls in _classes(vars(module).values()) if code_of(cls)]
+    # Add the classes that are nested in these or in their bases, at any depth.
+    found = dict.fromkeys(_classes(candidates))
     unvisited = list(found)
     while unvisited:
         for base in _classes(unvisited.pop().__mro__):
@@ -33,6 +37,7 @@ def value_classes_in(definitions: Iterable[Any], modules: Iterable[types.ModuleT
 
 
 def _classes(values: Iterable[Any]) -> Iterator[type]:
+    """Yield those ``values`` that are classes, except the classes of Python and of GoStore's engines."""
     # isinstance() would consult __class__, which a lazy proxy computes.
     return (value for value in list(values) if issubclass(type(value), type) and not is_standard(value.__module__))
 

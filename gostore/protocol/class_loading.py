@@ -124,6 +124,7 @@ class Program:
         source, definitions = capture(protocol, role, also, is_imported=is_imported)
         program = cls(source)
         program._definitions = definitions
+        # The source defines copies of the sentinels, of the protocol class, and of the user's other local classes.
         copied = {
             name: value
             for name, value in definitions.items()
@@ -135,14 +136,18 @@ class Program:
 
     def in_role(self, role: bytes | None) -> Program:
         """Return this class with the roles and parameters that :func:`packed_role` has serialized, if any."""
-        if role is not None and role not in self._in_roles:
+        if role is None:
+            return self
+        if role not in self._in_roles:
             self._in_roles[role] = self.with_source(source_in_role(self.source, role))
-        return self if role is None else self._in_roles[role]
+        return self._in_roles[role]
 
     def with_source(self, source: PolicySource) -> Program:
         """Compile a variant of this class's source that has the same classes of typed values."""
         program = Program(source)
-        program._definitions, program._originals, program._copied = self._definitions, self._originals, self._copied
+        program._definitions = self._definitions
+        program._originals = self._originals
+        program._copied = self._copied
         return program
 
     @property
@@ -164,14 +169,16 @@ class Program:
 
     @cached_property
     def _codecs(self) -> SharedCodecs:
+        """The encoders and decoders of the classes that this program's nodes share instead of copying them."""
         in_modules = (cls for template in self._code.modules.values() for cls in template.reusable.values())
         return SharedCodecs([*self._originals.values(), *in_modules])
 
     def _node_classes(self, names: dict[str, Any], modules: IsolatedModules, loads_modules: bool) -> list[type]:
         """Return the classes of typed values in one node's copy of the source and of the user's modules."""
-        for name in self._imported if loads_modules else ():
-            with contextlib.suppress(ImportError):  # the protocol may never get to its own import
-                modules.find(name, fromlist=["*"])
+        if loads_modules:
+            for name in self._imported:
+                with contextlib.suppress(ImportError):  # the protocol may never get to its own import
+                    modules.find(name, fromlist=["*"])
         return value_classes_in(names.values(), list(modules.loaded.values()))
 
     def core(self, name: str, peers: tuple[str, ...], **start: Unpack[StartArguments]) -> Core:
@@ -182,13 +189,17 @@ class Program:
         life = start["life"]
         rng = start["rng"]
         saved = start["saved"]
+        # A suspended frame cannot be copied, so a node that may have one records its inputs and clock readings.
         history = InputHistory() if self._may_suspend else None
         clock = Clock.of(start["clock"])
-        outside = ProtocolEnvironment(rng, start["note"], clock if history is None else history.clock(clock))
+        if history is not None:
+            clock = history.clock(clock)
+        outside = ProtocolEnvironment(rng, start["note"], clock)
         if life > 1:  # the user may have edited the imported modules since the previous start
             for module in list(filter(is_own, self._code.modules)):
                 del self._code.modules[module]
-        core = (Core if history is None else SuspendingCore)(
+        core_class = Core if history is None else SuspendingCore
+        core = core_class(
             self.load(outside), outside.steps, name, peers, life=life, rng=rng, clock=outside.clock.wall_s, saved=saved
         )
         if history is not None:
@@ -196,12 +207,12 @@ class Program:
         outside.note = core.note
         core.routing = ROUTING
         core.modules = outside.modules
-        names = self._code.latest
-        core.classes = NodeClasses(partial(self._node_classes, names, outside.modules), self._codecs)
-        if BYZANTINE in names:
+        global_names = self._code.latest
+        core.classes = NodeClasses(partial(self._node_classes, global_names, outside.modules), self._codecs)
+        if BYZANTINE in global_names:
             core.is_byzantine = True
-        if ROLE in names:
-            assign_role(core, names[ROLE])
+        if ROLE in global_names:
+            assign_role(core, global_names[ROLE])
         return core
 
     def load(self, outside: ProtocolEnvironment) -> Any:
@@ -213,17 +224,18 @@ class Program:
         outside.is_loading = True
         outside.modules.known = self._code.modules
         try:
-            around = outside.builtins()
-            around[ORIGINALS] = self._originals
+            node_builtins = outside.builtins()
+            node_builtins[ORIGINALS] = self._originals
             with ROUTING, attributed_to(NodeOutput(outside.note)):
-                cls = self._code.load(_KIND, around)
+                cls = self._code.load(_KIND, node_builtins)
                 # If methods loaded these on first use, nodes could disagree on which class names need their module.
                 for module in self._libraries:
                     outside.modules.find(module, fromlist=["*"])
         finally:
             outside.is_loading = False
         for name, original in self._copied.items():
-            if isinstance(loaded := self._code.latest.get(name), type):
+            loaded = self._code.latest.get(name)
+            if isinstance(loaded, type):
                 compare_across_copies(loaded, original)
         return cls
 
@@ -242,7 +254,9 @@ class Program:
         if not isinstance(cls, type):
             raise PolicyError(f"{self.name} is not a class")
         role = self._code.latest.get(ROLE, {"parameters": {}})
-        parameters = (unpack(role) if isinstance(role, bytes) else role)["parameters"]
+        if isinstance(role, bytes):
+            role = unpack(role)
+        parameters = role["parameters"]
         self._checked_classes = {self.name: cls}
         if uses_layers(self._texts):
             scopes = [self._code.latest, *map(vars, outside.modules.loaded.values())]
@@ -285,13 +299,15 @@ class Program:
     def _check_callbacks(self, callbacks: list[str]) -> None:
         """Validate the spelling and the signatures of these callbacks in the class and in its layers."""
         for owner, cls in self._checked_classes.items():
-            if callbacks and (wrong := misspelled(cls, self._texts, callbacks)):
+            if callbacks and (misspelling := misspelled(cls, self._texts, callbacks)):
+                written, meant = misspelling
                 raise PolicyError(
-                    f"{owner}.{wrong[0]} would never be called: did you mean {wrong[1]}? "
+                    f"{owner}.{written} would never be called: did you mean {meant}? "
                     f"The callbacks are {', '.join(dict.fromkeys([*CALLBACKS, *callbacks]))}"
                 )
             for name in callbacks:
-                if callable(function := getattr(cls, name, None)):
+                function = getattr(cls, name, None)
+                if callable(function):
                     _check_callback(owner, name, function)
 
 
@@ -320,7 +336,8 @@ def has_role(program: Runnable) -> bool:
 def assign_role(core: Core, role: bytes | Mapping[str, Any]) -> None:
     """Give a node that has not started the roles of its cluster and its parameters."""
     given = unpack(role, core.classes) if isinstance(role, bytes) else role
-    core.roles, core.parameters = given["roles"], given["parameters"]
+    core.roles = given["roles"]
+    core.parameters = given["parameters"]
 
 
 def _check_parameters(owner: str, cls: type, parameters: list[str]) -> None:
@@ -340,7 +357,8 @@ def _check_parameters(owner: str, cls: type, parameters: list[str]) -> None:
 
 
 def _check_callback(owner: str, name: str, function: Any) -> None:
-    own = {"on_start": "", "on_timer": "name", "on_request": "request", "on_unknown_layer": "name"}
-    arguments = own.get(name, "sender, message")
+    """Raise :class:`PolicyError` unless ``function`` can serve as the callback ``name`` of the class ``owner``."""
+    arguments_by_callback = {"on_start": "", "on_timer": "name", "on_request": "request", "on_unknown_layer": "name"}
+    arguments = arguments_by_callback.get(name, "sender, message")
     parameters = NETWORK_CALLBACKS.get(name, f"self, {arguments}".rstrip(", "))
     check_callback(owner, name, function, parameters, "use me.timer to continue later, or `async def` and `await`")

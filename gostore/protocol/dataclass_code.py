@@ -53,12 +53,14 @@ def compile_decoder(fields: tuple[str, ...]) -> Factory:
 
 
 def _read(field: str) -> str:
+    """Return the source of an expression that reads ``field`` from the variable ``value``."""
     if field.isascii() and field.isidentifier() and not keyword.iskeyword(field):
         return f"value.{field}"
     return f"getattr(value, {field!r})"
 
 
 def _compile(source: str, **names: Any) -> Factory:
+    """Execute ``source`` with the global variables ``names``, and return the function ``create`` that it defines."""
     names["__name__"] = __name__
     exec(compile(source, __file__, "exec"), names)
     create: Factory = names["create"]

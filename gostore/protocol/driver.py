@@ -142,6 +142,7 @@ class NodeCounters:
         """The number of messages to each neighbour. They are counted only on a graph."""
 
     def statistics(self) -> dict[str, Any]:
+        """Return the counters as plain values: a table of the messages by label, and the node's totals."""
         messages = {
             label: {"sent": row.sent, "received": row.received, "bytes": row.sent_bytes, "delay_s": row.delay_s}
             for label, row in sorted(self.messages.items())
@@ -271,12 +272,19 @@ class Driver:
 
     def end(self) -> None:
         """Kill the node's external program, if it runs one, after the node has terminated."""
-        if (end := getattr(getattr(self, "core", None), "end", None)) is not None:
-            end()
+        core = getattr(self, "core", None)  # there is none if the class could not be loaded
+        end_program = getattr(core, "end", None)
+        if end_program is not None:
+            end_program()
 
     # incoming events
 
     def on_message(self, sender: str, number: int, stamp: int, delay_s: float, label: str, data: bytes) -> None:
+        """Count and record a message that has arrived, pass it to the core, and perform the resulting actions.
+
+        ``number`` counts the sender's messages, ``stamp`` is its logical timestamp, and ``delay_s`` is the time that
+        the message has been under way.
+        """
         core = self.core
         if core.failed:
             return
@@ -307,7 +315,8 @@ class Driver:
 
     def has_timer(self) -> bool:
         """Return whether a timer of the protocol is pending. The end of a round is none."""
-        return len(self._timers) > (ROUND_TIMER in self._timers)
+        round_timers = 1 if ROUND_TIMER in self._timers else 0
+        return len(self._timers) > round_timers
 
     def open_requests(self) -> dict[int, tuple[int, str]]:
         """Return the unanswered requests: request id -> (operation number in the client history, kind of request)."""
@@ -319,6 +328,7 @@ class Driver:
         self._requests.update(requests)
 
     def meet(self, peers: tuple[str, ...]) -> None:
+        """Give the core its new peers. Only on a graph does that run callbacks, namely ``on_link``."""
         actions = self.core.meet(peers)
         if self._is_on_graph:
             self._do(actions)
@@ -336,6 +346,7 @@ class Driver:
             self._set_timer(watch)
 
     def _watch(self, watch: WatchCrash) -> None:
+        """Perform ``me.watch``: keep its timer until the node is down. This fails on real processes."""
         if self._wire.is_down(watch.node) is None:
             self._fail(Failed("me.watch", NotSupported(NO_ORACLE)))
             return
@@ -344,6 +355,7 @@ class Driver:
         self.notice_crashes()
 
     def _expire(self, name: Hashable) -> None:
+        """Handle a timer that is due."""
         self._timers.pop(name, None)  # the name may be a mutable object that the protocol has changed
         self._do(self.core.timer(name))
 
@@ -367,6 +379,7 @@ class Driver:
     # actions
 
     def _do(self, actions: list[Action]) -> None:
+        """Perform the actions of one callback in order, then check for a flood and tell the observer."""
         self.figures.callbacks += 1
         for action in actions:
             if type(action) is Send:  # fast paths for the most frequent actions: sends, then timers
@@ -375,17 +388,18 @@ class Driver:
                 self._set_timer(action)
             else:
                 self._do_other(action)
-        self._actions_left = left = self._actions_left - len(actions)
-        if left < 0:
+        self._actions_left -= len(actions)
+        if self._actions_left < 0:
             self._check_flood()
         if self.after_callback is not None:
             self.after_callback()
 
     def _do_other(self, action: Action) -> None:
+        """Perform any action but a :class:`Send`."""
         match action:
             case Reply():
                 self._reply(action)
-            case WatchCrash():
+            case WatchCrash():  # a subclass of SetTimer, so it comes first
                 self._watch(action)
             case SetTimer():
                 self._set_timer(action)
@@ -404,6 +418,7 @@ class Driver:
                 self._fail(action)
 
     def _flood_limit(self) -> float:
+        """Return the number of actions that the node may issue in one second without a client request."""
         return self._actions_per_s_max or max(CIRCLE_MAX, CIRCLE_PER_NODE_MAX * len(self._names or ()))
 
     def _check_flood(self) -> None:
@@ -412,16 +427,20 @@ class Driver:
         This catches nodes that answer each other with ever more messages. They never become idle, although each
         callback is short.
         """
-        asked, since_s = self._last_check
-        self._last_check = self._wire.asked(), self._loop.time()
-        self._actions_left = limit = self._flood_limit()
-        if self._last_check[0] == asked and self._last_check[1] - since_s < 1:
+        requests_before, checked_s = self._last_check
+        requests = self._wire.asked()
+        now_s = self._loop.time()
+        self._last_check = requests, now_s
+        limit = self._flood_limit()
+        self._actions_left = limit
+        if requests == requests_before and now_s - checked_s < 1:
             self.core.refuse(
                 f"more than {limit:,.0f} messages and timers in one second, without any client request; "
                 "if that is intended, raise the limit with gs.simulate(..., actions_per_s_max=...)"
             )
 
     def _send(self, action: Send) -> None:
+        """Number, count and timestamp a message, let a fault alter its content, and hand it to the wire."""
         to, label, data = action
         wire = self._wire
         self.sent = number = self.sent + 1
@@ -443,28 +462,36 @@ class Driver:
         """
         message = unpack(data)
         payload = payload_of(message)
-        is_plain = payload is message and is_plain_value(message)
-        # The fault changes one of the scalars, never a class, a field name, an enum member or an envelope.
-        if not is_plain:
-            found = _scalars_in(data)
-            envelope = 0 if payload is message else len(found) - len(_scalars_in(pack(payload)))
-            kept = found[:envelope]
-            message = found[envelope:]
-        arrives = fault.altered(message, self._env.rng)
-        if arrives is message:
-            return data
-        scalars = iter(() if is_plain else kept + arrives)
-        data = pack(arrives) if is_plain else map_scalars(data, lambda _: next(scalars), keys=False)
+        if payload is message and is_plain_value(message):
+            altered = fault.altered(message, self._env.rng)
+            if altered is message:
+                return data
+            data = pack(altered)
+        else:
+            # The fault changes one of the scalars, never a class, a field name, an enum member or an envelope.
+            scalars = _scalars_in(data)
+            envelope_length = 0
+            if payload is not message:  # the envelopes of a call and of a layer precede the payload
+                envelope_length = len(scalars) - len(_scalars_in(pack(payload)))
+            envelope = scalars[:envelope_length]
+            content = scalars[envelope_length:]
+            altered = fault.altered(content, self._env.rng)
+            if altered is content:
+                return data
+            replacements = iter(envelope + altered)
+            data = map_scalars(data, lambda _: next(replacements), keys=False)
         self._env.events.publish("altered", message=number, to=to, text=text_of(unpack(data)))
         return data
 
     def _set_timer(self, action: SetTimer) -> None:
+        """Start a timer, in place of a pending one of the same name."""
         name, seconds = action
         if name in self._timers:
             self._cancel(name)
         self._timers[name] = self._wire.call_later(seconds, self._expire, name)
 
     def _reply(self, action: Reply) -> None:
+        """Close a client's request, publish its ``reply`` event, and hand the reply to the wire."""
         # An external program may reply to a request that another node has forwarded to it.
         operation, kind = self._requests.pop(action.request, (-1, "a request of another node"))
         if self._env.events.active:
@@ -473,12 +500,15 @@ class Driver:
         self._wire.reply(*action)
 
     def _deliver(self, data: bytes) -> None:
+        """Count and publish a delivery. The latest :data:`DELIVERED_SHOWN` are kept for the node's status."""
         figures = self.figures
         figures.delivered += 1
-        figures.recent = [*figures.recent[1 - DELIVERED_SHOWN :], short(unpack(data))]
+        earlier = figures.recent[1 - DELIVERED_SHOWN :]
+        figures.recent = [*earlier, short(unpack(data))]
         self._env.events.publish("deliver", value=self._wire.delivered(data))
 
     def _cancel(self, name: Hashable) -> None:
+        """Cancel the timer ``name``, whether it is running or still waits for a crash."""
         if self.watches:
             self.watches = tuple(watch for watch in self.watches if watch.name != name)
         if (timer := self._timers.pop(name, None)) is not None:
@@ -492,12 +522,14 @@ class Driver:
             self._env.events.publish("note", text=text[:NOTE_CHARACTERS])
 
     def _fail(self, failed: Failed) -> None:
+        """Terminate the node: cancel its timers, publish ``node_failed`` with the user's line, and tell the wire."""
         if isinstance(failed.error, MemoryError):
-            lift()
+            lift()  # the memory limit, because the report needs memory too
         self.stop()
         source = self._program.source
         if failed.facts:  # reported by another process, which knows only line numbers within the shipped source
-            facts = {**failed.facts, "line": source.place_of(failed.facts["line"])[1]}
+            _, line = source.place_of(failed.facts["line"])
+            facts = {**failed.facts, "line": line}
         else:
             facts = failure_facts(source, failed.callback, failed.error)
         self._env.events.publish("node_failed", **facts)
@@ -523,6 +555,7 @@ class Driver:
 
 
 def _scalars_in(data: bytes) -> list[Any]:
+    """Return the scalars of a serialized value, in the order in which :func:`map_scalars` visits them."""
     found: list[Any] = []
     map_scalars(data, found.append, keys=False)
     return found

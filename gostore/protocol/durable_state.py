@@ -53,8 +53,10 @@ def has_entries(data: bytes) -> bool:
 def pack_changes(changes: Mapping[Address, bytes | None]) -> bytes:
     """Serialize changes to entries. Only each value has a size limit, not the result."""
     if len(changes) == 1 and (value := changes.get(NODE_VALUE)) is not None:
-        return value
-    parts = [_ARRAY_32, (len(changes) + 1).to_bytes(4, "big"), _MARK]
+        return value  # the node's own `me.save` needs no list
+    # Scopes, keys and values are serialized already, so only the headers of the lists are written here.
+    item_count = len(changes) + 1  # with the mark
+    parts = [_ARRAY_32, item_count.to_bytes(4, "big"), _MARK]
     for address in sorted(changes):
         value = changes[address]
         if value is None:
@@ -72,6 +74,7 @@ def unpack_changes(data: bytes) -> Changes:
     reader.feed(data)
 
     def next_part() -> bytes:
+        """Return the next value in its serialized form."""
         begin = reader.tell()
         reader.skip()
         return data[begin : reader.tell()]
@@ -102,6 +105,7 @@ def state_after(state: bytes | None, *writes: bytes) -> bytes | None:
 
 
 def _combined(writes: Iterable[bytes]) -> Changes:
+    """Return the changes of all ``writes`` together. Of several changes to one entry, the last one counts."""
     changes: Changes = {}
     for data in writes:
         changes.update(unpack_changes(data))

@@ -41,6 +41,7 @@ def copy_attributes(attributes: Attributes, defaults: Attributes = _EMPTY) -> At
 
 
 def _copy_value(value: Any) -> Any:
+    """Return a deep copy of a value that can be sent, and any other value itself."""
     if type(value) in ATOMS or not is_sendable(value):  # an object such as a latency function keeps its identity
         return value
     try:
@@ -65,12 +66,10 @@ def pack_sendable(attributes: Attributes) -> bytes:
 
 def warn_of_unsendable(attributes: Iterable[Attributes]) -> None:
     """Warn of the attributes that the nodes cannot read, unless they are meant for the simulator."""
-    reasons = {
-        key: reason
-        for data in filter(None, attributes)
-        for key, reason in _select(data).left_out.items()
-        if key not in EDGE_ATTRIBUTES
-    }
+    reasons: dict[Any, str] = {}
+    for data in filter(None, attributes):
+        left_out = _select(data).left_out
+        reasons |= {key: reason for key, reason in left_out.items() if key not in EDGE_ATTRIBUTES}
     if reasons:
         warnings.warn(
             f"me.data and me.edge() leave out the values of {', '.join(map(repr, reasons))} that cannot be sent to a "
@@ -81,6 +80,7 @@ def warn_of_unsendable(attributes: Iterable[Attributes]) -> None:
 
 
 def _select(attributes: Attributes) -> _Selection:
+    """Serialize all attributes at once or, if that fails, as many as can be sent together."""
     try:
         return _Selection(pack(attributes), {})
     except (TypeError, ValueError):
@@ -106,6 +106,7 @@ def are_equal(one: Attributes, other: Attributes) -> bool:
 
 
 def _is_same_value(one: Any, other: Any) -> bool:
+    """Compare two values by their serialized form or, if one cannot be sent, with ``==``."""
     if one is other:
         return True
     with contextlib.suppress(TypeError, ValueError):  # a value that cannot be sent is compared below

@@ -55,8 +55,11 @@ class GraphChange:
 
     def affected(self, before: Topology) -> list[str]:
         """Return the nodes of the graph ``before`` that stay, and whose links or attributes change."""
-        names = [*self.nodes, *(end for link in self.links() for end in link)]
-        names += [neighbour for name in self.left for neighbour in before.neighbours(name)]
+        names = list(self.nodes)
+        for link in self.links():
+            names += link
+        for name in self.left:
+            names += before.neighbours(name)
         left = set(self.left)
         return [name for name in dict.fromkeys(names) if name in before and name not in left]
 
@@ -85,28 +88,42 @@ def difference(before: Topology, wanted: Topology, names: Mapping[str, str]) -> 
 
     A failed link that ``wanted`` lacks stays failed, so that it can still be restored.
     """
+    nodes = _changed_nodes(before, wanted, names)
+    working = _changed_links(before, wanted, names)
+    names_in_wanted = {name: name_in_wanted for name_in_wanted, name in names.items()}
+    removed = []
+    for source, target, _ in before.edges():
+        if source not in names_in_wanted or target not in names_in_wanted:
+            continue  # the link goes with the node that leaves
+        if names_in_wanted[target] not in wanted.successors[names_in_wanted[source]]:
+            removed.append((source, target))
+    left = tuple(name for name in before if name not in names_in_wanted)
+    return GraphChange(nodes, left, working, removed=tuple(removed))
+
+
+def _changed_nodes(before: Topology, wanted: Topology, names: Mapping[str, str]) -> dict[str, GraphNode]:
+    """Return the nodes of ``wanted`` that are new or have other attributes, by their names in the cluster."""
     nodes: dict[str, GraphNode] = {}
-    for own_name, name in names.items():
-        attributes = wanted.data[own_name]
+    for name_in_wanted, name in names.items():
+        attributes = wanted.data[name_in_wanted]
         if name not in before:
-            nodes[name] = GraphNode(before.departed.get(name, wanted.labels[own_name]), attributes)
+            label = before.departed.get(name, wanted.labels[name_in_wanted])  # a node that returns keeps its label
+            nodes[name] = GraphNode(label, attributes)
         elif not are_equal(before.data[name], attributes):
             nodes[name] = GraphNode(before.labels[name], attributes)
-    own_names = {name: own_name for own_name, name in names.items()}
-    working: dict[Ends, Attributes] = {}
-    for own_source, own_target, attributes in wanted.edges():
-        source = names[own_source]
-        target = names[own_target]
+    return nodes
+
+
+def _changed_links(before: Topology, wanted: Topology, names: Mapping[str, str]) -> dict[Ends, Attributes]:
+    """Return the links of ``wanted`` that do not work in ``before``, or that have other attributes there."""
+    links: dict[Ends, Attributes] = {}
+    for wanted_source, wanted_target, attributes in wanted.edges():
+        source = names[wanted_source]
+        target = names[wanted_target]
         present = before.successors[source].get(target) if source in before.successors else None
         if present is None or not are_equal(present, attributes):
-            working[source, target] = attributes
-    removed = tuple(
-        (source, target)
-        for source, target, _ in before.edges()
-        if source in own_names and target in own_names and own_names[target] not in wanted.successors[own_names[source]]
-    )
-    left = tuple(name for name in before if name not in own_names)
-    return GraphChange(nodes, left, working, removed=removed)
+            links[source, target] = attributes
+    return links
 
 
 def change_of_link(
@@ -122,5 +139,6 @@ def change_of_link(
         raise BadRequest(f"{kind}: there is no working link from {source} to {target}; its peers are {peers:.1000}")
     if kind == "restore_link" and failed is None:
         raise BadRequest(f"{kind}: no link from {source} to {target} has failed; use add_link for a new one")
-    link = {(source, target): {**(working or failed or {}), **(attributes or {})}}
+    present_attributes = working or failed or {}
+    link = {(source, target): {**present_attributes, **(attributes or {})}}
     return GraphChange(failed=link) if kind == "fail_link" else GraphChange(working=link)

@@ -47,22 +47,31 @@ def convert_graph(graph: NetworkxGraph) -> Topology:
     if not 1 <= len(graph.nodes) <= NODES_MAX:
         raise ConfigError(f"the graph has {len(graph.nodes):,} nodes, but must have between 1 and {NODES_MAX:,}")
     links = [edge for edge in graph.edges(data=True) if edge[0] != edge[1]]
-    for (source, target), count in Counter(link[:2] for link in links).most_common(graph.is_multigraph()):
-        if count > 1:
-            raise ConfigError(
-                f"the graph has {count} parallel edges between {source!r} and {target!r}, but two nodes have one link; "
-                f"nx.{'DiGraph' if graph.is_directed() else 'Graph'}(graph) merges them"
-            )
+    if graph.is_multigraph():
+        _refuse_parallel_edges(graph, links)
     names = names_for([plain_label(label) for label in graph.nodes])
     # networkx's reader of GraphML keeps a file's defaults apart, and does not apply them.
-    node_default, edge_default = (_defaults_of(graph, kind) for kind in ("node", "edge"))
+    node_default = _defaults_of(graph, "node")
+    edge_default = _defaults_of(graph, "edge")
     nodes = [(name, label, copy_attributes(graph.nodes[label], node_default)) for label, name in names.items()]
     edges = [(names[source], names[target], copy_attributes(data, edge_default)) for source, target, data in links]
     warn_of_unsendable(data for _, _, data in (*nodes, *edges))
     return Topology.build(nodes, edges, is_directed=graph.is_directed(), attributes=graph.graph)
 
 
+def _refuse_parallel_edges(graph: NetworkxGraph, links: Sequence[Any]) -> None:
+    """Raise :class:`ConfigError` if two of the ``links`` of a multigraph have the same source and target."""
+    counts = Counter(link[:2] for link in links)
+    for (source, target), count in counts.most_common(1):
+        if count > 1:
+            raise ConfigError(
+                f"the graph has {count} parallel edges between {source!r} and {target!r}, but two nodes have one link; "
+                f"nx.{'DiGraph' if graph.is_directed() else 'Graph'}(graph) merges them"
+            )
+
+
 def _defaults_of(graph: NetworkxGraph, kind: str) -> Mapping[Any, Any]:
+    """Return the default attributes that a GraphML file has given each ``"node"`` or each ``"edge"``."""
     defaults = graph.graph.get(f"{kind}_default")
     return defaults if isinstance(defaults, Mapping) else {}
 
@@ -87,12 +96,15 @@ def names_for(labels: Sequence[Hashable], is_used: Callable[[str], bool] = lambd
     """
     names = {label: _name_for(label) for label in labels}
     # No node may get the label of another as its name, since arguments can give either.
-    wanted = {label.lower() for label in labels if isinstance(label, str)}
+    text_labels = {label.lower() for label in labels if isinstance(label, str)}
     taken: set[str] = set()
 
     def is_free(name: str, label: Hashable) -> bool:
-        is_label_of_other = name != label and name.lower() in wanted
-        return not (name.lower() in taken or is_label_of_other or _RESERVED.fullmatch(name.lower()) or is_used(name))
+        lower_case = name.lower()
+        is_label_of_other = name != label and lower_case in text_labels
+        if lower_case in taken or is_label_of_other or _RESERVED.fullmatch(lower_case):
+            return False
+        return not is_used(name)
 
     repeats: Counter[str] = Counter()
     for label, stem in names.items():
@@ -106,6 +118,7 @@ def names_for(labels: Sequence[Hashable], is_used: Callable[[str], bool] = lambd
 
 
 def _name_for(label: Hashable) -> str:
+    """Derive a valid node name from a label, such as ``n0_1`` from ``(0, 1)``. It may not be unique yet."""
     text = str(label)
     if not text.isascii():
         from anyascii import anyascii  # few graphs need its tables
@@ -133,7 +146,8 @@ def _with_roles(topology: Topology, roles: Mapping[str, Role]) -> Topology:
         numbers[role] += 1
         # A number keeps the attribute's value, which a protocol may store, apart from the name of its node.
         is_single = counts[role] == 1 and roles[role].count is None and "role" not in topology.data[name]
-        names[name] = new = role if is_single else f"{role}{numbers[role]}"
+        new = role if is_single else f"{role}{numbers[role]}"
+        names[name] = new
         if new != name and topology.labels.get(new) == new:
             raise ConfigError(
                 f"the node {topology.labels[name]!r} would be called {new} after its role, which is the label of "
@@ -146,7 +160,10 @@ def _assign_roles(topology: Topology, roles: Mapping[str, Role]) -> dict[str, st
     """Return each node's role: by its attribute "role", by its name, or by the counts in the order of the nodes."""
     known = tuple(roles)
     assigned = {name: topology.data[name].get("role", role_of(name, known)) for name in topology}
-    in_order = [role for role, given in roles.items() for _ in range(1 if given.count is None else given.count)]
+    in_order: list[str] = []
+    for role_name, given in roles.items():
+        count = 1 if given.count is None else given.count
+        in_order += [role_name] * count
     if not any(assigned.values()) and len(in_order) == len(topology):
         return dict(zip(topology, in_order, strict=True))
     for name, role in assigned.items():

@@ -49,7 +49,7 @@ def extended(table: Mapping[K, V], additions: Mapping[K, V]) -> Mapping[K, V]:
     if isinstance(table, GrowingMap) and len(table) == len(table._entries) and only_appends:
         entries = table._entries
     else:
-        changed = {**table, **changed}
+        changed = {**table, **changed}  # the new version starts entries of its own
     for position, (key, value) in enumerate(changed.items(), start=len(entries)):
         entries[key] = position, value
     return GrowingMap(entries)

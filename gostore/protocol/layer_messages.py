@@ -42,7 +42,9 @@ class LayerAddress(NamedTuple):
         classes = f"{self.classes}/{cls}" if self.classes else cls
         if name is not None:
             return LayerAddress(classes + _NAMED, (*self.names, name))
-        return LayerAddress(classes if number == 1 else f"{classes}#{number}", self.names)
+        if number == 1:
+            return LayerAddress(classes, self.names)
+        return LayerAddress(f"{classes}#{number}", self.names)
 
     def wrap(self, message: Any) -> list[Any]:
         """Return what travels when the layer sends ``message``."""
@@ -58,19 +60,22 @@ def path_of(classes: str, names: Sequence[Hashable]) -> LayerPath:
     steps = _steps_of(classes)
     if not names:
         return steps
-    remaining = iter(names)
+    remaining = iter(names)  # each named step takes the next name
     return tuple(next(remaining, None) if step is None else step for step in steps)
 
 
 @functools.lru_cache(maxsize=4096)
 def _steps_of(classes: str) -> tuple[bytes | None, ...]:
+    """Split the ``classes`` of an address into the steps of its path, with None in place of each name."""
     return tuple(None if step.endswith(_NAMED) else step.encode() for step in classes.split("/"))
 
 
 def path_of_timer(name: Hashable) -> LayerPath | None:
     """Return the layer of a result of :meth:`LayerAddress.timer_name`, or None for any other timer."""
     if type(name) is tuple and len(name) > 1 and type(name[0]) is str and name[0].startswith(_TIMER):
-        return path_of(name[0].removeprefix(_TIMER), name[1:-1])
+        classes = name[0].removeprefix(_TIMER)
+        layer_names = name[1:-1]
+        return path_of(classes, layer_names)
     return None
 
 
@@ -135,4 +140,5 @@ def timer_label(name: Any, text_of: Callable[[Any], str]) -> str:
     if path_of_timer(name) is None:
         return text_of(name)
     classes, *layer_names, own_name = name
-    return label_prefix(classes.removeprefix(_TIMER)) + " ".join(map(text_of, [own_name, *layer_names]))
+    prefix = label_prefix(classes.removeprefix(_TIMER))
+    return prefix + " ".join(map(text_of, [own_name, *layer_names]))

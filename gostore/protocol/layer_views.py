@@ -79,6 +79,7 @@ def _names_with_subclasses(cls: type) -> set[str]:
 
 
 def _as_list(hide: Any) -> Iterable[Any]:
+    """Return the argument ``hide``, which may be None, one layer or several, as a collection."""
     if hide is None:
         return ()
     return hide if isinstance(hide, list | tuple | set | frozenset) else (hide,)
@@ -86,7 +87,11 @@ def _as_list(hide: Any) -> Iterable[Any]:
 
 def class_names_in(sources: Iterable[str]) -> set[str]:
     """Return the names of the classes that protocols with these ``sources`` define or import."""
-    return {name for source in set(sources) for text in texts_of(source) for name in _CLASS_STATEMENT.findall(text)}
+    names: set[str] = set()
+    for source in set(sources):
+        for text in texts_of(source):
+            names.update(_CLASS_STATEMENT.findall(text))
+    return names
 
 
 def is_handle(value: Any) -> bool:
@@ -96,13 +101,20 @@ def is_handle(value: Any) -> bool:
 
 
 def is_layer(value: Any, wrappers: int = _WRAPPERS_MAX) -> bool:
-    """Return whether a value is the object of a layer: it holds the ``me`` of one, or only has layers of its own."""
-    if type(value) in _BUILT_IN or callable(value) or is_handle(value) or not (attributes := own_attributes(value)):
+    """Return whether a value is the object of a layer: it holds the ``me`` of one, or only has layers of its own.
+
+    ``wrappers`` is the number of nested objects without a ``me`` through which the search may still go.
+    """
+    if type(value) in _BUILT_IN or callable(value) or is_handle(value):
+        return False
+    attributes = own_attributes(value)
+    if not attributes:
         return False
     kinds = {type(attribute).__name__ for attribute in attributes.values()}
     if not kinds.isdisjoint(_LAYER_HANDLES):
         return True
-    if not wrappers or not kinds.isdisjoint(_NODE_HANDLES):
+    holds_node_handle = not kinds.isdisjoint(_NODE_HANDLES)
+    if not wrappers or holds_node_handle:
         return False
     return any(is_layer(attribute, wrappers - 1) for attribute in attributes.values())
 
@@ -137,6 +149,7 @@ class LayerFlattener:
         return found
 
     def _is_shown(self, layer: Any) -> bool:
+        """Return whether to list a layer's attributes: it is not hidden, and is not being listed already."""
         is_owner = any(layer is owner for owner in self._owners)  # a layer may have got its owner as a parameter
         return not is_owner and type(layer).__name__ not in self._hidden.classes
 

@@ -70,7 +70,8 @@ class LayerMe(Me):
         self._address = address
         self._path = path_of(*address)
         self._on_deliver = on_deliver
-        # msgpack writes the items of a list one after the other, and None as one byte.
+        # All messages of this layer begin with the same bytes: msgpack writes the items of a list one after the other,
+        # and the placeholder None as one byte.
         self._header = pack(address.wrap(None))[:-1]
         self._label_prefix = label_prefix(address.classes)
         if not address.names and len(_paths_by_header) < _HEADERS_CACHED:
@@ -80,8 +81,10 @@ class LayerMe(Me):
         core = self._core
         if to not in core.known:
             to = core.look_up(to)
-        label = self._label_prefix + (core.classes.labels.get(type(message)) or label_of(message))
-        action = new_action(Send, (to, label, self._header + pack(message, core.classes)))
+        label = core.classes.labels.get(type(message)) or label_of(message)
+        data = self._header + pack(message, core.classes)
+        action = new_action(Send, (to, self._label_prefix + label, data))
+        # Fast path: unless a save is pending or a limit is near, Core.do_later would only append the action.
         if core.is_writing or core.flood or len(core.actions) >= ACTIONS_MAX:
             core.do_later(action)
         else:
@@ -123,8 +126,10 @@ class LayerMe(Me):
         core = self._core
         if not _is_immutable(value, core.classes, _IMMUTABLE_DEPTH_MAX):
             value = copy_value(value, core.classes)
-        if self._on_deliver is not None and (result := self._on_deliver(value)) is not None:
-            core.continue_callback("on_deliver", result)
+        if self._on_deliver is not None:
+            result = self._on_deliver(value)
+            if result is not None:
+                core.continue_callback("on_deliver", result)
 
     def __repr__(self) -> str:
         return f"<{self.name}, layer {self._address.classes}>"
@@ -178,6 +183,11 @@ class LayerStack:
         return instance
 
     def _free_address(self, owner: LayerAddress, cls: str, name: Any) -> LayerAddress:
+        """Return the address for a new layer of ``owner``. Raises ``ValueError`` if its ``name`` is taken.
+
+        Unnamed layers are numbered for each class, so nodes that create them in the same order agree on their
+        addresses.
+        """
         if name is None:
             key = (path_of(*owner), cls)
             self.unnamed[key] = self.unnamed.get(key, 0) + 1
@@ -191,6 +201,7 @@ class LayerStack:
         return address
 
     def _new_me(self, address: LayerAddress, on_deliver: Callable[[Any], object] | None) -> LayerMe:
+        """Create the handle of a new layer. A Byzantine node's twins have their own kind."""
         return LayerMe(self.core, address, on_deliver)
 
     def start(self) -> None:
@@ -199,11 +210,12 @@ class LayerStack:
         self._unstarted = []
         for path in unstarted:
             self._start(self.layers[path])
-            for received in self.early.pop(path, ()):
+            for sender, message in self.early.pop(path, ()):
                 self.early_count -= 1
-                self._release(*received)
+                self._release(sender, message)
 
     def _start(self, layer: Any) -> None:
+        """Call a layer's ``on_start``. A layer with ``on_round`` gets a first round even without messages."""
         if self.core.is_synchronous and hasattr(layer, "on_round"):
             self.core.ask_for_round()
         self._call(layer, "on_start")
@@ -219,10 +231,12 @@ class LayerStack:
             self.core.scheduler().spawn("on_unknown_layer", self._tell_owner_later(missing), None)
 
     async def _tell_owner_later(self, missing: LayerPath) -> None:
+        """Call ``on_unknown_layer`` as a task, unless the layer has been created in the meantime."""
         if missing not in self.layers:
             self._tell_owner(missing)
 
     async def _receive_again(self, sender: str, message: Any) -> None:
+        """Dispatch, as a task, a message or call that has waited for its layer."""
         if is_call_message(message):
             self.core.scheduler().answer(sender, message)
         else:
@@ -233,18 +247,22 @@ class LayerStack:
     def receive_packed(self, sender: str, data: bytes) -> None:
         """Call :meth:`receive` for a serialized message, or do the same more quickly."""
         core = self.core
-        size = data.find(_NO_NAMES) + 1
-        layer = self.layers.get(_paths_by_header.get(data[:size], ()))
+        # The header of an address without names ends with the empty list. For any other address, the lookup fails.
+        header_size = data.find(_NO_NAMES) + 1
+        path = _paths_by_header.get(data[:header_size], ())
+        layer = self.layers.get(path)
         if layer is None or core.is_synchronous:
             self.receive(sender, unpack(data, core.classes))
             return
-        function = getattr(layer, "on_message", None)
-        if function is not None and (result := function(sender, unpack(data[size:], core.classes))) is not None:
-            core.continue_callback("on_message", result)
+        on_message = getattr(layer, "on_message", None)
+        if on_message is not None:
+            result = on_message(sender, unpack(data[header_size:], core.classes))
+            if result is not None:
+                core.continue_callback("on_message", result)
 
     def receive(self, sender: str, message: list[Any]) -> None:
         """Pass a message with a layer's address to that layer, or keep it until the layer exists."""
-        path = path_of(message[1], message[2])
+        path = path_of(message[1], message[2])  # the message is [marker, classes, names, value]
         layer = self.layers.get(path)
         if layer is None:
             self.keep_early(path, sender, message)
@@ -254,6 +272,7 @@ class LayerStack:
         self._call(layer, "on_message", sender, message[3])
 
     def _add_to_inbox(self, layer: Any, sender: str, message: list[Any]) -> None:
+        """Keep a layer's message for the end of the round, if ``on_round`` or a task may read it then."""
         core = self.core
         if hasattr(layer, "on_round") or (core.tasks is not None and core.tasks.round_waits()):
             core.inbox += ((sender, pack(message, core.classes)),)
@@ -264,7 +283,8 @@ class LayerStack:
 
     def _keep(self, path: LayerPath, sender: str, message: Any) -> LayerPath:
         """Keep a message under the outermost missing layer of ``path``, and return that layer."""
-        missing = next(path[:length] for length in range(1, len(path) + 1) if path[:length] not in self.layers)
+        outermost_first = (path[:length] for length in range(1, len(path) + 1))
+        missing = next(prefix for prefix in outermost_first if prefix not in self.layers)
         if self.early_count >= EARLY_MESSAGES_MAX:
             raise Flood(
                 f"{self.early_count:,} messages wait for layers that this node has not created, such as "
@@ -275,11 +295,15 @@ class LayerStack:
         return missing
 
     def _tell_owner(self, missing: LayerPath) -> None:
-        *owner, name = missing
-        if not isinstance(name, bytes):  # an unnamed layer has nothing by which its owner could recognize it
-            self._call(self.layers[tuple(owner)] if owner else self._outermost(), "on_unknown_layer", name)
+        """Call ``on_unknown_layer`` of the object that would own the layer ``missing``."""
+        *owner_path, name = missing
+        if isinstance(name, bytes):  # an unnamed layer has nothing by which its owner could recognize it
+            return
+        owner = self.layers[tuple(owner_path)] if owner_path else self._outermost()
+        self._call(owner, "on_unknown_layer", name)
 
     def _outermost(self) -> Any:
+        """Return the object that owns the top-level layers."""
         return self.core.app
 
     def has_early_calls(self) -> bool:
@@ -292,7 +316,9 @@ class LayerStack:
 
     def expire(self, name: Any) -> None:
         """Pass a timer for which :meth:`owns_timer` is true to its layer."""
-        self._call(self.layers[path_of_timer(name) or ()], "on_timer", name[-1])
+        layer = self.layers[path_of_timer(name) or ()]
+        name_in_layer = name[-1]
+        self._call(layer, "on_timer", name_in_layer)
 
     def change_link(self, peer: str, is_up: bool) -> None:
         """Tell each layer that a link has failed or works again."""
@@ -312,8 +338,12 @@ class LayerStack:
         return {path: tuple(messages) for path, messages in by_layer.items()}
 
     def _call(self, layer: Any, callback: str, *arguments: Any) -> None:
+        """Run the method ``callback`` of a layer, if it has one. An ``async`` one continues as a task."""
         function = getattr(layer, callback, None)
-        if function is not None and (result := function(*arguments)) is not None:
+        if function is None:
+            return
+        result = function(*arguments)
+        if result is not None:
             self.core.continue_callback(callback, result)
 
 
@@ -343,7 +373,7 @@ def _plain_name(name: Any) -> Hashable:
         if isinstance(plain, str):
             return plain
         if math.isfinite(plain):
-            return int(plain) if plain == int(plain) else plain
+            return int(plain) if plain == int(plain) else plain  # 1, 1.0 and True are equal, so they are one name
     raise TypeError(
         f"me.use: {short(repr(name), 40)} cannot be the name of a layer, or a part of one; "
         "use a string, a finite number or a tuple of these"
@@ -355,8 +385,9 @@ def _is_immutable(value: Any, classes: ClassTable, depth: int) -> bool:
     kind = type(value)
     if kind in ATOMS:
         return True
-    if kind in classes.labels and kind.__dataclass_params__.frozen and (encode := classes.encoders.get(kind)):
-        parts = encode(value)[1]
+    is_frozen_dataclass = kind in classes.labels and kind.__dataclass_params__.frozen  # one that has been sent before
+    if is_frozen_dataclass and (encode := classes.encoders.get(kind)):
+        parts = encode(value)[1]  # its header and the values of its fields
     elif kind is tuple or kind is frozenset:
         parts = value
     else:

@@ -57,7 +57,9 @@ def _word_of(value: Any) -> str:
     if type(value) is str and len(value) <= LABEL_CHARACTERS and value.isidentifier():
         return value
     is_member = isinstance(value, enum.Enum | EnumStandIn) and not isinstance(value, str)
-    return short(f"{type(value).__name__}.{value.name}" if is_member else value, LABEL_CHARACTERS)
+    if is_member:
+        return short(f"{type(value).__name__}.{value.name}", LABEL_CHARACTERS)
+    return short(value, LABEL_CHARACTERS)
 
 
 def content_of(data: bytes) -> bytes:
@@ -71,7 +73,8 @@ def text_of_content(content: bytes | str) -> str:
     ``content`` is a hexadecimal string when it was read from a journal file.
     """
     try:
-        return text_of(unpack(bytes.fromhex(content) if isinstance(content, str) else content))
+        data = bytes.fromhex(content) if isinstance(content, str) else content
+        return text_of(unpack(data))
     except Exception:  # a journal file may contain arbitrary data
         return ""
 
@@ -87,21 +90,27 @@ def text_of(message: Any, *, large: bool = False) -> str:
         return short(call_text(message, partial(text_of, large=large)), CHARACTERS)
     if is_layer_message(message):
         return short(f"{sender_text(message)}: {text_of(message[-1], large=large)}", CHARACTERS)
-    typed = isinstance(message, dict) and "type" in message
-    if typed and next(iter(message)) != "type":
+    has_type = isinstance(message, dict) and "type" in message
+    if has_type and next(iter(message)) != "type":
         message = {"type": message["type"], **message}
     if large:
         message = _Beginning().of(message)
-    text = stable_repr(message, 4 * CHARACTERS)
-    # repr() uses double quotes only for a string that contains an apostrophe.
-    text = text.replace("'", "") if '"' not in text else _QUOTED.sub(lambda quoted: quoted[1] or quoted[2] or "", text)
-    if typed:
-        text = text[7:-1].replace(", ", " ", 1)  # {type: ...}
+    text = _without_quotes(stable_repr(message, 4 * CHARACTERS))
+    # The outer brackets go, and so does the comma after the word that names the message.
+    if has_type:
+        text = text[len("{type: ") : -1].replace(", ", " ", 1)
     elif type(message) in (list, tuple) and message and isinstance(message[0], str):
         text = text[1:-1].replace(", ", " ", 1)
     elif isinstance(message, dict):
         text = text[1:-1]
     return text if len(text) <= CHARACTERS else text[: CHARACTERS - 1] + "…"
+
+
+def _without_quotes(text: str) -> str:
+    """Remove the quotes around the strings in a ``repr``."""
+    if '"' not in text:  # repr() uses double quotes only for a string that contains an apostrophe
+        return text.replace("'", "")
+    return _QUOTED.sub(lambda quoted: quoted[1] or quoted[2] or "", text)
 
 
 class _Beginning:
@@ -112,6 +121,7 @@ class _Beginning:
         """An upper bound on the number of characters that are still missing."""
 
     def of(self, value: Any) -> Any:
+        """Return the beginning of ``value``, and deduct the least number of characters that its text takes."""
         kind = type(value)
         if kind is str or kind is bytes:
             self._left -= len(value)
@@ -119,16 +129,21 @@ class _Beginning:
         self._left -= 1
         if kind is dict:
             return {self._key(key): self.of(item) for key, item in self._items(value.items())}
-        return [self.of(item) for item in self._items(value)] if kind is list or kind is tuple else value
+        if kind is list or kind is tuple:
+            return [self.of(item) for item in self._items(value)]
+        return value
 
     def _key(self, key: Any) -> Any:
+        """Shorten a key only if it is a string, because a shortened tuple would be an unhashable list."""
         return self.of(key) if type(key) is str else key
 
     def _items(self, items: Iterable[Any]) -> Iterator[Any]:
+        """Yield the first items of a collection, until the description is full."""
         for index, item in enumerate(islice(items, PARTS_MAX)):
             if self._left < 0:
                 return
-            self._left -= len(", ") if index else 0
+            if index:
+                self._left -= len(", ")
             yield item
 
 
@@ -140,5 +155,9 @@ def attributes_of(app: Any, hidden: HiddenLayers = NOTHING_HIDDEN) -> list[list[
 
 def describe_request(client: str, kind: str, args: list[Any], node: str) -> str:
     """Describe a request as a step: ``client alice sends write(1) to n1``. ``client`` is "" if it has no name."""
-    call = f"{kind}({stable_repr(args, ARGUMENTS_CHARACTERS)[1:-1]})" if args else kind
-    return f"{f'client {client}' if client else 'a client'} sends {call} to {node}"
+    call = kind
+    if args:
+        arguments = stable_repr(args, ARGUMENTS_CHARACTERS)[1:-1]  # without the brackets
+        call = f"{kind}({arguments})"
+    sender = f"client {client}" if client else "a client"
+    return f"{sender} sends {call} to {node}"

@@ -65,13 +65,16 @@ class Neighbourhood(Sequence[str]):
         """Return (neighbour, whether the link works) for each link that has failed, appeared or changed."""
         old = before._links()
         new = self._links()
-        changes = {peer: True for peer, way in new if new[peer, way] != old.get((peer, way))}
-        changes |= {peer: False for peer, way in old if (peer, way) not in new}
+        changes = {peer: True for peer, direction in new if new[peer, direction] != old.get((peer, direction))}
+        # If one direction has appeared and the other has failed, the failure is reported.
+        changes |= {peer: False for peer, direction in old if (peer, direction) not in new}
         return list(changes.items())
 
     def _links(self) -> dict[tuple[str, str], bytes]:
-        ways = {"out": self.peers, "in": self.predecessors}
-        return {(peer, way): self.edges.get(peer, NO_ATTRIBUTES) for way in ways for peer in ways[way]}
+        """Return the serialized attributes of each working link, by neighbour and direction (``out`` or ``in``)."""
+        outgoing = {(peer, "out"): self.edges.get(peer, NO_ATTRIBUTES) for peer in self.peers}
+        incoming = {(peer, "in"): self.edges.get(peer, NO_ATTRIBUTES) for peer in self.predecessors}
+        return outgoing | incoming
 
 
 def on_graph(peers: Sequence[str]) -> Neighbourhood | None:
@@ -106,6 +109,7 @@ def peers_from_wire(wire: Any) -> tuple[str, ...]:
     if not isinstance(wire, dict):
         return tuple(wire)
     values: dict[str, Any] = {name: tuple(value) if type(value) is list else value for name, value in wire.items()}
-    values["edges"] = edges = dict(values.get("edges", ()))
+    edges = dict(values.get("edges", ()))
+    values["edges"] = edges
     values["labels"] = edges.pop(_LABELS, {})
     return cast(tuple[str, ...], Neighbourhood(**values))

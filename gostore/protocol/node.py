@@ -18,6 +18,9 @@ A class may run other classes inside itself as *layers*; see :mod:`gostore.proto
 
 An exception in a callback terminates the node. The actions issued before the exception still take effect, like the
 statements before a crash, and :class:`Failed` is the last action.
+
+The file has three parts: the actions, the interface that the user's class sees (:class:`Me` and :class:`Request`), and
+:class:`Core`. For speed, :class:`Me` appends the most frequent actions to the core's list itself.
 """
 
 from __future__ import annotations
@@ -185,6 +188,7 @@ and it cannot have changed in between.
 """
 
 _TAKES_PART: Final = SetTimer(ROUND_TIMER, OPTIONAL_S)
+"""The action by which a node takes part in the next round, if there is one, without asking for it."""
 
 _IGNORED: Final = cast(list[Action], deque(maxlen=0))
 """Discards the actions that are issued outside any callback."""
@@ -243,7 +247,9 @@ class Me(Handle):
     def label(self) -> Any:
         """This node's label in the graph, such as ``7`` or ``(0, 1)``. Without a graph, it is the name."""
         graph = on_graph(self._core.given_peers)
-        return self._core.name if graph is None or graph.label is None else unpack(graph.label)
+        if graph is None or graph.label is None:
+            return self._core.name
+        return unpack(graph.label)
 
     def label_of(self, node: Hashable) -> Label:
         """Return the label of a node in the graph, such as that of a message's sender. Without a graph, it is the name.
@@ -316,10 +322,13 @@ class Me(Handle):
             ValueError: The role does not exist.
         """
         core = self._core
-        if (graph := on_graph(core.given_peers)) is None:
+        graph = on_graph(core.given_peers)
+        if graph is None:
             return nodes_of(role, core.roles, core.name, self.peers)
         names = graph.all_nodes()
-        return names if role is None else nodes_of(role, core.roles, None, names)
+        if role is None:
+            return names
+        return nodes_of(role, core.roles, None, names)
 
     @property
     def life(self) -> int:
@@ -370,7 +379,8 @@ class Me(Handle):
         # Fast paths: most messages are dataclasses, or dictionaries whose type is a short identifier.
         kind = type(message)
         classes = core.classes
-        if (label := classes.labels.get(kind)) is not None:
+        label = classes.labels.get(kind)
+        if label is not None:  # a dataclass that has been sent before
             data = pack(message, classes)
         elif kind is dict:
             label = message.get("type")
@@ -378,13 +388,15 @@ class Me(Handle):
                 label = label_of(message)
             data = pack(message, classes)
         else:
-            latest, label, data = _latest_atom[0]
-            if message is not latest:
+            # A number or string that is sent again, as in a broadcast, keeps its label and bytes.
+            latest_message, label, data = _latest_atom[0]
+            if message is not latest_message:
                 label = label_of(message)
                 data = pack(message, classes)
                 if kind in ATOMS:
                     _latest_atom[0] = message, label, data
         action = new_action(Send, (to, label, data))
+        # Fast path: unless a save is pending or a limit is near, Core.do_later would only append the action.
         if core.is_writing or core.flood or len(core.actions) >= ACTIONS_MAX:
             core.do_later(action)
         else:
@@ -489,14 +501,17 @@ class Me(Handle):
                 await cluster.sleep(3.5)
                 assert len(cluster.delivered("n1")) == 3
         """
+        # A float or an int is validated here, because the general test for any type of number is slow.
         if type(seconds) is not float or not 0.0 <= seconds < _FOREVER:
-            if not (0 <= seconds < _FOREVER if type(seconds) is int else is_duration(seconds)):
+            is_valid = 0 <= seconds < _FOREVER if type(seconds) is int else is_duration(seconds)
+            if not is_valid:
                 raise ValueError(f"timer({name!r}, {seconds!r}): {EXPECTED_SECONDS}")
             seconds = float(seconds)
         if type(name) is not str:
-            hash(name)
+            hash(name)  # an unhashable name raises here, at the user's line, and not later in the driver
         core = self._core
         action = new_action(SetTimer, (name, seconds))
+        # Fast path: unless a limit is near, Core.do would only append the action.
         if core.flood or len(core.actions) >= ACTIONS_MAX:
             core.do(action)
         else:
@@ -527,6 +542,7 @@ class Me(Handle):
         self._core.do(WatchCrash(self._timer_name(("crashed", name)), 0.0))
 
     def _timer_name(self, name: Hashable) -> Hashable:
+        """Return the node's name for this object's timer ``name``. The ``me`` of a layer adds its address."""
         return name
 
     def save(self, value: object) -> None:
@@ -676,6 +692,7 @@ class Request:
         self._answer(False, pack(str(text)))
 
     def _answer(self, ok: bool, data: bytes) -> None:
+        """Issue the one :class:`Reply` of this request. Like a message, it waits for a pending save."""
         if self.answered:
             raise ValueError(f"{self!r} has already been answered")
         self.answered = True
@@ -774,29 +791,34 @@ class Core:
     def start(self) -> list[Action]:
         """Instantiate the user's protocol class, call its ``on_start``, and return the resulting actions."""
         actions = self._run("__init__", self._make)
-        function = getattr(self.app, "on_start", None)
+        on_start = getattr(self.app, "on_start", None)
         if self._on_round() is not None:
-            actions.append(SetTimer(ROUND_TIMER, NEEDED_S))
+            actions.append(SetTimer(ROUND_TIMER, NEEDED_S))  # the first round takes place even without messages
+        # The layers start first, so that their owner's on_start can use them.
         if self.layers is not None:
             actions += self._run("on_start", self.layers.start)
-        return actions if function is None else actions + self._run("on_start", function)
+        if on_start is None:
+            return actions
+        return actions + self._run("on_start", on_start)
 
     def message(self, sender: str, data: bytes) -> list[Action]:
-        if data[0] >> 1 == _CALL_HEADERS:
+        """Handle a serialized message: pass it to its layer, to the task that it concerns, or to ``on_message``."""
+        if data[0] >> 1 == _CALL_HEADERS:  # one byte rules out most ordinary messages
             if data.startswith(LAYER_PREFIX) and (self.layers is not None or not relays_layers(self.app)):
                 return self._run("on_message", self.layer_stack().receive_packed, sender, data)
-            if data.startswith(PREFIXES):
+            if data.startswith(PREFIXES):  # a call or a reply
                 return self._run("on_call", self.scheduler().receive, sender, data)
+        # The inbox keeps the message only if on_round or an `await me.round()` will read it.
         if self.is_synchronous and (self._on_round() is not None or (self.tasks and self.tasks.round_waits())):
             self.inbox += ((sender, data),)
-        function = getattr(self.app, "on_message", None)
-        if function is None:
+        on_message = getattr(self.app, "on_message", None)
+        if on_message is None:
             return []
         try:
             message = unpack(data, self.classes)
         except (TypeError, ValueError) as error:  # a typed value does not fit the class that this node has
-            return self._run("on_message", _raise, _at(function, error))
-        return self._run("on_message", function, sender, message)
+            return self._run("on_message", _raise, _at(on_message, error))
+        return self._run("on_message", on_message, sender, message)
 
     def collect(self, messages: Inbox) -> bool:
         """Add all messages of a round to the inbox and return True, if none of them runs a callback or is a call.
@@ -806,22 +828,27 @@ class Core:
         if self.failed or self._on_round() is None or hasattr(self.app, "on_message"):
             return False
         for _, data in messages:
+            # A call, a reply or a layer's message needs the dispatch in `message`.
             if data[0] >> 1 == _CALL_HEADERS and data.startswith((LAYER_PREFIX, *PREFIXES)):
                 return False
         self.inbox += messages
         return True
 
     def timer(self, name: Hashable) -> list[Action]:
+        """Handle the expiry of a timer: the end of a round, a task's timeout, a layer's timer, or ``on_timer``."""
         if self.is_synchronous and name == ROUND_TIMER:
             return self._run("on_round", self._end_round)
         if self.tasks is not None and name in self.tasks.timers:
             return self._run("on_timer", self.tasks.expire, name)
         if self.layers is not None and self.layers.owns_timer(name):
             return self._run("on_timer", self.layers.expire, name)
-        function = getattr(self.app, "on_timer", None)
-        return [] if function is None else self._run("on_timer", function, name)
+        on_timer = getattr(self.app, "on_timer", None)
+        if on_timer is None:
+            return []
+        return self._run("on_timer", on_timer, name)
 
     def request(self, number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:
+        """Pass a client's request to ``on_request``. ``number`` identifies it in the :class:`Reply`."""
         request = Request(self, number, kind, args)
         function = getattr(self.app, "on_request", None)
         if function is None:
@@ -848,16 +875,20 @@ class Core:
     def unsendable_result(self, callback: str, value: Any, error: Exception) -> Exception:
         """Return the exception for a callback whose result ``value`` could not be serialized because of ``error``."""
         described = type(error)(f"{callback} returned {short(value, 40)}: {error}")
-        # With layers, the callback that has returned may be another object's.
-        return _at(getattr(self.app, callback), described) if self.layers is None else described
+        if self.layers is not None:
+            return described  # the callback that has returned may be a layer's, so its line is unknown
+        return _at(getattr(self.app, callback), described)
 
     def written(self) -> list[Action]:
         """Handle the completion of the latest :class:`Write`, and return the actions that were waiting for it."""
         self.is_writing = False
+        # Only the actions before the next save may leave: the later ones may depend on a value that is not durable yet.
         ready = list(takewhile(lambda action: not isinstance(action, Write), self._waiting))
-        self._waiting = waiting = self._waiting[len(ready) :]
+        waiting = self._waiting[len(ready) :]
+        self._waiting = waiting
         if waiting:
-            # Coalesce the saves made in the meantime into one write. The remaining actions wait for it.
+            # Coalesce the saves made in the meantime into one write. The remaining actions wait for it. That is safe,
+            # because it only makes an action wait for more saves than those that preceded it.
             write = Write(coalesce(action.data for action in waiting if isinstance(action, Write)))
             self._waiting = [action for action in waiting if not isinstance(action, Write)]
             self.is_writing = True
@@ -885,19 +916,20 @@ class Core:
 
     def meet(self, peers: tuple[str, ...]) -> list[Action]:
         """Replace the peers after nodes or links have changed. On a graph, call ``on_link`` for each changed link."""
-        before = on_graph(self.given_peers)
-        now = on_graph(peers)
-        self.known.update(destinations(self.given_peers))
+        old_graph = on_graph(self.given_peers)
+        new_graph = on_graph(peers)
+        self.known.update(destinations(self.given_peers))  # a message to a former peer is lost, but is no error
         self.set_peers(peers)
-        functions = [] if self.layers is None else [self.layers.change_link]
-        if (function := getattr(self.app, "on_link", None)) is not None:
-            functions.append(function)
-        if before is None or now is None or not functions:
+        callbacks = [] if self.layers is None else [self.layers.change_link]
+        on_link = getattr(self.app, "on_link", None)
+        if on_link is not None:
+            callbacks.append(on_link)
+        if old_graph is None or new_graph is None or not callbacks:
             return []
         actions: list[Action] = []
-        for link in now.changes_since(before):
-            for function in functions:
-                actions += self._run("on_link", function, *link)
+        for peer, is_up in new_graph.changes_since(old_graph):
+            for callback in callbacks:
+                actions += self._run("on_link", callback, peer, is_up)
         return actions
 
     def set_peers(self, peers: Sequence[str]) -> None:
@@ -920,7 +952,8 @@ class Core:
         """
         if self.flood:
             raise Flood(self.flood)
-        if (count := len(self.actions)) >= ACTIONS_MAX and count >= ACTIONS_PER_PEER_MAX * len(self.peers):
+        count = len(self.actions)
+        if count >= ACTIONS_MAX and count >= ACTIONS_PER_PEER_MAX * len(self.peers):
             raise Flood(f"more than {count:,} actions, such as messages and timers, in one callback")
         self.actions.append(action)
 
@@ -967,10 +1000,13 @@ class Core:
     def name_of(self, node: Any) -> str:
         """Return the name of the node with this name or label. Any other value is returned unchanged."""
         graph = on_graph(self.given_peers)
-        if graph is None or isinstance(node, list | dict | set) or node in graph.labels:
+        if graph is None or isinstance(node, list | dict | set):  # an unhashable value is no label
+            return cast(str, node)
+        if node in graph.labels:  # its keys are the names
             return cast(str, node)
         if self._names_by_label is None:
-            self._names_by_label = graph.names_by_label((self.name, *graph.predecessors, *destinations(graph)))
+            nearby = (self.name, *graph.predecessors, *destinations(graph))
+            self._names_by_label = graph.names_by_label(nearby)
         # A node that is no neighbour is rare, so only then are all labels decoded.
         return self._names_by_label.get(node) or graph.names_by_label(graph.labels).get(node, node)
 
@@ -979,14 +1015,19 @@ class Core:
         return to in self.known or to in self.peers or to in destinations(self.given_peers)
 
     def why_unreachable(self, node: object, unknown: str = "there is no such node") -> str:
-        """Return the text of the error for a node that is not a peer."""
+        """Return the text of the error for a node that is not a peer. ``unknown`` is the default reason."""
         graph = on_graph(self.given_peers)
-        reason = f"{self.name} has no link to {node}" if graph is not None and node in graph.nodes else unknown
-        return f"{reason}; me.peers are {short(', '.join(self.peers), 1_000) or 'none'}"
+        reason = unknown
+        if graph is not None and node in graph.nodes:
+            reason = f"{self.name} has no link to {node}"
+        peers = short(", ".join(self.peers), 1_000) or "none"
+        return f"{reason}; me.peers are {peers}"
 
     def own_arguments(self, args: tuple[Any, ...]) -> tuple[Any, ...]:
         """Return a copy of a request's arguments in which typed values have this node's classes."""
-        return args if ATOMS.issuperset(map(type, args)) else tuple(unpack(pack(list(args)), self.classes))
+        if ATOMS.issuperset(map(type, args)):  # numbers and strings are immutable, so they need no copy
+            return args
+        return tuple(unpack(pack(list(args)), self.classes))
 
     # durable state
 
@@ -1008,6 +1049,7 @@ class Core:
         return self._durable_state()
 
     def _durable_state(self) -> DurableState:
+        """Return the durable state, which is parsed on first use, without reporting a read."""
         if self._durable is None:
             self._durable = DurableState(self._first_saved)
         return self._durable
@@ -1047,40 +1089,47 @@ class Core:
     # callbacks
 
     def _make(self) -> None:
+        """Create the instance of the user's protocol class."""
         self.app = instantiate(self.cls, "me", self.me, self.parameters)
 
     def _on_round(self) -> Callable[..., object] | None:
+        """Return the protocol's ``on_round`` callback, or None if it has none or there are no rounds."""
         # With other channels, a method of this name may be a helper of a class that is older than the callback.
         return getattr(self.app, "on_round", None) if self.is_synchronous else None
 
     def _end_round(self) -> None:
         """Pass a copy of its messages to each ``on_round``, and to each callback that awaits ``me.round()``."""
-        if self.layers is None and self.tasks is None and (function := self._on_round()) is not None:
-            packed, self.inbox = self.inbox, ()  # the most frequent case, without the tables below
+        # The most frequent case has neither layers nor tasks, and needs none of the tables below.
+        if self.layers is None and self.tasks is None and (on_round := self._on_round()) is not None:
+            packed = self.inbox
+            self.inbox = ()
             self.do(_TAKES_PART)
-            self._finish_round(function(unpack_pairs(packed, self.classes)))
+            self._finish_round(on_round(unpack_pairs(packed, self.classes)))
             return
-        inboxes: dict[LayerPath, Inbox] = (
-            {(): self.inbox} if self.layers is None else self.layers.sort_inbox(self.inbox)
-        )
+        inboxes: dict[LayerPath, Inbox] = {(): self.inbox}  # the empty path is that of the node's own class
+        if self.layers is not None:
+            inboxes = self.layers.sort_inbox(self.inbox)
         self.inbox = ()
 
-        def inbox(layer: LayerPath) -> list[tuple[str, Any]]:
+        def copy_inbox(layer: LayerPath) -> list[tuple[str, Any]]:
             messages = unpack_pairs(inboxes.get(layer, ()), self.classes)
-            return [(sender, message[-1]) for sender, message in messages] if layer else messages
+            if not layer:
+                return messages
+            return [(sender, message[-1]) for sender, message in messages]  # without the layer's address
 
         if self.tasks is not None:
-            self.tasks.end_round(inbox)
-        functions = {} if self.layers is None else self.layers.round_callbacks()
-        if (function := self._on_round()) is not None:
-            functions[()] = function
-        if functions:
+            self.tasks.end_round(copy_inbox)
+        callbacks = {} if self.layers is None else self.layers.round_callbacks()
+        on_round = self._on_round()
+        if on_round is not None:
+            callbacks[()] = on_round
+        if callbacks:
             self.do(_TAKES_PART)
-        for layer, function in functions.items():
-            self._finish_round(function(inbox(layer)))
+        for layer, callback in callbacks.items():
+            self._finish_round(callback(copy_inbox(layer)))
 
     def _finish_round(self, result: object) -> None:
-        """Handle what ``on_round`` has returned."""
+        """Handle the result of ``on_round``: a coroutine becomes a task, and a true value asks for another round."""
         if result is not None and isinstance(result, AWAITABLE_TYPES):
             self.scheduler().spawn("on_round", result, None)
         elif result:
@@ -1093,33 +1142,40 @@ class Core:
 
     def write_output(self, text: str) -> None:
         """Issue a :class:`Note` for each line that the running callback writes to a standard stream."""
-        if (begun := self._unfinished_line) and self.actions and self.actions[-1] is begun:
+        # print() writes a line in several pieces. They are joined unless another action has come in between.
+        unfinished = self._unfinished_line
+        if unfinished and self.actions and self.actions[-1] is unfinished:
             self.actions.pop()
-            text = begun.text[:NOTE_CHARACTERS] + text
-        *lines, rest = text.split("\n")
-        for line in lines:
+            text = unfinished.text[:NOTE_CHARACTERS] + text
+        *complete_lines, last_line = text.split("\n")
+        for line in complete_lines:
             self.note(line)
-        if rest:
-            self._unfinished_line = Note(rest)
+        if last_line:
+            self._unfinished_line = Note(last_line)
             self.do(self._unfinished_line)
 
     @runs_callbacks
-    def _run(self, name: str, call: Callable[..., object], first: Any = ABSENT, second: Any = ABSENT) -> list[Action]:  # noqa: PLR0912
+    def _run(  # noqa: PLR0912  # every callback passes through here, so its steps are not separate functions
+        self, name: str, call: Callable[..., object], first: Any = ABSENT, second: Any = ABSENT
+    ) -> list[Action]:
         """Run a callback and return its actions. Any exception but ``KeyboardInterrupt`` becomes a :class:`Failed`.
 
-        The arguments are spelled out, because calls with ``*`` are slower.
+        ``name`` is that of the callback in error reports. ``first`` and ``second`` are the arguments for ``call``. They
+        are spelled out, because calls with ``*`` are slower.
         """
         if self.failed:
             return []
-        if (routing := self.routing) is not None and not routing.users:  # a simulation enters it once for all callbacks
+        routing = self.routing
+        if routing is not None and not routing.users:  # a simulation enters it once for all callbacks
             with routing:
                 return Core._run(self, name, call, first, second)
         actions: list[Action] = []
         self.actions = actions
-        left = self.steps.left
-        if left.__length_hint__():  # StepBudget.allow, inlined unless the previous callback has used up its steps
+        # Refill the budget that stops endless loops. StepBudget.allow is inlined, unless the budget is used up.
+        steps_left = self.steps.left
+        if steps_left.__length_hint__():
             next(CALLBACKS)
-            left.__setstate__(0)
+            steps_left.__setstate__(0)
         else:
             self.steps.allow()
         try:
@@ -1132,7 +1188,7 @@ class Core:
             if result is not None and isinstance(result, AWAITABLE_TYPES):
                 self.scheduler().spawn(name, result, None)
             if self.tasks is not None:
-                self.tasks.run()
+                self.tasks.run()  # the tasks that this event has started or woken
         except KeyboardInterrupt:
             raise
         except BaseException as error:
@@ -1141,7 +1197,8 @@ class Core:
             self.failed = True
             if isinstance(error, MemoryError):
                 self.app = None  # free its memory for the other nodes in this process
-            actions.append(Failed((self.tasks and self.tasks.running) or name, error))
+            running_task = "" if self.tasks is None else self.tasks.running
+            actions.append(Failed(running_task or name, error))
         if self._open_write is not None:
             self.finish_changes()
         self.actions = _IGNORED  # freeing the actions now, while they are in the CPU's cache, is much faster
@@ -1149,6 +1206,7 @@ class Core:
 
 
 def _raise(error: Exception) -> None:
+    """Raise ``error``. This stands in for a callback, so that the node fails in the usual way."""
     raise error
 
 

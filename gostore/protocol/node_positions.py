@@ -38,6 +38,7 @@ class NodePositions:
             self._numbers = count(max(labels) + 1)
 
     def _position_of(self, name: str) -> _Position:
+        """Return the position of the node ``name``, creating it on first use."""
         return self._positions.setdefault(name, _Position(name))
 
     def vacate(self, topology: Topology, name: str) -> None:
@@ -54,6 +55,7 @@ class NodePositions:
         """Return the label for a successor: the next unused integer, or None if its name is to be its label."""
         if self._numbers is None:
             return None
+        # name_of returns its argument unchanged if no node has had that label.
         return next(number for number in self._numbers if topology.name_of(number) == number)
 
     def attributes_of(self, name: str) -> Attributes:
@@ -62,7 +64,8 @@ class NodePositions:
 
     def fill(self, topology: Topology, name: str, successor: str) -> dict[tuple[str, str], Attributes]:
         """Give the position of ``name`` to ``successor``, and return its links to the nodes that are present."""
-        position = self._positions[successor] = self._positions.pop(name)
+        position = self._positions.pop(name)
+        self._positions[successor] = position
         position.name = successor
         waiting = position.links
         position.links = []

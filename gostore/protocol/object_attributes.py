@@ -54,19 +54,24 @@ def slots_of(cls: type) -> tuple[str, ...]:
 def own_attributes(holder: object) -> dict[str, Any]:
     """Return the attributes in an object's slots and ``__dict__``. The result may be that ``__dict__`` itself."""
     in_dict: dict[str, Any] = getattr(holder, "__dict__", {})
-    if not (slots := slots_of(type(holder))):
+    slots = slots_of(type(holder))
+    if not slots:
         return in_dict
-    return {name: getattr(holder, name) for name in slots if hasattr(holder, name)} | in_dict
+    in_slots = {name: getattr(holder, name) for name in slots if hasattr(holder, name)}  # a slot may be unset
+    return in_slots | in_dict
 
 
 def class_attributes(cls: type) -> dict[str, Any]:
     """Return the data that a user's class and its bases define, such as ``log = []``, without methods."""
-    return {
-        name: value
-        for name, value in _members_of(cls).items()
-        if not name.startswith(_CLASS_INTERNALS)
-        and not (callable(value) or hasattr(type(value), "__get__") or isinstance(value, ModuleType))
-    }
+    data = {}
+    for name, value in _members_of(cls).items():
+        if name.startswith(_CLASS_INTERNALS):
+            continue
+        # Properties, slots and class methods are descriptors, which have a __get__.
+        is_code = callable(value) or hasattr(type(value), "__get__") or isinstance(value, ModuleType)
+        if not is_code:
+            data[name] = value
+    return data
 
 
 def state_of(holder: object) -> dict[str, Any]:
@@ -81,5 +86,6 @@ def uncopied_attributes(copy: object) -> list[UncopiedAttribute]:
 
 
 def _members_of(cls: type) -> dict[str, Any]:
+    """Return all that a class and its bases define, except for the bases that belong to a runtime."""
     owners = [owner for owner in reversed(cls.__mro__[:-1]) if not is_opaque(owner)]
     return {name: value for owner in owners for name, value in vars(owner).items()}

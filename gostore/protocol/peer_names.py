@@ -39,6 +39,7 @@ class NodeTable:
         return self._present
 
     def join(self, name: str) -> None:
+        """Add a row for a new node. The earlier rosters do not see it, because they end before that row."""
         self._present = ()
         self.rows[name] = len(self.names)
         self.names.append(name)
@@ -46,6 +47,7 @@ class NodeTable:
         self.roster = Roster(self, self.roster.left)
 
     def leave(self, name: str) -> None:
+        """Mark a node's row as left, in a new roster, so that the earlier ones stay as they are."""
         self._present = ()
         left = self.roster.left[:]
         insort(left, self.rows[name])
@@ -57,9 +59,13 @@ class NodeTable:
 
     def free_name(self) -> str:
         """Return the first unused one of the names n1, n2, ... whose number exceeds the size of the cluster."""
-        number = first = self.roster.size + 1
+        first = self.roster.size + 1
+        number = first
         while f"n{number}" in self.rows:
-            number = self._taken.stop if number in self._taken else number + 1
+            if number in self._taken:  # skip the numbers that the previous call has tried; no name is ever freed
+                number = self._taken.stop
+            else:
+                number += 1
         self._taken = range(first, number)
         return f"n{number}"
 
@@ -75,11 +81,14 @@ class Roster:
     __slots__ = ("_end", "_rows", "left", "names", "size")
 
     def __init__(self, table: NodeTable, left: array[int]) -> None:
-        self.names, self._rows, self._end = table.names, table.rows, len(table.names)
+        self.names = table.names
+        self._rows = table.rows
+        self._end = len(table.names)
         self.left = left
         self.size = self._end - len(left)
 
     def __iter__(self) -> Iterator[str]:
+        # The present nodes are the runs of rows between those that have left.
         gaps = pairwise((-1, *self.left, self._end))
         return chain.from_iterable(map(self.names.__getitem__, range(before + 1, after)) for before, after in gaps)
 
@@ -87,10 +96,11 @@ class Roster:
         """Return the index of a node among the present ones, or None if it is not present."""
         row = self._rows.get(name, self._end)
         left = self.left
-        gone = bisect_left(left, row)
-        if row >= self._end or (gone < len(left) and left[gone] == row):
+        left_before = bisect_left(left, row)
+        has_left = left_before < len(left) and left[left_before] == row
+        if row >= self._end or has_left:
             return None
-        return row - gone
+        return row - left_before
 
     def row_at(self, place: int) -> int:
         """Return the row of the present node with the index ``place``."""
@@ -98,7 +108,8 @@ class Roster:
         # left[k] - k present nodes precede the k-th departed one. The two quick searches leave few such k to try.
         fewest = bisect_right(left, place)
         most = bisect_right(left, place + len(left))
-        return place + bisect_right(range(most), place, fewest, key=lambda gone: left[gone] - gone)
+        left_before = bisect_right(range(most), place, fewest, key=lambda k: left[k] - k)
+        return place + left_before
 
 
 class OtherNodes(Sequence[str]):
@@ -109,7 +120,9 @@ class OtherNodes(Sequence[str]):
     def __init__(self, roster: Roster, own: str) -> None:
         place = roster.place_of(own)
         assert place is not None, "only a present node has peers"
-        self.roster, self._place, self._count = roster, place, roster.size - 1
+        self.roster = roster
+        self._place = place
+        self._count = roster.size - 1
 
     def __len__(self) -> int:
         return self._count
@@ -127,12 +140,13 @@ class OtherNodes(Sequence[str]):
             index += count
         if not 0 <= index < count:
             raise IndexError("tuple index out of range")
-        if index >= self._place:
+        if index >= self._place:  # skip the node itself
             index += 1
         return roster.names[roster.row_at(index) if roster.left else index]
 
     def __iter__(self) -> Iterator[str]:
         names = iter(self.roster)
+        # Both slices draw from one iterator, so the second begins at the node itself, and skips it.
         return chain(islice(names, self._place), islice(names, 1, None))
 
     def __contains__(self, name: object) -> bool:

@@ -37,7 +37,9 @@ class PunctualTimer:
         self._timer = start(seconds, self._expire_if_due)
 
     def _expire_if_due(self) -> None:
-        if (left_s := self._left_s()) > 0:
+        """Expire if the node's clock is past the deadline, and otherwise wait for the remaining time."""
+        left_s = self._left_s()
+        if left_s > 0:
             self._timer = self._start(left_s, self._expire_if_due)
         else:
             self._expire()

@@ -19,12 +19,13 @@ def find_request_kinds(source: str) -> list[str]:
     If one half of a pair such as "enter" and "leave" occurs, both halves are returned first.
     """
     kinds: dict[str, None] = {}
-    for node in (node for text in texts_of(source) for node in ast.walk(parse(text))):
-        match node:
-            case ast.Compare(left=ast.Attribute(attr="kind"), comparators=compared):
-                kinds |= dict.fromkeys(_texts_in(compared))
-            case ast.Match(subject=ast.Attribute(attr="kind"), cases=cases):
-                kinds |= dict.fromkeys(_texts_in(case.pattern for case in cases))
+    for text in texts_of(source):
+        for node in ast.walk(parse(text)):
+            match node:
+                case ast.Compare(left=ast.Attribute(attr="kind"), comparators=compared):
+                    kinds |= dict.fromkeys(_texts_in(compared))
+                case ast.Match(subject=ast.Attribute(attr="kind"), cases=cases):
+                    kinds |= dict.fromkeys(_texts_in(case.pattern for case in cases))
     for first, second in PAIRS.items():
         if first in kinds or second in kinds:
             others = [kind for kind in kinds if kind not in (first, second)]
@@ -33,6 +34,7 @@ def find_request_kinds(source: str) -> list[str]:
 
 
 def _texts_in(parts: Iterable[ast.AST]) -> Iterator[str]:
+    """Yield the string literals that occur anywhere in these syntax trees."""
     for part in parts:
         for node in ast.walk(part):
             match node:

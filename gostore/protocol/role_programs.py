@@ -26,8 +26,11 @@ def prepare_role(given: Role, roles: tuple[str, ...] = (), shared: tuple[type, .
     """
     protocol = given.protocol
     if isinstance(protocol, type):
-        role = {"roles": roles, "parameters": dict(given.parameters)} if roles or given.parameters else None
+        role: dict[str, Any] | None = None
+        if roles or given.parameters:
+            role = {"roles": roles, "parameters": dict(given.parameters)}
         return prepared(Program.of(protocol, role, shared))
+    # Only the source of the class is known, so its role is added in serialized form.
     if isinstance(protocol, PolicySource):
         protocol = Program(protocol)
     elif not callable(getattr(protocol, "core", None)):
@@ -60,7 +63,8 @@ class RolePrograms:
             if given.protocol is None:
                 raise ConfigError(f"the role {name!r} has no class; only a lab's specification can leave it out")
         others = {node: self._instead(node, other) for node, other in (others or {}).items()}
-        shared = _value_classes([one for one in (*self._roles.values(), *others.values()) if isinstance(one, Role)])
+        unprepared = [entry for entry in (*self._roles.values(), *others.values()) if isinstance(entry, Role)]
+        shared = _value_classes(unprepared)
         self._programs = {name: prepare_role(given, self.roles, shared) for name, given in self._roles.items()}
         self.others: dict[str, Runnable] = {
             node: prepare_role(other, self.roles, shared) if isinstance(other, Role) else other
@@ -70,6 +74,7 @@ class RolePrograms:
 
     def _instead(self, node: str, other: Any) -> Any:
         """Return the role for an entry of ``others``, whose class gets those parameters of the node that it accepts."""
+        # A prepared program stays as it is if it cannot take a role, or has one. prepare_role rejects other values.
         if not isinstance(other, Role | type | PolicySource) and (not hasattr(other, "in_role") or has_role(other)):
             return other if callable(getattr(other, "core", None)) else Role(other)
         given = other if isinstance(other, Role) else Role(other)
@@ -100,7 +105,7 @@ class RolePrograms:
         if role is not None and role not in self.roles:
             raise ConfigError(f"role = {role!r:.100}: the roles are {', '.join(self.roles)}")
         if name is not None:
-            self.program_of(name)
+            self.program_of(name)  # raises if the name belongs to no role
             if role not in (None, role_of(name, self.roles)):
                 raise ConfigError(
                     f"{name} is not a node name for the role {role!r}; leave it out to get the role's next free name"
@@ -113,14 +118,17 @@ class RolePrograms:
                 f"add_node needs one of the roles {', '.join(self.roles)}: add_node(role={self.roles[0]!r})"
             )
         role = role or self.roles[0]
-        numbers = [int(node[len(role) :] or 1) for node in used if role_of(node, self.roles) == role]
+        members = [node for node in used if role_of(node, self.roles) == role]
+        numbers = [int(node.removeprefix(role) or 1) for node in members]  # a node without a number is the first
         return f"{role}{max(numbers, default=0) + 1}"
 
 
 def _value_classes(roles: list[Role]) -> tuple[type, ...]:
     """Return the classes that define the typed values of any of the roles, so that all roles can receive them."""
+    if len(roles) < 2:
+        return ()
     found: dict[type, None] = {}
-    for given in roles if len(roles) > 1 else ():
+    for given in roles:
         if isinstance(given.protocol, type):
             definitions = capture(given.protocol, {"parameters": dict(given.parameters)}).definitions.values()
             found |= {cls: None for cls in definitions if isinstance(cls, type) and _has_values(cls, given.protocol)}
@@ -129,5 +137,6 @@ def _value_classes(roles: list[Role]) -> tuple[type, ...]:
 
 def _has_values(cls: type, protocol: type) -> bool:
     """Return whether ``cls`` is the class of a typed value, or has one in its body."""
-    is_value = cls not in protocol.__mro__ and code_of(cls)
-    return bool(is_value) or any(isinstance(inner, type) and code_of(inner) for inner in vars(cls).values())
+    if cls not in protocol.__mro__ and code_of(cls):
+        return True
+    return any(isinstance(inner, type) and code_of(inner) for inner in vars(cls).values())

@@ -37,9 +37,11 @@ class Role:
     parameters: Mapping[str, Any] = field(default_factory=dict)
 
     def __repr__(self) -> str:
-        count = [] if self.count is None else [str(self.count)]
-        keywords = [f"{name}={value!r}" for name, value in self.parameters.items()]
-        return f"role({', '.join([str(getattr(self.protocol, '__name__', self.protocol)), *count, *keywords])})"
+        arguments = [str(getattr(self.protocol, "__name__", self.protocol))]
+        if self.count is not None:
+            arguments.append(str(self.count))
+        arguments += [f"{name}={value!r}" for name, value in self.parameters.items()]
+        return f"role({', '.join(arguments)})"
 
 
 def role(protocol: ProtocolArgument | None, /, count: int | None = None, **parameters: object) -> Role:
@@ -80,9 +82,9 @@ def role(protocol: ProtocolArgument | None, /, count: int | None = None, **param
             "pass parameters by keyword, as in gs.role(Server, 3, timeout_s=0.3)"
         )
     if isinstance(protocol, Role):
-        return Role(
-            protocol.protocol, protocol.count if count is None else count, {**protocol.parameters, **parameters}
-        )
+        if count is None:
+            count = protocol.count
+        return Role(protocol.protocol, count, {**protocol.parameters, **parameters})
     return Role(protocol, count, parameters)
 
 
@@ -94,24 +96,10 @@ def roles_in(protocol: Any) -> dict[str, Role]:
     if not isinstance(protocol, Mapping):
         return {}
     for name, given in protocol.items():
-        if not isinstance(name, str) or not _ROLE_NAME.fullmatch(name):
-            raise ConfigError(
-                f"the role {name!r:.100}: a name begins with a letter, and has at most 32 letters, digits, _ and -"
-            )
-        if name.lower() in _RESERVED:
-            raise ConfigError(f"the role {name!r}: GoStore uses that name itself; choose another one")
-        if isinstance(given, tuple | list | int | str):
-            raise ConfigError(f"the role {name!r} is {given!r:.100}: expected a class or a role, as in {_EXAMPLE}")
+        _check_role(name, given)
     roles = {name: given if isinstance(given, Role) else Role(given) for name, given in protocol.items()}
-    by_lowercase: dict[str, str] = {}  # the folders of real nodes would be the same on Windows and macOS
-    for name in sorted(roles, key=len):
-        if (shorter := role_of(name.lower(), tuple(by_lowercase))) is not None:
-            raise ConfigError(
-                f"the roles {by_lowercase[shorter]!r} and {name!r} clash: {name} could be the name of a node of "
-                f"{by_lowercase[shorter]}; rename one of them"
-            )
-        by_lowercase[name.lower()] = name
-    total = sum(1 if one.count is None else one.count for one in roles.values())
+    _check_name_clashes(roles)
+    total = sum(1 if given.count is None else given.count for given in roles.values())
     if not 1 <= total <= NODES_MAX:
         raise ConfigError(
             f"the roles have {total:,} nodes, but must have between 1 and {NODES_MAX:,}, as in {_EXAMPLE}"
@@ -119,18 +107,48 @@ def roles_in(protocol: Any) -> dict[str, Role]:
     return roles
 
 
+def _check_role(name: object, given: object) -> None:
+    """Raise :class:`ConfigError` if an entry of a mapping of roles has an invalid name, or clearly is no class."""
+    if not isinstance(name, str) or not _ROLE_NAME.fullmatch(name):
+        raise ConfigError(
+            f"the role {name!r:.100}: a name begins with a letter, and has at most 32 letters, digits, _ and -"
+        )
+    if name.lower() in _RESERVED:
+        raise ConfigError(f"the role {name!r}: GoStore uses that name itself; choose another one")
+    if isinstance(given, tuple | list | int | str):
+        raise ConfigError(f"the role {name!r} is {given!r:.100}: expected a class or a role, as in {_EXAMPLE}")
+
+
+def _check_name_clashes(names: Iterable[str]) -> None:
+    """Raise :class:`ConfigError` if one role's name could be that of a node of another, as ``db`` and ``db1`` do."""
+    by_lowercase: dict[str, str] = {}  # the folders of real nodes would be the same on Windows and macOS
+    for name in sorted(names, key=len):
+        shorter = role_of(name.lower(), tuple(by_lowercase))
+        if shorter is not None:
+            raise ConfigError(
+                f"the roles {by_lowercase[shorter]!r} and {name!r} clash: {name} could be the name of a node of "
+                f"{by_lowercase[shorter]}; rename one of them"
+            )
+        by_lowercase[name.lower()] = name
+
+
 def node_names(roles: Mapping[str, Role]) -> tuple[str, ...]:
     """Return the names of the nodes with which a cluster of these roles starts."""
-    return tuple(
-        f"{name}{number}"
-        for name, one in roles.items()
-        for number in ([""] if one.count is None else range(1, one.count + 1))
-    )
+    names = []
+    for name, given in roles.items():
+        if given.count is None:
+            names.append(f"{name}")
+        else:
+            names += [f"{name}{number}" for number in range(1, given.count + 1)]
+    return tuple(names)
 
 
 def role_of(node: str, roles: Sequence[str]) -> str | None:
     """Return the one of the role names ``roles`` to which ``node`` belongs, or None."""
-    return next((name for name in roles if node.startswith(name) and _NUMBER.fullmatch(node, len(name))), None)
+    for name in roles:
+        if node.startswith(name) and _NUMBER.fullmatch(node, len(name)):  # only a number, or nothing, follows
+            return name
+    return None
 
 
 def nodes_of(name: str | None, roles: tuple[str, ...], own: str | None, peers: Sequence[str]) -> tuple[str, ...]:
@@ -142,9 +160,12 @@ def nodes_of(name: str | None, roles: tuple[str, ...], own: str | None, peers: S
     if name is not None and name not in roles:
         known = f"the roles are {', '.join(roles)}" if roles else f"this cluster has none; start it with {_EXAMPLE}"
         raise ValueError(f"me.nodes({name!r}): there is no such role; {known}")
+    # The names are passed in a form that is equal on all nodes, so that these share one cached result.
     if isinstance(peers, OtherNodes):
         return _in_order(peers.roster, roles, name)
-    return _in_order(_SharedNames(id(peers), peers) if own is None else frozenset((own, *peers)), roles, name)
+    if own is None:
+        return _in_order(_SharedNames(id(peers), peers), roles, name)
+    return _in_order(frozenset((own, *peers)), roles, name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,10 +181,15 @@ class _SharedNames:
 
 @functools.lru_cache(maxsize=256)
 def _in_order(nodes: Iterable[str], roles: tuple[str, ...], name: str | None) -> tuple[str, ...]:
-    places = {one: place for place, one in enumerate(roles)}
-    keyed = [(role_of(node, roles) or "", len(node), node) for node in nodes]
-    ordered = sorted((places.get(one, len(roles)), length, node) for one, length, node in keyed if name in (None, one))
-    return tuple(node for _, _, node in ordered)
+    """Return the ``nodes`` of the role ``name``, or all if it is None, sorted by their roles and their numbers."""
+    places = {role_name: place for place, role_name in enumerate(roles)}
+    sort_keys = []
+    for node in nodes:
+        role_name = role_of(node, roles) or ""
+        if name in (None, role_name):
+            place = places.get(role_name, len(roles))
+            sort_keys.append((place, len(node), node))  # the length puts n9 before n10
+    return tuple(node for _, _, node in sorted(sort_keys))
 
 
 def with_protocol(roles: Mapping[str, Role], protocol: Any) -> dict[str, Role]:

@@ -40,7 +40,8 @@ async def begin_incarnation(disk: Disk) -> int:
     if not text.isdigit():
         raise Corrupt(f"the file {LIFE!r} is damaged: expected an incarnation number, found {text[:40]!r}", file=LIFE)
     life = int(text) + 1
-    (await _replace(disk, LIFE, [str(life).encode()])).close()
+    file = await _replace(disk, LIFE, [str(life).encode()])
+    file.close()
     return life
 
 
@@ -50,6 +51,7 @@ async def _replace(disk: Disk, name: str, parts: list[bytes]) -> File:
     if disk.exists(new):
         disk.remove(new)
     file = disk.open(new, create=True)
+    # The content is durable before the rename, so a crash leaves either the old file or the complete new one.
     await file.write(parts, sync=True)
     disk.rename(new, name)
     await disk.sync_dir(name.rpartition("/")[0])
@@ -79,7 +81,7 @@ class SavedValue:
         data = self._disk.read_bytes(self._name)
         if len(data) < _HEAD.size or data[: len(MAGIC)] != MAGIC:
             raise Corrupt(f"{self._name}: is not a file of saved values", file=self._name)
-        self._version = _HEAD.unpack_from(data)[1]
+        _, self._version = _HEAD.unpack_from(data)
         if self._version not in (_VALUES_ONLY, VERSION):
             raise NotSupported(
                 f"{self._name} has format version {self._version}; this release reads the versions up to {VERSION}: "
@@ -99,11 +101,14 @@ class SavedValue:
         if self._version == _VALUES_ONLY and not has_entries(data):
             self._state_bytes = len(data)
             if not await self._append(data):
-                await self._begin(_VALUES_ONLY, data)
-        elif self._version == _VALUES_ONLY or not await self._append(data):
-            state = state_after(None, *self._records(), data)
-            self._state_bytes = len(state or b"")
-            await self._begin(VERSION, state)
+                await self._begin(_VALUES_ONLY, data)  # the value is the whole state
+            return
+        if self._version != _VALUES_ONLY and await self._append(data):
+            return
+        # A new file is due, or this is the first record of entries, which needs a file of the new version.
+        state = state_after(None, *self._records(), data)
+        self._state_bytes = len(state or b"")
+        await self._begin(VERSION, state)
 
     async def _append(self, data: bytes) -> bool:
         """Append a record, unless a new file is due. Return whether it was appended.
@@ -116,11 +121,14 @@ class SavedValue:
         return True
 
     def _records(self) -> list[bytes]:
+        """Read the contents of the file's complete records."""
         if not self._disk.exists(self._name):
             return []
-        return _complete_records(self._disk.read_bytes(self._name))[0]
+        records, _ = _complete_records(self._disk.read_bytes(self._name))
+        return records
 
     async def _begin(self, version: int, state: bytes | None) -> None:
+        """Atomically replace the file with one of the format ``version`` whose only record is ``state``, if any."""
         if self._directory and not self._disk.exists(self._directory):
             self._disk.mkdir(self._directory)
             for parent in ("", self._directory.rpartition("/")[0]):
@@ -136,6 +144,7 @@ class SavedValue:
 
 
 def _record_of(data: bytes) -> list[bytes]:
+    """Return the parts of the record for ``data``: its length and checksum, then ``data`` itself."""
     return [_RECORD.pack(len(data), crc32(data)), data]
 
 

@@ -47,6 +47,7 @@ class StandIn:
 
 
 def _lacks(value: StandIn, what: str) -> str:
+    """Return the text of the error for something that only the real class could do, such as ``has no order``."""
     name = value.__header__.name
     return (
         f"this {name} {what}: only its fields have arrived, because the receiver's code has no class {name} with these "
@@ -66,7 +67,8 @@ class _Unordered(StandIn):
 class _Dataclass(_Unordered):
     def __eq__(self, other: object) -> bool:
         kind = type(other)
-        if not (isinstance(other, _Dataclass) or code_of(kind) == DATACLASS) or name_of(kind) != self.__header__.name:
+        is_dataclass = isinstance(other, _Dataclass) or code_of(kind) == DATACLASS
+        if not is_dataclass or name_of(kind) != self.__header__.name:
             return NotImplemented
         return _compared(self, self) == _compared(self, other)
 
@@ -79,7 +81,8 @@ class _Dataclass(_Unordered):
     def __repr__(self) -> str:
         header = self.__header__
         shown = (name for name, mark in zip(header.fields, header.marks, strict=True) if mark != EXTRA)
-        return f"{type(self).__name__}({', '.join(f'{name}={vars(self)[name]!r}' for name in shown)})"
+        fields = ", ".join(f"{name}={vars(self)[name]!r}" for name in shown)
+        return f"{type(self).__name__}({fields})"
 
 
 def _compared(model: StandIn, value: object) -> tuple[Any, ...]:
@@ -105,7 +108,10 @@ class _Enum(EnumStandIn, _Unordered):
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, _Enum | enum.Enum) or name_of(type(other)) != self.__header__.name:
             return NotImplemented
-        return self.name == (other.name or "") and bool(self.name or self.value == other.value)
+        if self.name != (other.name or ""):
+            return False
+        # A value of a Flag may have no name, and is then compared by its value.
+        return bool(self.name or self.value == other.value)
 
     def __hash__(self) -> int:
         return hash(self.name or None)  # the hash of an enum member
@@ -142,16 +148,20 @@ def values_of(value: StandIn) -> list[Any]:
 
 @functools.lru_cache(maxsize=HEADERS_CACHED)
 def _class_for(code: int, text: str, base: type) -> Any:
+    """Create the class of the stand-ins with the header ``text``. ``base`` is the plain type of a mixed enum."""
     header = parse_header(code, text)
-    own: dict[str, Any] = {"__wire__": (code, text), "__header__": header, "__qualname__": header.name}
+    namespace: dict[str, Any] = {"__wire__": (code, text), "__header__": header, "__qualname__": header.name}
     bases: tuple[type, ...]
     if code == DATACLASS:
         bases = (_Dataclass,)
     elif code == NAMED_TUPLE:
         bases = (StandIn, namedtuple("Fields", header.fields, rename=True))
-        own |= {"__slots__": (), "__new__": tuple.__new__}  # code written for plain tuples calls type(value)(items)
+        # Code written for plain tuples calls type(value)(items).
+        namespace |= {"__slots__": (), "__new__": tuple.__new__}
     elif code == ENUM:
         bases = (_Enum,)
     else:
-        bases, own["__str__"] = (EnumStandIn, base), lambda member: str(member.value)
-    return type(header.name.rpartition(".")[2], bases, own)
+        bases = (EnumStandIn, base)
+        namespace["__str__"] = lambda member: str(member.value)
+    class_name = header.name.rpartition(".")[2]
+    return type(class_name, bases, namespace)

@@ -42,7 +42,9 @@ class GraphNodes(ByNode[Any]):
 def with_graph(nodes: Mapping[str, Any], names: Collection[str]) -> Mapping[str, Any]:
     """Return ``nodes`` as :class:`GraphNodes` if ``names`` belong to a graph, and otherwise unchanged."""
     topology = topology_in(names)
-    return nodes if topology is None or isinstance(nodes, GraphNodes) else GraphNodes(nodes, topology)
+    if topology is None or isinstance(nodes, GraphNodes):
+        return nodes
+    return GraphNodes(nodes, topology)
 
 
 def state_graph(topology: Topology, objects: Mapping[str, Any], hidden: HiddenLayers = NOTHING_HIDDEN) -> nx.Graph:
@@ -92,7 +94,9 @@ def plain_graph(graph: nx.Graph) -> nx.Graph:
     """Return ``graph`` with only numbers and strings as labels and attributes, as networkx's writers require."""
     import networkx as nx
 
-    for *_, data in ((graph.graph,), *graph.nodes(data=True), *graph.edges(data=True)):
+    node_attributes = [data for _, data in graph.nodes(data=True)]
+    edge_attributes = [data for _, _, data in graph.edges(data=True)]
+    for data in (graph.graph, *node_attributes, *edge_attributes):
         kept = {key: value for key, value in data.items() if value is not None and key not in _GRAPHML_DEFAULTS}
         plain = {str(key): _scalar(value) for key, value in kept.items()}
         data.clear()
@@ -101,23 +105,32 @@ def plain_graph(graph: nx.Graph) -> nx.Graph:
 
 
 def _scalar(value: Any) -> Any:
+    """Return a number, string or boolean unchanged, and any other value as a string."""
     return value if type(value) in (int, float, str, bool) else str(value)
 
 
 def _targets(topology: Topology, where: str, value: Any) -> list[str]:
+    """Return the sorted names of the nodes in ``value``, which is None, one node or a collection of nodes.
+
+    Raises :class:`BadRequest`, which names the value as ``where``.
+    """
+    # A tuple may be the label of one node, such as (0, 1) in a grid.
     is_single = topology.name_of(value) in topology or not isinstance(value, (*_COLLECTIONS, dict))
-    targets = [topology.name_of(one) for one in ([value] if is_single else value) if one is not None]
+    nodes = [value] if is_single else value
+    targets = [topology.name_of(node) for node in nodes if node is not None]
     if not all(target in topology for target in targets):
         raise BadRequest(f"edges: {where} is {value!r:.100}; expected None, a node, or a collection of nodes")
     return sorted(targets)
 
 
 def _nodes_of(topology: Topology, objects: Mapping[str, Any], hidden: HiddenLayers, *, is_directed: bool) -> nx.Graph:
+    """Return a graph without edges, whose nodes have their attributes and the state of their ``objects``."""
     import networkx as nx
 
     graph = nx.DiGraph() if is_directed else nx.Graph()
     for name, label in topology.labels.items():
-        state = {key: _labelled(value, topology) for key, value in shown_state(objects.get(name), hidden).items()}
+        attributes = shown_state(objects.get(name), hidden)
+        state = {key: _labelled(value, topology) for key, value in attributes.items()}
         # The input may be the result of an earlier cluster, whose "alive" says nothing about this one.
         graph.add_nodes_from([(label, {"name": name, **topology.data[name], "alive": name in objects, **state})])
     return graph
@@ -132,20 +145,23 @@ def _attributes_of(instance: Any) -> dict[str, Any]:
     """Return the attributes of a protocol object, including the defaults in its class. A reply to ``peek`` is one."""
     if type(instance).__module__ == "builtins":
         return {} if instance is None else {"reply": instance}
-    own = own_attributes(instance)
+    of_instance = own_attributes(instance)
     state = {name: value for name, value in state_of(instance).items() if name != "me" and not callable(value)}
-    return {name: value for name, value in state.items() if name in own or not name.startswith("_")}
+    # A private name is shown if the instance has it, but not if only its class does.
+    return {name: value for name, value in state.items() if name in of_instance or not name.startswith("_")}
 
 
 def _labelled(value: Any, topology: Topology, depth: int = DEPTH_MAX) -> Any:
     """Return a copy of built-in collections in which each node name is replaced by the node's label."""
     if type(value) is str:
         return topology.labels.get(value, value)
-    if depth and isinstance(value, dict):
+    if not depth:
+        return value
+    if isinstance(value, dict):
         return {_labelled(key, topology): _labelled(item, topology, depth - 1) for key, item in value.items()}
-    if depth and type(value) is deque:
+    if type(value) is deque:
         return deque((_labelled(item, topology, depth - 1) for item in value), value.maxlen)
-    for kind in _COLLECTIONS if depth else ():
+    for kind in _COLLECTIONS:
         if isinstance(value, kind) and not hasattr(value, "_fields"):
             return kind(_labelled(item, topology, depth - 1) for item in value)
     return value

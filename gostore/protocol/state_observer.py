@@ -86,36 +86,48 @@ class StateTracker:
 
         ``suspended`` maps a description of each ``async`` callback that waits to its local variables.
         """
-        own = _fields_of(app) or {}
-        inherited = {
-            name: value for name, value in class_attributes(type(app)).items() if not self._is_constant(name, value)
-        }
-        values = {str(name): value for name, value in (inherited | own).items() if not isinstance(value, Me)}
-        if saved is not None:
-            if saved != self._saved[0]:
-                self._saved = saved, readable_form(saved)
-            values[SAVED] = self._saved[1]
-        if timers or TIMERS in self._attributes:
-            values[TIMERS] = _Names(timers)
-        if suspended or AWAITING in self._attributes:
-            values[AWAITING] = suspended or {}
+        values = self._values_of(app, saved, timers, suspended)
         changed: dict[str, str | None] = {name: None for name in self._attributes if name not in values}
         for name in changed:
             del self._attributes[name]
         removed: dict[str, int] = {}
         for name, value in values.items():
-            shadow = self._attributes.get(name) or self._attributes.setdefault(name, _Shadow())
-            if shadow.update(value, name, (id(app),), {} if name == SAVED else removed):
+            if name not in self._attributes:
+                self._attributes[name] = _Shadow()
+            shadow = self._attributes[name]
+            shortened_lists = {} if name == SAVED else removed  # those within the saved value are not reported
+            if shadow.update(value, name, (id(app),), shortened_lists):
                 text = shadow.text
                 changed[name] = text if len(text) <= CHARACTERS_MAX else f"{text[:CHARACTERS_MAX]}…"
         return Observation(changed, removed, [])
 
+    def _values_of(
+        self, app: Any, saved: bytes | None, timers: list[str], suspended: Mapping[str, Any] | None
+    ) -> dict[str, Any]:
+        """Return all values that are shown as a node's attributes, by name. :meth:`observe` has the same arguments."""
+        of_instance = _fields_of(app) or {}
+        of_class = {
+            name: value for name, value in class_attributes(type(app)).items() if not self._is_constant(name, value)
+        }
+        values = {str(name): value for name, value in (of_class | of_instance).items() if not isinstance(value, Me)}
+        if saved is not None:
+            if saved != self._saved[0]:  # the pair caches the decoded form of these bytes
+                self._saved = saved, readable_form(saved)
+            values[SAVED] = self._saved[1]
+        # Once they have appeared, the timers and the suspended callbacks stay listed even while there are none.
+        if timers or TIMERS in self._attributes:
+            values[TIMERS] = _Names(timers)
+        if suspended or AWAITING in self._attributes:
+            values[AWAITING] = suspended or {}
+        return values
+
     def _is_constant(self, name: str, value: Any) -> bool:
         """Return whether a class attribute is named like a constant, is immutable, and has kept its first value."""
         is_immutable = type(value) in ATOMS or (type(value) is tuple and all(type(part) in ATOMS for part in value))
-        is_unchanged = (
-            is_immutable and name not in self._attributes and self._constants.setdefault(name, value) == value
-        )
+        if not is_immutable or name in self._attributes:
+            return False
+        first_value = self._constants.setdefault(name, value)
+        is_unchanged: bool = first_value == value
         return name.isupper() and is_unchanged
 
 
@@ -140,12 +152,11 @@ class CallbackObserver:
         return self._latest
 
     def _call(self, name: str, callback: Callable[..., list[Action]], *args: Any) -> list[Action]:
+        """Run the core's event method ``name``, record its :class:`Observation`, and return its actions."""
         expired = self._timers.pop(args[0], "") if name == "timer" else ""
-        written = (
-            short(readable_form(self._writing))
-            if name == "written" and 0 < len(self._writing) <= WRITTEN_BYTES_MAX
-            else ""
-        )
+        written = ""
+        if name == "written" and 0 < len(self._writing) <= WRITTEN_BYTES_MAX:
+            written = short(readable_form(self._writing))
         actions, lines = trace_lines(partial(callback, *args), self._filename)
         for action in actions:
             if type(action) is SetTimer:
@@ -155,21 +166,28 @@ class CallbackObserver:
             elif type(action) is Write:
                 self._writing = action.data
         core = self._core
-        changed, removed, *_ = self._tracker.observe(
-            core.app, core.saved, sorted(self._timers.values()), _suspended(core)
-        )
-        self._latest = Observation(changed, removed, lines, expired or written)
+        observed = self._tracker.observe(core.app, core.saved, sorted(self._timers.values()), _suspended(core))
+        self._latest = Observation(observed.changed, observed.removed, lines, expired or written)
         return actions
 
 
 def _suspended(core: Core) -> dict[str, Any]:
     """Return the local variables of each ``async`` callback that waits, by a description of what it waits for."""
+    if core.tasks is None:
+        return {}
     waiting: dict[str, Any] = {}
-    for wait in () if core.tasks is None else core.tasks.waits():
-        if wait.task is not None and (frame := getattr(wait.task.coroutine, "cr_frame", None)) is not None:
-            name = f"{wait.task.callback} awaits {wait!r}{' from ' * bool(wait.numbers)}{' '.join(wait.numbers)}"
-            variables = {key: value for key, value in frame.f_locals.items() if value is not core.app}
-            waiting[name if name not in waiting else f"{name} ({len(waiting) + 1})"] = variables
+    for wait in core.tasks.waits():
+        if wait.task is None:
+            continue
+        frame = getattr(wait.task.coroutine, "cr_frame", None)
+        if frame is None:
+            continue
+        description = f"{wait.task.callback} awaits {wait!r}"
+        if wait.numbers:
+            description += f" from {' '.join(wait.numbers)}"
+        if description in waiting:
+            description += f" ({len(waiting) + 1})"
+        waiting[description] = {name: value for name, value in frame.f_locals.items() if value is not core.app}
     return waiting
 
 
@@ -215,7 +233,11 @@ _DIFFERENT: Final = _Equal(lambda other: False)
 
 
 class _Shadow:
-    """A deep copy of one value, with its text and the shadows of its parts."""
+    """A deep copy of one value, with its text and the shadows of its parts.
+
+    ``copy`` equals the value for as long as that has not changed. ``items`` are the shadows of a sequence's items.
+    ``members`` has a label, such as ``term=``, and a shadow for each key of a mapping or each field of an object.
+    """
 
     __slots__ = ("copy", "items", "kind", "members", "text")
 
@@ -240,10 +262,12 @@ class _Shadow:
         elif _equal(self.copy, value):
             return False
         if kind in ATOMS:
-            self.copy, self.text = value, _repr(value)
+            self.copy = value
+            self.text = _repr(value)
         elif kind is _Names:
-            self.copy, self.text = value, f"{{{', '.join(value)}}}"
-        elif id(value) in above or len(above) > DEPTH_MAX:
+            self.copy = value
+            self.text = "{" + ", ".join(value) + "}"
+        elif id(value) in above or len(above) > DEPTH_MAX:  # a cycle, or too deep
             self.copy = _Equal(lambda other: other is value)
             self.text = "…"
         else:
@@ -251,6 +275,11 @@ class _Shadow:
         return self.text != before
 
     def _update_parts(self, value: Any, path: str, above: tuple[int, ...], removed: dict[str, int]) -> None:
+        """Set the copy and the text for a value that is no scalar. The arguments are as for :meth:`update`.
+
+        The cases are a sequence, a mapping, a set, a NumPy array, an object with fields, and any other value, which is
+        known only by its ``repr``. A container with fields of its own counts as an object.
+        """
         kind = type(value)
         base = next((base for base in _BRACKETS if isinstance(value, base)), None)
         is_extended = _is_extended(value)
@@ -286,23 +315,30 @@ class _Shadow:
     def _update_items(
         self, values: Any, base: type, path: str, above: tuple[int, ...], removed: dict[str, int]
     ) -> None:
+        """Set the copy and the text for the items of a sequence, whose built-in type is ``base``."""
         items = self.items
         if len(values) < len(items) and base is not tuple:
             removed[path] = len(items) - len(values)
-        kept = len(items) if type(values) is type(self.copy) is list and _equal(self.copy, values[: len(items)]) else 0
+        # If a list has only grown, the shadows and the text of its old items are kept.
+        are_lists = type(values) is list and type(self.copy) is list
+        has_only_grown = are_lists and _equal(self.copy, values[: len(items)])
+        kept = len(items) if has_only_grown else 0
         del items[len(values) :]
         items += [_Shadow() for _ in range(len(values) - len(items))]
         for index in range(kept, len(values)):
             items[index].update(values[index], f"{path}[{index}]", above, removed)
         copies = [item.copy for item in items[kept:]]
         texts = [item.text for item in items[kept:]]
-        if kept:  # the common case of a log, which only grows
-            self.copy, self.text = self.copy + copies, f"{', '.join([self.text[:-1], *texts])}]"
+        if kept:  # the common case of a log
+            self.copy = self.copy + copies
+            without_bracket = self.text[:-1]
+            self.text = ", ".join([without_bracket, *texts]) + "]"
             return
         opening, closing = _BRACKETS[base]
         comma = "," if base is tuple and len(items) == 1 else ""
         # An immutable value is its own copy, which later comparisons recognize at once.
-        self.copy = values if base is tuple and all(map(is_, copies, values)) else base(copies)
+        is_immutable = base is tuple and all(map(is_, copies, values))
+        self.copy = values if is_immutable else base(copies)
         self.text = f"{opening}{', '.join(texts)}{comma}{closing}"
 
     def _update_members(
@@ -312,11 +348,16 @@ class _Shadow:
         known = self.members
         members = {}
         for key, value in values.items():
-            label, shadow = members[key] = known.get(key) or (
-                f"{key}=" if are_fields else f"{text_of_value(key, above)}: ", _Shadow(),
-            )  # fmt: skip
-            if shadow.kind is not type(value) or shadow.copy is not value:
-                shadow.update(value, f"{path}.{key}" if are_fields else f"{path}[{label[:-2]}]", above, removed)
+            member = known.get(key)
+            if member is None:
+                label = f"{key}=" if are_fields else f"{text_of_value(key, above)}: "
+                member = label, _Shadow()
+            members[key] = member
+            label, shadow = member
+            if shadow.kind is type(value) and shadow.copy is value:
+                continue  # only an immutable value is its own copy
+            member_path = f"{path}.{key}" if are_fields else f"{path}[{label[:-2]}]"  # the key, without ": "
+            shadow.update(value, member_path, above, removed)
         self.members = members
         copies = {key: shadow.copy for key, (_, shadow) in members.items()}
         return copies, ", ".join([label + shadow.text for label, shadow in members.values()])
@@ -330,6 +371,7 @@ def text_of_value(value: Any, above: tuple[int, ...] = ()) -> str:
 
 
 def _equal(copy: Any, value: Any) -> bool:
+    """Return whether ``value`` still equals its ``copy``. A comparison that raises counts as a difference."""
     try:
         return copy is value or bool(copy == value)
     except Exception:  # a user-defined __eq__ may raise anything
@@ -337,6 +379,7 @@ def _equal(copy: Any, value: Any) -> bool:
 
 
 def _repr(value: Any) -> str:
+    """Return the ``repr`` of a value without memory addresses, or a note that it has raised."""
     try:
         if isinstance(value, enum.Enum):
             return f"{type(value).__name__}.{value.name}"
@@ -352,15 +395,19 @@ def _fields_of(value: Any) -> dict[str, Any] | None:
         return fields_of(value)
     if isinstance(value, enum.Enum | type | ModuleType | int | str | float | bytes):
         return None
-    if is_opaque(kind) or hasattr(kind, "__get__") or hasattr(value, "__self__"):
+    if is_opaque(kind) or hasattr(kind, "__get__") or hasattr(value, "__self__"):  # the last two: functions, methods
         return None
-    if not (fields := own_attributes(value)) and not hasattr(value, "__dict__"):
+    fields = own_attributes(value)
+    if not fields and not hasattr(value, "__dict__"):
         return None
     if isinstance(fields.get("me"), LayerMe):
         fields = {name: field for name, field in fields.items() if name != "me"}
     shared = {name: getattr(kind, name) for name in _shared_containers(kind)}
+    # The user's subclass of a container shows its items as one more field.
     content = next(({"items": base(value)} for base in _CONTAINERS if isinstance(value, base)), {})
-    return content | shared | fields if content or shared else fields
+    if not content and not shared:
+        return fields  # possibly the object's own __dict__, which _Shadow recognizes
+    return content | shared | fields
 
 
 def _is_extended(value: Any) -> bool:
@@ -375,6 +422,7 @@ def _is_extended(value: Any) -> bool:
 
 
 def _is_hashed_by_identity(value: Any) -> bool:
+    """Return whether a member of a set is hashed by its identity, so that it can change while it is in the set."""
     method: Any = type(value).__hash__
     return value is not None and method is object.__hash__
 

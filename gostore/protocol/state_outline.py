@@ -87,26 +87,30 @@ class Outline(NamedTuple):
 
 
 def _restored_field(path: str, kind: str, text: str, node: str, size: int, cells: Any) -> Field:
+    """Rebuild a field from the parts that a node sends. Its number and its targets are derived from these."""
     number = None
     if kind in ("integer", "real"):
         with contextlib.suppress(ValueError):  # a very long number has been shortened
             number = _finite(float(text))
-    return Field(path, kind, text, node, size, tuple(map(tuple, cells)), number, (node,) if node else ())
+    targets = (node,) if node else ()
+    return Field(path, kind, text, node, size, tuple(map(tuple, cells)), number, targets)
 
 
 def outline_of(driver: Driver, fields: tuple[Field, ...]) -> Outline:
     """Return the outline of a running node, given its ``fields``."""
-    first = sorted(driver.timers_left(), key=lambda timer: timer[1])[:TIMERS_MAX]
+    soonest = sorted(driver.timers_left(), key=lambda timer: timer[1])[:TIMERS_MAX]
     requests = tuple(kind for _, kind in islice(driver.open_requests().values(), ITEMS_MAX))
-    return Outline(fields, tuple((timer_label(name, compact_text), left_s) for name, left_s in first), requests)
+    timers = tuple((timer_label(name, compact_text), left_s) for name, left_s in soonest)
+    return Outline(fields, timers, requests)
 
 
 def without_layers(outline: Outline, hidden: HiddenLayers) -> Outline:
     """Return an outline without the fields and the timers of the ``hidden`` layers."""
     if not hidden.classes:
         return outline
-    layers = tuple(f"{one.path}." for one in outline.fields if one.kind == "class" and one.text in hidden.classes)
-    fields = tuple(one for one in outline.fields if not f"{one.path}.".startswith(layers))
+    layers = [field for field in outline.fields if field.kind == "class" and field.text in hidden.classes]
+    prefixes = tuple(f"{layer.path}." for layer in layers)
+    fields = tuple(field for field in outline.fields if not f"{field.path}.".startswith(prefixes))
     timers = tuple(timer for timer in outline.timers if not hidden.has_label(timer[0]))
     return outline._replace(fields=fields, timers=timers)
 
@@ -114,7 +118,8 @@ def without_layers(outline: Outline, hidden: HiddenLayers) -> Outline:
 def fields_in(state: Any, nodes: Container[str]) -> tuple[Field, ...]:
     """Flatten a protocol object, or a dictionary of named values. ``nodes`` holds the names of the cluster's nodes."""
     attributes = state if isinstance(state, dict) else _attributes(state)
-    return tuple(islice(_flatten("", attributes, nodes, DEPTH_MAX, (state,)), FIELDS_MAX))
+    fields = _flatten("", attributes, nodes, DEPTH_MAX, (state,))
+    return tuple(islice(fields, FIELDS_MAX))
 
 
 def selected_field(path: str, value: Any, nodes: Container[str], *, is_log: bool = False) -> Field:
@@ -148,14 +153,17 @@ def _named_nodes(value: Any, nodes: Container[str], depth: int) -> set[str]:
 
 
 def _finite(value: Any) -> float | None:
+    """Return a real number as a float, or None if the value is no such number or does not fit a finite float."""
     if isinstance(value, bool | enum.Enum) or not isinstance(value, numbers.Real):
         return None
     return float(value) if -sys.float_info.max <= cast(float, value) <= sys.float_info.max else None
 
 
 def _last_cells(entries: Sequence[Any]) -> tuple[tuple[int, str, str], ...]:
+    """Return the :attr:`Field.cells` for the last :data:`CELLS_MAX` entries of a sequence."""
     last = list(islice(reversed(entries), CELLS_MAX))[::-1]
-    return _cells(enumerate(last, len(entries) - len(last) + 1))
+    first_position = len(entries) - len(last) + 1
+    return _cells(enumerate(last, first_position))
 
 
 def _attributes(holder: Any) -> dict[str, Any]:
@@ -167,6 +175,11 @@ def _attributes(holder: Any) -> dict[str, Any]:
 def _flatten(
     prefix: str, attributes: Mapping[Any, Any], nodes: Container[str], depth: int, owners: tuple[Any, ...]
 ) -> Iterator[Field]:
+    """Yield the fields for ``attributes`` and, down to ``depth`` levels, for the parts of nested objects.
+
+    ``prefix`` begins each path. ``owners`` are the enclosing objects; a layer that refers back to one of them does use
+    up a level, so that the recursion ends.
+    """
     for name, value in attributes.items():
         if isinstance(value, Me) or callable(value):
             continue
@@ -178,7 +191,8 @@ def _flatten(
         if not isinstance(value, dict | tuple):
             yield Field(path, "class", type(value).__name__)
         is_lower_layer = is_layer(value) and not any(value is owner for owner in owners)
-        yield from _flatten(f"{path}.", parts, nodes, depth if is_lower_layer else depth - 1, (*owners, value))
+        depth_left = depth if is_lower_layer else depth - 1
+        yield from _flatten(f"{path}.", parts, nodes, depth_left, (*owners, value))
 
 
 def _record_parts(value: Any, nodes: Container[str]) -> Mapping[str, Any] | None:
@@ -186,6 +200,7 @@ def _record_parts(value: Any, nodes: Container[str]) -> Mapping[str, Any] | None
     if isinstance(value, (*_SCALARS, list, set, frozenset, deque, Request)):
         return None
     if isinstance(value, dict):
+        # A dictionary is a record if it has a few keys that are words, and both scalars and other values.
         is_named = 1 < len(value) <= ITEMS_MAX and all(
             isinstance(key, str) and key.isidentifier() and key not in nodes for key in value
         )
@@ -197,6 +212,7 @@ def _record_parts(value: Any, nodes: Container[str]) -> Mapping[str, Any] | None
 
 
 def _field(path: str, value: Any, nodes: Container[str]) -> Field:
+    """Describe one value as a field, whose kind tells the view how to draw it. ``nodes`` are the nodes' names."""
     text = compact_text(value)
     if isinstance(value, _SCALARS):
         if isinstance(value, str) and value in nodes:
@@ -209,19 +225,23 @@ def _field(path: str, value: Any, nodes: Container[str]) -> Field:
             return Field(path, "value", text, first, targets=tuple(sorted(_named_nodes(value, nodes, 1))))
         return Field(path, "value", text)
     if isinstance(value, list | deque):
-        if value and all(isinstance(item, str) and item in nodes for item in islice(reversed(value), CELLS_MAX)):
-            return Field(path, "collection", text, "", len(value))
-        return Field(path, "list", text, "", len(value), _last_cells(value))
+        last_items = islice(reversed(value), CELLS_MAX)
+        if value and all(isinstance(item, str) and item in nodes for item in last_items):  # a group of nodes, no log
+            return Field(path, "collection", text, size=len(value))
+        return Field(path, "list", text, size=len(value), cells=_last_cells(value))
     if isinstance(value, dict):
+        # A dictionary with integer keys is a log. JavaScript represents integers exactly only below 2**53.
         slots = list(islice(reversed(value), CELLS_MAX))
         if slots and all(type(slot) is int and abs(slot) < 2**53 for slot in slots):
-            return Field(path, "list", text, "", len(value), _cells((slot, value[slot]) for slot in sorted(slots)))
+            entries = ((slot, value[slot]) for slot in sorted(slots))
+            return Field(path, "list", text, size=len(value), cells=_cells(entries))
     if isinstance(value, dict | set | frozenset):
-        return Field(path, "collection", text, "", len(value))
+        return Field(path, "collection", text, size=len(value))
     return Field(path, "value", text, number=_finite(value))
 
 
 def _scalar_kind(value: Any) -> str:
+    """Return the :attr:`Field.kind` of a scalar."""
     if isinstance(value, enum.Enum):
         return "enum"
     if isinstance(value, str):
@@ -235,12 +255,17 @@ def _is_pair(value: Any) -> bool:
 
 
 def _cells(entries: Iterable[tuple[int, Any]]) -> tuple[tuple[int, str, str], ...]:
+    """Return the :attr:`Field.cells` for pairs of a position and a log entry."""
     return tuple((position, *_entry_texts(entry)) for position, entry in entries)
 
 
 def _entry_texts(entry: Any) -> tuple[str, str]:
     """Split a log entry into its leading number, such as a term, and the text of the rest."""
-    parts = entry if isinstance(entry, dict) else None if isinstance(entry, _SCALARS) else _fields_of(entry)
+    parts: Mapping[Any, Any] | None = None
+    if isinstance(entry, dict):
+        parts = entry
+    elif not isinstance(entry, _SCALARS):
+        parts = _fields_of(entry)
     items = list(islice(parts.values(), ITEMS_MAX)) if parts else entry
     if isinstance(items, list | tuple) and 1 < len(items) < ITEMS_MAX and type(items[0]) is int:
         return compact_text(items[0]), " ".join(compact_text(item, 2) for item in items[1:])
@@ -271,7 +296,8 @@ def compact_text(value: Any, depth: int = DEPTH_MAX) -> str:
     if isinstance(value, set | frozenset):
         return _joined("{}", sorted(compact_text(item, depth - 1) for item in islice(value, SORTED_MAX)))
     if isinstance(value, list | deque | tuple):
-        return _joined("()" if isinstance(value, tuple) else "[]", (compact_text(item, depth - 1) for item in value))
+        brackets = "()" if isinstance(value, tuple) else "[]"
+        return _joined(brackets, (compact_text(item, depth - 1) for item in value))
     if parts := _fields_of(value):
         return _joined("()", (compact_text(item, depth - 1) for item in parts.values() if not isinstance(item, Me)))
     # A default repr has a memory address, by which equal states would differ between nodes, and between two runs.
@@ -279,6 +305,7 @@ def compact_text(value: Any, depth: int = DEPTH_MAX) -> str:
 
 
 def _joined(brackets: str, texts: Iterable[str]) -> str:
+    """Join the first ``texts`` between the two characters of ``brackets``. An ellipsis stands for the others."""
     shown: list[str] = []
     for text in texts:
         if len(shown) == ITEMS_MAX or sum(map(len, shown)) > CHARACTERS_MAX:

@@ -61,7 +61,9 @@ class Storage(MutableMapping[Any, Any]):
 
     def __len__(self) -> int:
         entries = self._entries()
-        return len(entries) - (SAVED_KEY in entries)
+        if SAVED_KEY in entries:  # the value of `me.save` shares the scope, but is no item
+            return len(entries) - 1
+        return len(entries)
 
     def __repr__(self) -> str:
         return f"<storage {short(dict(self), 200)}>"
@@ -72,6 +74,7 @@ class Storage(MutableMapping[Any, Any]):
             del self[key]
 
     def _entries(self) -> Mapping[bytes, bytes]:
+        """Return the serialized entries of this scope, including the value of ``me.save``."""
         return self._me._core.read_durable().entries_of(self._scope)
 
 
@@ -88,6 +91,7 @@ def saved_in_scope(storage: Storage) -> Any:
 
 
 def _packed_key(key: object) -> bytes:
+    """Validate and serialize a key."""
     return pack(_plain_key(key))
 
 
@@ -104,6 +108,7 @@ def _plain_key(key: object) -> StorageKey:
 
 
 def _sort_key(key: StorageKey) -> tuple[int, Any]:
+    """Return a value by which keys of different types can be sorted: first by their type, then by their content."""
     rank = _KEY_TYPES.index(type(key))
     if isinstance(key, tuple):
         return rank, [_sort_key(part) for part in key]

@@ -74,10 +74,13 @@ class InputHistory:
     def begin(self, core: Core) -> None:
         """Record the peers, the saved value and the random generator with which a node starts."""
         getstate = getattr(core.rng, "getstate", None)
-        if getstate is None:
+        if getstate is None:  # its draws could not be repeated
             self.drop()
         elif self.is_complete:
-            self.peers, self.saved, self.inputs, self.reads = core.given_peers, core.saved, [("start",)], []
+            self.peers = core.given_peers
+            self.saved = core.saved
+            self.inputs = [("start",)]
+            self.reads = []
             self._rng_state = marshal.dumps(getstate())  # a fifth of the memory of the tuple
 
     @property
@@ -86,6 +89,7 @@ class InputHistory:
         return marshal.loads(self._rng_state)  # noqa: S302 - written above
 
     def add(self, size_bytes: int, *event: Any) -> None:
+        """Record a call of the core: ``event`` is the method's name and its arguments, which take ``size_bytes``."""
         self._size_bytes += size_bytes
         self._append(self.inputs, event)
 
@@ -93,13 +97,15 @@ class InputHistory:
         """Return a clock that adds its readings to this history."""
 
         def read(function: Callable[[], float]) -> float:
-            self._append(self.reads, value := function())
+            value = function()
+            self._append(self.reads, value)
             return value
 
         steady_s = clock.steady_s and functools.partial(read, clock.steady_s)
         return replace(clock, wall_s=functools.partial(read, clock.wall_s), steady_s=steady_s)
 
     def _append(self, entries: list[Any], entry: Any) -> None:
+        """Append to ``inputs`` or ``reads``, and drop the whole history if it then exceeds its limits."""
         if self.is_complete:
             entries.append(entry)
             if len(self.inputs) + len(self.reads) > ENTRIES_MAX or self._size_bytes > SIZE_BYTES_MAX:
@@ -149,6 +155,7 @@ class SuspendingCore(Core):
         super().resume(restored, writing, waiting)
 
     def _run(self, name: str, call: Callable[..., object], first: Any = ABSENT, second: Any = ABSENT) -> list[Action]:
+        """Run a callback as :class:`Core` does, but intercept Python's warning about a coroutine that is discarded."""
         hooks = vars(warnings)
         warn = hooks.get(_WARNING_HOOK)
         if warn is None:
@@ -160,12 +167,14 @@ class SuspendingCore(Core):
             hooks[_WARNING_HOOK] = warn
 
     def _note_unawaited(self, warn: Callable[[Any], None], coroutine: CoroutineType[Any, Any, Any]) -> None:
+        """Fail the callback for a coroutine that this node has never awaited. Pass any other one on to ``warn``."""
         frame = coroutine.cr_frame
+        # The code of each node has its own built-in names, among them the step counter.
         if frame is None or frame.f_builtins.get("__step__") is not self.steps.names["__step__"]:
             warn(coroutine)  # the garbage collector has found a coroutine of other code
             return
         caller = sys._getframe(1)
-        if caller.f_builtins is frame.f_builtins:
+        if caller.f_builtins is frame.f_builtins:  # the user's code has discarded it at this line
             self.scheduler().note_unawaited(coroutine.__name__, caller.f_code, caller.f_lineno)
         else:  # a variable held it until the callback ended
             self.scheduler().note_unawaited(coroutine.__name__, frame.f_code, frame.f_code.co_firstlineno)

@@ -103,6 +103,7 @@ class Wait:
         self.place = caller.f_code, caller.f_lineno
 
     def __await__(self) -> Generator[Wait, Any, Any]:
+        """Send the calls and set the timer, then suspend the task until :class:`Tasks` resumes it with the result."""
         if self.is_awaited:
             raise RuntimeError(f"this {self!r} was awaited before: call me.{self.method} again")
         self.is_awaited = True
@@ -112,6 +113,7 @@ class Wait:
         return (yield self)
 
     def __del__(self) -> None:
+        """Fail the callback if it has discarded this wait without ``await``, which is a common mistake."""
         if not self.is_awaited:
             self.core.scheduler().note_unawaited(f"me.{self.method}", *self.place)
 
@@ -151,29 +153,36 @@ class Tasks:
     # the methods of ``me``
 
     def call(self, to: Hashable, message: Any, timeout_s: float | None) -> Wait:
+        """Validate the arguments of ``me.call``, and return the wait for its one reply."""
         name = self._checked_name("me.call", to)
         return Wait(self._core, "call", _timeout("me.call", timeout_s), (name,), 1, message)
 
     def quorum(self, message: Any, count: int | None, timeout_s: float | None, nodes: Iterable[Any] | None) -> Wait:
+        """Validate the arguments of ``me.quorum``, and return the wait for ``count`` replies, by default a majority."""
         if nodes is None:
             called = (self._core.name, *self._core.me.peers)
         elif isinstance(nodes, str) or not isinstance(nodes, Iterable):
             raise TypeError(f"me.quorum: nodes = {nodes!r}: expected a list of names, such as me.peers")
         else:
             names = dict.fromkeys(self._checked_name("me.quorum", node) for node in nodes)
+            # The order of a set depends on the process's hash seed, and would decide the order of the messages.
             called = tuple(sorted(names) if isinstance(nodes, set | frozenset) else names)
-        count = len(called) // 2 + 1 if count is None else from_numpy_scalar(count)
-        if not isinstance(count, int) or isinstance(count, bool) or not min(1, len(called)) <= count <= len(called):
+        majority = len(called) // 2 + 1
+        count = majority if count is None else from_numpy_scalar(count)
+        count_min = 1 if called else 0
+        if not isinstance(count, int) or isinstance(count, bool) or not count_min <= count <= len(called):
             allowed = f"1 to {len(called)}, the number of nodes that it calls" if called else "0, as it calls no node"
             raise ValueError(f"me.quorum: count = {count!r}: expected {allowed}")
         return Wait(self._core, "quorum", _timeout("me.quorum", timeout_s), called, count, message)
 
     def sleep(self, seconds: float) -> Wait:
+        """Validate the argument of ``me.sleep``, and return a wait that calls no node."""
         if not is_duration(seconds):
             raise ValueError(f"me.sleep({seconds!r}): {EXPECTED_SECONDS}")
         return Wait(self._core, "sleep", float(seconds), (), 0, None)
 
     def round(self, layer: LayerPath = ()) -> Wait:
+        """Return the wait for the end of the synchronous round, whose result is the inbox of ``layer``."""
         if not self._core.is_synchronous:
             raise ValueError('me.round(): these channels have no rounds; pass channels="synchronous"')
         wait = Wait(self._core, "round", None, (), 0, None)
@@ -181,10 +190,12 @@ class Tasks:
         return wait
 
     def _checked_name(self, method: str, node: Any) -> str:
+        """Return the name of a node that can be called. Otherwise raise a ``ValueError`` that names ``method``."""
         core = self._core
         name = core.name_of(node)
         if not isinstance(name, str) or not core.can_send(name):
-            raise ValueError(f"{method}: {core.why_unreachable(name, f'there is no node {short(repr(node))}')}")
+            reason = core.why_unreachable(name, f"there is no node {short(repr(node))}")
+            raise ValueError(f"{method}: {reason}")
         return name
 
     def begin(self, wait: Wait) -> None:
@@ -195,9 +206,10 @@ class Tasks:
                 f"{SUSPENDED_MAX:,} callbacks are suspended: give a timeout_s to calls that may never be answered"
             )
         message = wait.message
-        wait.message = None
+        wait.message = None  # once it is sent, it is no part of the node's state
         for node in wait.nodes:
             if node == core.name and wait.method == "quorum":
+                # The node answers its own quorum in a task, without a message, but also gets only a copy.
                 wait.numbers[node] = 0
                 copy = unpack(pack(message, core.classes), core.classes)
                 self._ready.append((Task("on_call", self._answer_own(copy), wait), None, None))
@@ -245,7 +257,12 @@ class Tasks:
         marker, life, number, *_, value = message
         if marker == CALL:
             self.answer(sender, message)
-        elif life == core.life and (wait := self.calls.pop((sender, number), None)) is not None:
+            return
+        # Each incarnation numbers its calls from 1, so a reply to an earlier one must not be taken for this one's.
+        if life != core.life:
+            return
+        wait = self.calls.pop((sender, number), None)
+        if wait is not None:  # otherwise the reply is late or a duplicate
             self._take_reply(wait, sender, value if marker == REPLY else _Refusal(value))
 
     def answer(self, sender: str, call: list[Any]) -> None:
@@ -257,16 +274,18 @@ class Tasks:
             core.layer_stack().keep_early(path_of_message(message), sender, call)
             return
         caller = Caller(sender, life, number, label_of(message))
-        function = getattr(receiver, "on_call", None)
-        if function is None:
-            core.me.send(sender, [REFUSE, *caller[1:], type(receiver).__name__])
-        elif isinstance(result := function(sender, value), AWAITABLE_TYPES):
+        on_call = getattr(receiver, "on_call", None)
+        if on_call is None:
+            core.me.send(sender, [REFUSE, life, number, caller.label, type(receiver).__name__])
+            return
+        result = on_call(sender, value)
+        if isinstance(result, AWAITABLE_TYPES):
             self.spawn("on_call", result, caller)
         else:
             self.send_result("on_call", caller, result)
 
     def expire(self, timer: Hashable) -> None:
-        """Handle the expiry of a timer in ``timers``."""
+        """Handle the expiry of a timer in ``timers``: a sleep ends, and a call or quorum raises ``TimeoutError``."""
         wait = self.timers.pop(timer)
         if wait.method == "sleep":
             self._end(wait, None, None)
@@ -312,21 +331,23 @@ class Tasks:
             self.spawn(self.running, generator.aclose(), None)
 
     def _step(self, task: Task, value: Any, error: Exception | None) -> None:
-        self.running, coroutine = task.callback, task.coroutine
+        """Resume a task with the ``value`` or ``error`` of its ``await``, until it waits again or returns."""
+        self.running = task.callback
+        coroutine = task.coroutine
         try:
             wait = coroutine.send(value) if error is None else coroutine.throw(error)
-            while type(wait) is not Wait:
+            while type(wait) is not Wait:  # such as a future of asyncio, which nothing here would complete
                 wait = coroutine.throw(TypeError(f"a node cannot await this: {AWAITABLES}"))
-        except StopIteration as end:
+        except StopIteration as end:  # the callback has returned
             value = end.value
-        except TypeError as wrong:
-            if str(wrong).endswith(_NOT_AWAITABLE):
-                wrong.args = (f"{wrong}: {AWAITABLES}",)
+        except TypeError as type_error:
+            if str(type_error).endswith(_NOT_AWAITABLE):
+                type_error.args = (f"{type_error}: {AWAITABLES}",)
             raise
-        else:
+        else:  # the callback is suspended
             wait.task = task
             self.suspended += 1
-            if wait.method == "quorum" and not wait.count:
+            if wait.method == "quorum" and not wait.count:  # a quorum of no nodes gets no reply that could end it
                 self._end(wait, {}, None)
             return
         self.send_result(task.callback, task.asker, value)
@@ -334,28 +355,30 @@ class Tasks:
     def send_result(self, callback: str, asker: Asker, value: Any) -> None:
         """Pass the result of a callback to whoever has asked for it."""
         core = self._core
-        if asker is None:
+        if asker is None:  # of such callbacks, only on_round has a result: whether it needs another round
             core.ask_for_round(callback == "on_round" and value)
             return
-        if not isinstance(asker, Caller | Wait):
+        if not isinstance(asker, Caller | Wait):  # a client's request
             core.answer(asker, value)
             return
         try:
             if isinstance(asker, Caller):
-                core.me.send(asker.node, [REPLY, *asker[1:], value])
+                core.me.send(asker.node, [REPLY, asker.life, asker.number, asker.label, value])
                 return
+            # The node has answered its own quorum. The reply is copied, as if it had been sent.
             if type(value) is not _Refusal:
                 value = unpack(pack(value, core.classes), core.classes)
         except (TypeError, ValueError) as error:
             raise core.unsendable_result(callback, value, error) from None
-        if asker.task is not None:
+        if asker.task is not None:  # otherwise the quorum has ended without this reply
             self._take_reply(asker, core.name, value)
 
     def _take_reply(self, wait: Wait, node: str, value: Any) -> None:
+        """Record the reply or refusal of ``node``. End the wait if it has enough replies, or can no longer get them."""
         del wait.numbers[node]
         if type(value) is not _Refusal:
             wait.replies[node] = value
-        elif len(wait.replies) + len(wait.numbers) < wait.count:
+        elif len(wait.replies) + len(wait.numbers) < wait.count:  # too few, even if all remaining nodes reply
             reason = f"{node} cannot reply, because {value.cls} has no method on_call(self, sender, message)"
             self._end(wait, None, TypeError(f"{wait!r}: {reason}"))
             return
@@ -397,7 +420,8 @@ class Tasks:
     def waits(self) -> list[Wait]:
         """Return the waits that a reply or a timer can end, in an order that does not depend on their history."""
         by_call = [self.calls[call] for call in sorted(self.calls)]
-        return list(dict.fromkeys([*by_call, *(self.timers[timer] for timer in sorted(self.timers, key=str))]))
+        by_timer = [self.timers[timer] for timer in sorted(self.timers, key=str)]
+        return list(dict.fromkeys(by_call + by_timer))  # a wait may have several calls and a timer
 
     def coroutines(self) -> list[Coroutine[Any, Any, Any]]:
         """Return the coroutines of the tasks in :meth:`waits`."""
@@ -409,10 +433,14 @@ class Tasks:
 
     def has_open_calls(self) -> bool:
         """Return whether the node waits for a reply, or has yet to send one."""
-        askers = (wait.task.asker for wait in self.timers.values() if wait.task is not None)
-        if self._core.layers is not None and self._core.layers.has_early_calls():
+        layers = self._core.layers
+        if layers is not None and layers.has_early_calls():
             return True
-        return bool(self.calls) or any(isinstance(asker, Caller) for asker in askers)
+        if self.calls:
+            return True
+        # An `on_call` that sleeps has yet to reply.
+        askers = (wait.task.asker for wait in self.timers.values() if wait.task is not None)
+        return any(isinstance(asker, Caller) for asker in askers)
 
     def callers(self) -> list[Caller]:
         """Return the calls that a suspended ``on_call`` has yet to answer."""
@@ -432,19 +460,22 @@ class Tasks:
 
     def renumber(self) -> None:
         """Give each unanswered call its rank as its number, and forget all others."""
-        calls = {}
+        renumbered = {}
         self.counts = {}
         for (node, number), rank in self.call_ranks().items():
-            wait = calls[node, rank] = self.calls[node, number]
-            wait.numbers[node] = self.counts[node] = rank
-        self.calls = calls
+            wait = self.calls[node, number]
+            renumbered[node, rank] = wait
+            wait.numbers[node] = rank
+            self.counts[node] = rank  # the ranks ascend, so the highest remains
+        self.calls = renumbered
 
     def reset(self, counts: Iterable[tuple[str, int]]) -> None:
         """Forget all tasks, and continue with the given numbers of calls for each receiver."""
         self.calls = {}
         self.timers = {}
         self._ready = deque()
-        self.counts, self._timer_numbers = dict(counts), _TimerNumbers()
+        self.counts = dict(counts)
+        self._timer_numbers = _TimerNumbers()
         self.suspended = 0
         self.running = ""
         self._unawaited = None
@@ -461,19 +492,25 @@ class _TimerNumbers:
 
     def __init__(self) -> None:
         self._taken: dict[str, tuple[str, int]] = {}
+        """The purpose and the number of each timer name that is in use."""
         self._counts: dict[str, int] = {}
+        """The number of timers in use for each purpose."""
         self._free: dict[str, list[int]] = {}
+        """A heap of the released numbers for each purpose."""
 
     def take(self, purpose: str) -> str:
         """Return an unused timer name, such as ``me.sleep`` or ``me.sleep #2``."""
-        self._counts[purpose] = count = self._counts.get(purpose, 0) + 1
+        count = self._counts.get(purpose, 0) + 1
+        self._counts[purpose] = count
         free = self._free.setdefault(purpose, [])
+        # Without a released number, those in use are exactly 1 to count - 1.
         number = heapq.heappop(free) if free else count
         name = purpose if number == 1 else f"{purpose} #{number}"
         self._taken[name] = purpose, number
         return name
 
     def release(self, name: str) -> None:
+        """Make a name from :meth:`take` available again. With the last one of a purpose, its numbers start anew."""
         purpose, number = self._taken.pop(name)
         self._counts[purpose] -= 1
         if self._counts[purpose]:
@@ -488,16 +525,22 @@ def relays_layers(app: object) -> bool:
 
 
 async def _awaiting(awaitable: Awaitable[Any]) -> Any:
+    """Wrap an awaitable in a coroutine, which is what a task runs."""
     return await awaitable
 
 
 def is_duration(seconds: Any) -> bool:
     """Return whether a value is a finite real number of any type, such as NumPy's or ``Fraction``, and at least 0."""
     seconds = from_numpy_scalar(seconds)
-    return not isinstance(seconds, bool) and isinstance(seconds, Real) and 0 <= float(seconds) < math.inf
+    if isinstance(seconds, bool) or not isinstance(seconds, Real):
+        return False
+    return 0 <= float(seconds) < math.inf
 
 
 def _timeout(method: str, timeout_s: Any) -> float | None:
-    if timeout_s is not None and not is_duration(timeout_s):
+    """Return the argument ``timeout_s`` of ``method`` as a float or None. Raises ``ValueError`` if it is invalid."""
+    if timeout_s is None:
+        return None
+    if not is_duration(timeout_s):
         raise ValueError(f"{method}: timeout_s = {timeout_s!r}: {EXPECTED_SECONDS}, or None for no limit")
-    return None if timeout_s is None else float(timeout_s)
+    return float(timeout_s)

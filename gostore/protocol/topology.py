@@ -75,10 +75,12 @@ class Topology(tuple[str, ...]):
         """Create a topology from (name, label, attributes) for each node, and the working and the failed links."""
         nodes = list(nodes)
         topology = cls(name for name, _, _ in nodes)
-        topology.is_directed, topology.attributes = is_directed, dict(attributes or {})
+        topology.is_directed = is_directed
+        topology.attributes = dict(attributes or {})
         topology.labels = {name: label for name, label, _ in nodes}
         topology.data = {name: data for name, _, data in nodes}
         topology.successors = {name: {} for name in topology}
+        # In an undirected graph, the two tables are one, so the loop below enters each link in both directions.
         topology.predecessors = {name: {} for name in topology} if is_directed else topology.successors
         for source, target, data in edges:
             topology.successors[source][target] = topology.predecessors[target][source] = data
@@ -96,16 +98,16 @@ class Topology(tuple[str, ...]):
         return isinstance(name, str) and name in self.labels
 
     def __eq__(self, other: object) -> bool:
-        if isinstance(other, Topology) and other is not self:
-            if tuple(self) != tuple(other) or self.is_directed != other.is_directed or self.labels != other.labels:
-                return False
-            tables: list[tuple[_AttributeTable, _AttributeTable]] = [
-                (self.data, other.data),
-                (self.failed, other.failed),
-            ]
-            tables += [(self.successors[name], other.successors[name]) for name in self]
-            return all(_have_equal_attributes(own, others) for own, others in tables)
-        return super().__eq__(other)
+        """Compare two topologies with their labels, links and attributes. A plain tuple needs only equal names."""
+        if not isinstance(other, Topology) or other is self:
+            return super().__eq__(other)
+        if tuple(self) != tuple(other) or self.is_directed != other.is_directed or self.labels != other.labels:
+            return False
+        return (
+            _have_equal_attributes(self.data, other.data)
+            and _have_equal_attributes(self.failed, other.failed)
+            and all(_have_equal_attributes(self.successors[name], other.successors[name]) for name in self)
+        )
 
     def __ne__(self, other: object) -> bool:
         return not self == other
@@ -135,18 +137,22 @@ class Topology(tuple[str, ...]):
 
     @cached_property
     def _names(self) -> tuple[str, ...]:
+        """The names as a plain tuple, which the neighbourhoods of all nodes share."""
         return tuple(self)
 
     @cached_property
     def _names_by_label(self) -> Mapping[Hashable, str]:
+        """The name for each label, including those of departed nodes."""
         return {label: name for name, label in {**self.departed, **self.labels}.items()}
 
     @cached_property
     def _packed_labels(self) -> Mapping[str, bytes]:
+        """The serialized label of each present or departed node, by name."""
         return {name: pack(label) for name, label in {**self.departed, **self.labels}.items()}
 
     @cached_property
     def _names_by_lower_case(self) -> Mapping[str, str]:
+        """The name of each present or departed node, by its lower-case form."""
         return {name.lower(): name for name in (*self.departed, *self)}
 
     def has_had_name(self, name: str) -> bool:
@@ -213,7 +219,9 @@ class Topology(tuple[str, ...]):
         """Return the topology after a change. It shares the rows of unaffected nodes, and visits none of them."""
         names = self._names
         if change.left or change.nodes:
-            names = (*filterfalse(set(change.left).__contains__, names), *change.joined(self))
+            staying = filterfalse(set(change.left).__contains__, names)  # without a Python loop over all nodes
+            names = (*staying, *change.joined(self))
+        # Copy on write: the new topology shares all tables and rows, and then copies those that will change.
         after = Topology(names)
         vars(after).update(vars(self))
         after.successors = self.successors.copy()
@@ -227,6 +235,7 @@ class Topology(tuple[str, ...]):
         if change.left or change.nodes:
             after._names = names
             after._replace_nodes(self, change.nodes, change.left)
+        # Each link that changes is removed, and then entered again as working or as failed.
         for link in change.links():
             after._remove_link(*link)
         for (source, target), attributes in change.working.items():
@@ -250,10 +259,11 @@ class Topology(tuple[str, ...]):
             for link in (*links, *self._failed_at.get(name, ())):
                 self._remove_link(*link)
             del self.labels[name], self.data[name], self._places[name], self.successors[name]
-            self.predecessors.pop(name, None)
-        for place, (name, (label, attributes)) in enumerate(nodes.items(), before._places[before[-1]] + 1):
-            self.labels[name] = label
-            self.data[name] = attributes
+            self.predecessors.pop(name, None)  # in an undirected graph, it has gone with the successors
+        first_free_place = before._places[before[-1]] + 1
+        for place, (name, node) in enumerate(nodes.items(), first_free_place):
+            self.labels[name] = node.label
+            self.data[name] = node.attributes
             if name not in before:
                 self._places[name] = place
                 self.successors[name] = {}
@@ -270,6 +280,7 @@ class Topology(tuple[str, ...]):
         self._names_by_lower_case = extended(before._names_by_lower_case, {name.lower(): name for name in labels})
 
     def _remove_link(self, source: str, target: str) -> None:
+        """Remove a working or failed link from the tables, if there is one."""
         if target in self.successors[source]:
             del self.successors[source][target], self.predecessors[target][source]
         elif (source, target) in self.failed:
@@ -287,7 +298,11 @@ class Topology(tuple[str, ...]):
         """Return the topology of the keys of ``names``, with its values as their names."""
 
         def kept(edges: Iterable[Edge]) -> list[Edge]:
-            return [(names[a], names[b], data) for a, b, data in edges if a in names and b in names]
+            return [
+                (names[source], names[target], data)
+                for source, target, data in edges
+                if source in names and target in names
+            ]
 
         nodes = [(new, self.labels.get(old, old), self.data.get(old, {})) for old, new in names.items()]
         failed = [(*link, data) for link, data in self.failed.items()]
@@ -321,6 +336,7 @@ class Topology(tuple[str, ...]):
 
 
 def _have_equal_attributes(one: _AttributeTable, other: _AttributeTable) -> bool:
+    """Return whether two tables have the same nodes or links, each with equal attributes."""
     return one.keys() == other.keys() and all(are_equal(one[key], other[key]) for key in one)
 
 

@@ -27,9 +27,9 @@ def with_shape(nodes: Any, shape: str) -> Any:
         names = list(nodes)
     else:
         return nodes
-    if shape == "tree":
+    if shape == "tree":  # binary, numbered like a heap
         links = [(names[(index - 1) // 2], names[index]) for index in range(1, len(names))]
-    else:
+    else:  # a ring
         links = list(zip(names, [*names[1:], names[0]], strict=True))
     return Topology.build(
         [(name, name, {}) for name in names],
@@ -39,7 +39,10 @@ def with_shape(nodes: Any, shape: str) -> Any:
 
 
 def _are_distinct_names(names: Sequence[object]) -> bool:
-    return all(isinstance(name, str) and name for name in names) and len(set(names)) == len(names) > 0
+    """Return whether there is at least one name, and all are different, non-empty strings."""
+    if not all(isinstance(name, str) and name for name in names):
+        return False
+    return len(names) > 0 and len(set(names)) == len(names)
 
 
 def has_shape(nodes: int | Sequence[str], shape: str) -> bool:
@@ -59,10 +62,14 @@ def has_shape(nodes: int | Sequence[str], shape: str) -> bool:
         return False  # the other shapes need links in both directions
     if shape == "ring":
         return set(degrees) == {min(others, 2)}
-    return shape == "connected" or sum(degrees) == 2 * others
+    if shape == "connected":
+        return True
+    # A connected graph is a tree if it has one link less than nodes. Each link counts at both of its ends.
+    return sum(degrees) == 2 * others
 
 
 def _is_connected(topology: Topology) -> bool:
+    """Return whether the first node reaches all others over working links."""
     reached = {topology[0]}
     frontier = [topology[0]]
     while frontier:

@@ -44,6 +44,7 @@ class TwinRequest:
     answered: bool = False
 
     def reply(self, value: Any = None) -> None:
+        """Mark the request as answered, and discard ``value``."""
         self.answered = True
 
     fail = reply
@@ -77,11 +78,16 @@ class Twins:
         )
 
     def _create(self, side: int, parameters: dict[str, Any]) -> Any:
+        """Create the copy of the honest class for ``side``, with a :class:`TwinMe` as its ``me``."""
         twin = self.honest.__new__(self.honest)
         # On an honest node, a mutable class attribute is private state, so the copies must not share it either.
-        for name in dir(self.honest) if hasattr(twin, "__dict__") else ():
-            if not name.startswith("__") and isinstance(value := getattr(self.honest, name), list | dict | set):
-                setattr(twin, name, copy.deepcopy(value))
+        if hasattr(twin, "__dict__"):
+            for name in dir(self.honest):
+                if name.startswith("__"):
+                    continue
+                value = getattr(self.honest, name)
+                if isinstance(value, list | dict | set):
+                    setattr(twin, name, copy.deepcopy(value))
         if self.honest.__init__ is object.__init__:
             twin.me = TwinMe(self, side)
         else:
@@ -112,13 +118,16 @@ class Twins:
         for sender, message in inbox:
             receiver, content = self._route(sender, message)
             if receiver == side and path_of_message(content) == layer:
-                received.append((sender, content[-1] if layer else content))
+                value = content[-1] if layer else content  # without the layer's address
+                received.append((sender, value))
         return received
 
     def _run(self, side: int, callback: str, *arguments: Any) -> Any:
+        """Run the method ``callback`` of one copy, if it has one, and return its result."""
         return self._call(getattr(self.copies[side], callback, None), callback, *arguments)
 
     def _call(self, function: Callable[..., Any] | None, callback: str, *arguments: Any) -> Any:
+        """Return the result of ``function``, or None if there is no function or it continues as a task."""
         result = function and function(*arguments)
         if not isinstance(result, AWAITABLE_TYPES):
             return result
@@ -126,18 +135,21 @@ class Twins:
         return None
 
     def on_start(self) -> None:
+        """Start the layers of both copies, then the copies."""
         for stack in list(self.stacks.values()):
             stack.start()
         for side in SIDES:
             self._run(side, "on_start")
 
     def on_request(self, request: Request) -> None:
+        """Answer the client at once, and pass its request to the copy whose turn it is."""
         side = self.next_side
         self.next_side = 1 - side
         request.reply()
         self._run(side, "on_request", TwinRequest(request.number, request.kind, request.args, request.id))
 
     def on_message(self, sender: str, message: Any) -> None:
+        """Pass a message to the copy that hears its sender, or to that copy's layer."""
         side, content = self._route(sender, message)
         if is_layer_message(content):
             self.stack_of(side).receive(sender, content)
@@ -145,6 +157,7 @@ class Twins:
             self._run(side, "on_message", sender, content)
 
     def on_timer(self, name: tuple[int, Hashable]) -> None:
+        """Pass a timer to the copy that has set it, or to that copy's layer."""
         side, own_name = name
         if side in self.stacks and self.stacks[side].owns_timer(own_name):
             self.stacks[side].expire(own_name)
@@ -152,12 +165,14 @@ class Twins:
             self._run(side, "on_timer", own_name)
 
     def on_link(self, peer: str, is_up: bool) -> None:
+        """Tell both copies and their layers that a link has changed."""
         for stack in list(self.stacks.values()):
             stack.change_link(peer, is_up)
         for side in SIDES:
             self._run(side, "on_link", peer, is_up)
 
     def _on_call(self, sender: str, message: Any) -> Any:
+        """Pass a call to the copy that hears its sender. This is the node's ``on_call`` if a copy has one."""
         side, content = self._route(sender, message)
         return self.answer(side, sender, content)
 
@@ -174,20 +189,23 @@ class Twins:
         return receiver.on_call(sender, message)
 
     def _on_round(self, inbox: list[tuple[str, Any]]) -> bool:
-        wishes = []
+        """Run each ``on_round`` of the copies and their layers, and return whether any needs another round."""
+        results = []
         for side, stack in list(self.stacks.items()):
             for layer, function in stack.round_callbacks().items():
-                wishes.append(self._call(function, "on_round", self.inbox_of(side, inbox, layer)))
-        wishes += [self._run(side, "on_round", self.inbox_of(side, inbox)) for side in SIDES]
-        return any(wishes)
+                results.append(self._call(function, "on_round", self.inbox_of(side, inbox, layer)))
+        results += [self._run(side, "on_round", self.inbox_of(side, inbox)) for side in SIDES]
+        return any(results)
 
     def __init_subclass__(cls) -> None:
+        """Give the subclass those of :data:`_TELLING_CALLBACKS` that its honest class has."""
         for name in _TELLING_CALLBACKS:
             if hasattr(cls.honest, name):
                 setattr(cls, name, getattr(cls, f"_{name}"))
 
 
 def _note_send(side: int, receivers: Iterable[str], message: Any) -> None:
+    """Tell the :data:`SEND_OBSERVER`, if there is one, that a copy has addressed ``message`` to ``receivers``."""
     if (observer := SEND_OBSERVER.get()) is not None:
         for to in receivers:
             observer(side, to, message)
@@ -213,9 +231,11 @@ class TwinMe:
         return name
 
     def _reaches(self, to: str) -> bool:
+        """Return whether the node ``to`` hears this copy. A copy always hears itself."""
         return to == self.name or self._node.side_of(to) == self._side
 
     def _addressed(self, to: str, message: Any) -> Any:
+        """Return ``message``, wrapped with this copy's side if the node sends it to itself."""
         return {"twin": self._side, "message": message} if to == self.name else message
 
     def send(self, to: str, message: Any) -> None:
@@ -239,15 +259,16 @@ class TwinMe:
         *,
         nodes: Iterable[str] | None = None,
     ) -> dict[str, Any]:
+        """Call the nodes that hear this copy, and time out if their replies cannot make up the quorum."""
         called = sorted({self.name, *self.peers} if nodes is None else {*map(self._name_of, nodes)})
         needed = len(called) // 2 + 1 if count is None else count
         _note_send(self._side, called, message)
         replies = {}
-        if self.name in called:
+        if self.name in called:  # this copy answers itself, without a message
             own = self._node.answer(self._side, self.name, copy.deepcopy(message))
             replies[self.name] = await own if isinstance(own, AWAITABLE_TYPES) else own
         peers = [node for node in called if node != self.name and self._reaches(node)]
-        if peers:
+        if peers:  # they all get the call, so at least one reply is awaited
             reachable = min(max(needed - len(replies), 1), len(peers))
             replies |= await self._node.me.quorum(message, reachable, timeout_s, nodes=peers)
         if len(replies) < needed:
@@ -272,6 +293,7 @@ class TwinMe:
         self._node.me.cancel((self._side, name))
 
     def save(self, value: Any) -> None:
+        """Replace this copy's part of the node's saved value."""
         values = self._saved_values()
         values[self._side] = value
         self._node.me.save(values)
@@ -288,6 +310,7 @@ class TwinMe:
         return self._node.stack_of(self._side).use(LayerAddress(), cls, on_deliver, name, parameters)
 
     def _saved_values(self) -> list[Any]:
+        """Return the node's saved value, which is a list with the value of each copy."""
         return self._node.me.saved or [None for _ in SIDES]
 
 
@@ -305,6 +328,7 @@ class TwinStack(LayerStack):
         return self._twin._node.copies[self._twin._side]
 
     def _start(self, layer: Any) -> None:
+        """Start a layer, after giving the node those of :data:`_TELLING_CALLBACKS` that the layer has."""
         node = self._twin._node
         for name in _TELLING_CALLBACKS:
             if hasattr(layer, name):

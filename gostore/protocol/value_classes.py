@@ -107,23 +107,35 @@ class ClassTable:
         """Rebuild a typed value from the result of :meth:`encode`. Raises ``ValueError`` if that is not possible."""
         if not parts or type(parts[0]) is not str:
             raise ValueError("an encoded object cannot be decoded: it has no header that names its class")
-        decoder = self._decoders.get(key := (code, parts[0]))
+        header = parts[0]
+        key = (code, header)
+        decoder = self._decoders.get(key)
         if decoder is None:
             if len(self._decoders) >= HEADERS_CACHED:
                 self._decoders.clear()
-            decoder = self._decoders[key] = self._new_decoder(*key)
+            decoder = self._new_decoder(code, header)
+            self._decoders[key] = decoder
             if code == DATACLASS and self.has_fixed_classes and len(self.dataclass_decoders) < HEADERS_CACHED:
-                self.dataclass_decoders[parts[0]] = decoder
+                self.dataclass_decoders[header] = decoder
         return decoder(parts[1:])
 
     def _new_encoder(self, cls: type) -> Encoder | None:
+        """Return the encoder for the instances of ``cls``, or None if they do not travel as typed values.
+
+        Raises :class:`UnsupportedValue` for a foreign class whose instances equal no plain value.
+        """
         if issubclass(cls, StandIn):
             return lambda value: (cls.__wire__[0], [cls.__wire__[1], *values_of(value)])
-        if (code := code_of(cls)) is None or (self.sends_as_plain and code in (NAMED_TUPLE, MIXED_ENUM)):
+        code = code_of(cls)
+        if code is None:
             return None
-        if (name := self._name_to_send(cls)) is not None:
+        has_plain_form = code in (NAMED_TUPLE, MIXED_ENUM)
+        if self.sends_as_plain and has_plain_form:
+            return None
+        name = self._name_to_send(cls)
+        if name is not None:
             return _encoder(code, name, cls)
-        if code in (NAMED_TUPLE, MIXED_ENUM):
+        if has_plain_form:
             return None
         raise UnsupportedValue(
             f"a value of type {cls.__name__} cannot be sent: {cls.__module__}.{cls.__qualname__} is not a class of the "
@@ -135,6 +147,7 @@ class ClassTable:
         return None if is_standard(cls.__module__) else name_of(cls)
 
     def _new_decoder(self, code: int, text: str) -> Decoder:
+        """Return the decoder for the values with the header ``text``. This table creates only stand-ins."""
         return functools.partial(stand_in, code, text)
 
 
@@ -172,8 +185,10 @@ class NodeClasses(ClassTable):
         self._by_name: dict[str, list[type]] = {}
         self._shared = shared
         if shared is not None:
-            self.encoders, self._decoders = shared.encoders, shared._decoders
-            self.labels, self.dataclass_decoders = shared.labels, shared.dataclass_decoders
+            self.encoders = shared.encoders
+            self._decoders = shared._decoders
+            self.labels = shared.labels
+            self.dataclass_decoders = shared.dataclass_decoders
 
     def send_as_plain(self) -> None:
         """Set :attr:`sends_as_plain` for this node only."""
@@ -181,6 +196,7 @@ class NodeClasses(ClassTable):
         self.sends_as_plain = True
 
     def _stop_sharing(self) -> None:
+        """Give this table empty caches of its own, so that other nodes never get this node's copy of a class."""
         self._shared = None
         self.encoders = {}
         self._decoders = {}
@@ -195,18 +211,25 @@ class NodeClasses(ClassTable):
         return super()._new_encoder(cls)
 
     def _add(self, classes: Iterable[type]) -> None:
+        """Enter classes in the table under their names in headers."""
         for cls in classes:
-            if cls not in (namesakes := self._by_name.setdefault(name_of(cls), [])):
+            namesakes = self._by_name.setdefault(name_of(cls), [])
+            if cls not in namesakes:
                 namesakes.append(cls)
 
     def named(self, name: str) -> list[type]:
         """Return the classes whose name in headers is ``name``."""
-        for loads_modules in (False, True):
+        for loads_modules in (False, True):  # further modules are loaded only if the class is still missing
             if name not in self._by_name:
                 self._add(self._find(loads_modules))
         return self._by_name.get(name, [])
 
     def _name_to_send(self, cls: type) -> str | None:
+        """Return the first word of the headers for ``cls``, or None if it cannot travel under its name.
+
+        The word includes the module if another class has the same name. Raises :class:`UnsupportedValue` if even that
+        would not tell a receiver which class is meant.
+        """
         name = name_of(cls)
         if cls not in self._by_name.get(name, ()):
             self._add(self._find(False))
@@ -214,14 +237,17 @@ class NodeClasses(ClassTable):
         if cls not in namesakes:
             return None
         module = _module_of(cls)
-        if any(other is not cls and _module_of(other) == module and _is_alike(cls, other) for other in namesakes):
-            if code_of(cls) in (NAMED_TUPLE, MIXED_ENUM):
+        in_same_module = (other for other in namesakes if other is not cls and _module_of(other) == module)
+        if any(_is_alike(cls, other) for other in in_same_module):
+            if code_of(cls) in (NAMED_TUPLE, MIXED_ENUM):  # it can travel as a plain value instead
                 return None
             raise UnsupportedValue(f"a value of type {name} cannot be sent: two classes have that name; rename one")
         return f"{name}@{module}" if module and len(namesakes) > 1 else name
 
     def _new_decoder(self, code: int, text: str) -> Decoder:
+        """Return a decoder that builds the class which the header ``text`` names, or a stand-in if there is none."""
         if self._shared is not None:
+            # The shared cache may take this decoder only if it is right for every node.
             namesakes = self.named(parse_header(code, text).name)
             if not namesakes or not self._shared.classes.issuperset(namesakes):
                 self._stop_sharing()
@@ -244,7 +270,7 @@ class NodeClasses(ClassTable):
                 misfit = misfit or error
         if misfit and not fitting:
             raise misfit
-        if len(fitting) > 1:
+        if len(fitting) > 1:  # the sender has named no module, which suggests a class of the protocol's own source
             fitting = {cls: decoder for cls, decoder in fitting.items() if not _module_of(cls)}
             if len(fitting) != 1:
                 raise _Misfit(f"a {header.name} cannot be received: two classes here have that name; rename one")
@@ -265,10 +291,11 @@ class ClientClasses(NodeClasses):
 
     def named(self, name: str) -> list[type]:
         self._add(self._find_first())
-        self._find_first = tuple
+        self._find_first = tuple  # the classes are searched only once; `tuple()` finds nothing
         return super().named(name)
 
     def _name_to_send(self, cls: type) -> str | None:
+        """Return the name of ``cls`` in headers, and add the class to the table if it is new."""
         if is_standard(cls.__module__):
             return None
         if cls not in self.named(name_of(cls)):
@@ -283,6 +310,7 @@ class ClientClasses(NodeClasses):
         self._decoders.clear()
 
     def decode(self, code: int, parts: list[Any]) -> Any:
+        """Rebuild a typed value as an instance of the latest definition of its class."""
         value = super().decode(code, parts)
         cls = type(value)
         # After a notebook cell has run again, the user compares the value with instances of the new class.
@@ -333,7 +361,10 @@ def fields_of(value: Any, *, compared_only: bool = False) -> dict[str, Any] | No
         return None
     if isinstance(value, StandIn):
         marked = zip(vars(value).items(), value.__header__.marks, strict=True)
-        return {name: part for (name, part), mark in marked if not (mark if compared_only else mark == EXTRA)}
+        if compared_only:
+            return {name: part for (name, part), mark in marked if not mark}
+        return {name: part for (name, part), mark in marked if mark != EXTRA}
+    # The word of a field in a header is its bare name only if the field is compared.
     names = [name for name, word in declared_fields(cls).items() if name == word or not compared_only]
     return {name: getattr(value, name) for name in names if hasattr(value, name)}
 
@@ -342,15 +373,32 @@ def fields_of(value: Any, *, compared_only: bool = False) -> dict[str, Any] | No
 
 
 def _encoder(code: int, name: str, cls: type) -> Encoder:
+    """Return the function that takes an instance of ``cls`` apart. ``name`` is the first word of its header."""
     if code in (ENUM, MIXED_ENUM):
-        convert = next((convert for base, convert in _TO_BASE.items() if issubclass(cls, base)), _shown_value)
-        return lambda member: (code, [f"{name} {member._name_ or ''}", convert(member)])
+        return _enum_encoder(code, name, cls)
+    if code == NAMED_TUPLE:
+        return _tuple_encoder(name, cls)
+    return _dataclass_encoder(name, cls)
+
+
+def _enum_encoder(code: int, name: str, cls: type) -> Encoder:
+    """Return the encoder of an enum. A member travels as its name and, for readers without the class, its value."""
+    convert = next((convert for base, convert in _TO_BASE.items() if issubclass(cls, base)), _shown_value)
+    return lambda member: (code, [f"{name} {member._name_ or ''}", convert(member)])
+
+
+def _tuple_encoder(name: str, cls: type) -> Encoder:
+    """Return the encoder of a named tuple, which travels as its header and its items."""
+    header = " ".join((name, *declared_fields(cls).values()))
+    if not cls.__dictoffset__:  # a tuple cannot have slots either, so there is no attribute to warn of
+        return lambda value: (NAMED_TUPLE, [header, *value])
+    return lambda value: (NAMED_TUPLE, [header, *without_attributes(value, tuple)])
+
+
+def _dataclass_encoder(name: str, cls: type) -> Encoder:
+    """Return the encoder of a dataclass. Raises :class:`UnsupportedValue` if it extends a built-in type with data."""
     words = declared_fields(cls)
     header = " ".join((name, *words.values()))
-    if code == NAMED_TUPLE:
-        if not cls.__dictoffset__:  # a tuple cannot have slots either, so there is no attribute to warn of
-            return lambda value: (code, [header, *value])
-        return lambda value: (code, [header, *without_attributes(value, tuple)])
     base = _builtin_base(cls)
     if base is not object and not issubclass(base, BaseException):
         raise UnsupportedValue(
@@ -360,11 +408,15 @@ def _encoder(code: int, name: str, cls: type) -> Encoder:
     has_other_slots = not words.keys() >= set(slots_of(cls))
 
     def encode(value: Any) -> Encoded:
+        """Encode any instance, also one with unset fields or further attributes, under a header of its own."""
         parts = {word: getattr(value, field) for field, word in words.items() if hasattr(value, field)}
         parts |= {EXTRA + other: part for other, part in _attributes_of(value).items() if other not in words}
-        return code, [" ".join((name, *parts)), *parts.values()]
+        return DATACLASS, [" ".join((name, *parts)), *parts.values()]
 
-    return encode if has_other_slots else compile_encoder(tuple(words))(header, encode)
+    if has_other_slots:  # the generated code would notice further attributes only in a __dict__
+        return encode
+    create_encoder = compile_encoder(tuple(words))
+    return create_encoder(header, encode)
 
 
 def without_attributes(value: Any, base: type) -> Any:
@@ -399,6 +451,7 @@ def _builtin_base(cls: type) -> Any:
 
 
 def _shown_value(member: enum.Enum) -> Any:
+    """Return the value of an enum member if it is a scalar that can travel with it, and otherwise None."""
     return member._value_ if type(member._value_) in _ENUM_VALUES else None
 
 
@@ -420,10 +473,13 @@ def _decoder(code: int, header: Header, cls: Any) -> Decoder:
         if name not in declared and mark != EXTRA:
             raise _changed(header, f"has no field {name!r}")
     defaults = _defaults(header, cls)
-    return _tuple_decoder(header, cls, defaults) if code == NAMED_TUPLE else _dataclass_decoder(header, cls, defaults)
+    if code == NAMED_TUPLE:
+        return _tuple_decoder(header, cls, defaults)
+    return _dataclass_decoder(header, cls, defaults)
 
 
 def _changed(header: Header, what: str) -> _Misfit:
+    """Return the error for a class that differs from ``header``. ``what`` says how, as in ``has no field 'x'``."""
     return _Misfit(
         f"a {header.name} cannot be received: the class {header.name} here {what}, so the value comes from another "
         "version or another class of that name; give new fields a default and keep the old ones, or start a new cluster"
@@ -436,18 +492,20 @@ def _defaults(header: Header, cls: Any) -> dict[str, Callable[[], Any]]:
     for name in declared_fields(cls):
         if name in header.fields:
             continue
-        field = getattr(cls, "__dataclass_fields__", {}).get(name)
+        field = getattr(cls, "__dataclass_fields__", {}).get(name)  # None in a named tuple
         default = field.default if field else cls._field_defaults.get(name, dataclasses.MISSING)
         if default is not dataclasses.MISSING:
             defaults[name] = functools.partial(lambda value: value, default)
         elif field and field.default_factory is not dataclasses.MISSING:
             defaults[name] = field.default_factory
-        elif not field or field.init:
+        elif not field or field.init:  # only a field with init=False may stay unset
             raise _changed(header, f"has a field {name!r} that the value lacks")
     return defaults
 
 
 def _tuple_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[], Any]]) -> Decoder:
+    """Return the decoder of a named tuple. If its fields differ from the header's, they are matched by name."""
+
     def decode(values: list[Any]) -> Any:
         if header.fields != cls._fields or len(values) != len(header.fields):
             given = dict(zip(header.fields, values, strict=True))
@@ -458,6 +516,7 @@ def _tuple_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[], An
 
 
 def _dataclass_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[], Any]]) -> Decoder:
+    """Return the decoder of a dataclass, which sets the header's fields and then the ``defaults`` of the others."""
     # A __new__ that the user wrote may require arguments. That of a built-in base, such as Exception, is needed.
     new = _builtin_base(cls).__new__
     extras = {name for name, mark in zip(header.fields, header.marks, strict=True) if mark == EXTRA}

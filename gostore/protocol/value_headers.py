@@ -54,16 +54,16 @@ class Header(NamedTuple):
 @functools.lru_cache(maxsize=HEADERS_CACHED)
 def parse_header(code: int, text: str) -> Header:
     """Parse the header of a value with the extension code ``code``. Raises ``ValueError`` if it is malformed."""
-    first, _, rest = text.partition(" ")
-    name, _, module = first.partition("@")
+    first_word, _, other_words = text.partition(" ")
+    name, _, module = first_word.partition("@")
     if code in (ENUM, MIXED_ENUM):
-        return Header(name, module, (), (), rest)
-    words = rest.split()
+        return Header(name, module, fields=(), marks=(), member=other_words)
+    words = other_words.split()
     marks = tuple(word[0] if word[0] in (UNCOMPARED, EXTRA) else "" for word in words)
     fields = tuple(word.removeprefix(mark) for word, mark in zip(words, marks, strict=True))
     if len(set(fields)) < len(fields) or not all(map(is_field_name, fields)):
         raise ValueError(f"{text!r:.100} is not the header of a typed value")
-    return Header(name, module, fields, marks, "")
+    return Header(name, module, fields, marks, member="")
 
 
 def is_field_name(name: object) -> bool:
@@ -84,7 +84,9 @@ def code_of(cls: Any) -> int | None:
         return MIXED_ENUM if issubclass(cls, ENUM_BASES) else ENUM
     if issubclass(cls, tuple):
         return NAMED_TUPLE if isinstance(getattr(cls, "_fields", None), tuple) else None
-    return DATACLASS if not issubclass(cls, (*ENUM_BASES, set, frozenset)) and dataclasses.is_dataclass(cls) else None
+    if issubclass(cls, (*ENUM_BASES, set, frozenset)):  # it travels as the equal plain value, even if it is a dataclass
+        return None
+    return DATACLASS if dataclasses.is_dataclass(cls) else None
 
 
 def declared_fields(cls: Any) -> dict[str, str]:

@@ -34,7 +34,9 @@ def to_json_field(value: Any, *, keeps_tuples: bool = True) -> Any:
     except (TypeError, ValueError):  # nodes cannot send it either, so the JSON encoder decides
         return value
     copy = unpack(data)
-    return copy if _survives_json(copy, keeps_tuples) else {_TEXT: short(copy, _CHARACTERS), _PACKED: data.hex()}
+    if _survives_json(copy, keeps_tuples):  # such as a Counter, whose copy is a dictionary
+        return copy
+    return {_TEXT: short(copy, _CHARACTERS), _PACKED: data.hex()}
 
 
 def _survives_json(value: Any, keeps_tuples: bool) -> bool:
@@ -57,6 +59,7 @@ def _survives_json(value: Any, keeps_tuples: bool) -> bool:
 
 
 def _is_json_number(value: object) -> bool:
+    """Return whether a value is a number that JSON can write and read back."""
     if type(value) is int:
         return has_decimal_text(value)
     return type(value) is float and math.isfinite(value)
@@ -78,9 +81,13 @@ def as_plain_json(value: Any) -> Any:
             return list, part.tolist()
         if isinstance(part, tuple):
             return tuple, list(part)
-        return expand_collection(part if (fields := fields_of(part)) is None else fields)
+        fields = fields_of(part)
+        return expand_collection(part if fields is None else fields)
 
-    return value if is_plain_value(value) else fold(unpack(pack(value)), expand)
+    if is_plain_value(value):
+        return value
+    with_stand_ins = unpack(pack(value))
+    return fold(with_stand_ins, expand)
 
 
 def from_json_field(value: Any) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Iterator
 from itertools import islice
@@ -38,18 +39,23 @@ def format_value(value: Any, characters: int) -> str:
 
 
 def _format(value: Any, characters: int, sets: int) -> str:
+    """Implement :func:`format_value` for a value that ``sets`` sets enclose.
+
+    Instead of recursion, a stack holds the unfinished :func:`_pieces` of each container that has been opened.
+    """
     pieces: list[str] = []
     length = 0
     stack: list[Iterator[str | list[Any]]] = [iter([[value]])]
     while stack and length <= characters:
         piece = next(stack[-1], None)
-        if piece is None:
+        if piece is None:  # the innermost container is complete
             stack.pop()
         elif isinstance(piece, str):
             pieces.append(piece)
             length += len(piece)
         else:
-            stack.append(_pieces(piece[0], characters, sets))
+            (part,) = piece
+            stack.append(_pieces(part, characters, sets))
     return "".join(pieces)
 
 
@@ -62,18 +68,22 @@ def _pieces(value: Any, characters: int, sets: int) -> Iterator[str | list[Any]]
             yield from (", " if index else "", [key], ": ", [item])
         yield "}"
     elif kind in _BRACKETS and value:
-        yield _BRACKETS[kind][0]
+        opening, closing = _BRACKETS[kind]
+        yield opening
         if kind in (set, frozenset):
             yield ", ".join(islice(_sorted_members(value, characters, sets), characters))
         else:
             for index, item in enumerate(value):
                 yield from (", " if index else "", [item])
-        yield ",)" if kind is tuple and len(value) == 1 else _BRACKETS[kind][1]
+        yield ",)" if kind is tuple and len(value) == 1 else closing
     elif (fields := fields_of(value)) is not None and _has_generated_repr(kind):
         declared = getattr(kind, "__dataclass_fields__", {})
-        yield f"{kind.__name__ if issubclass(kind, StandIn | tuple) else name_of(kind)}("
-        for index, name in enumerate(name for name in fields if name not in declared or declared[name].repr):
-            yield from (f"{', ' if index else ''}{name}=", [fields[name]])
+        class_name = kind.__name__ if issubclass(kind, StandIn | tuple) else name_of(kind)
+        yield f"{class_name}("
+        shown = (name for name in fields if name not in declared or declared[name].repr)
+        for index, name in enumerate(shown):
+            separator = ", " if index else ""
+            yield from (f"{separator}{name}=", [fields[name]])
         yield ")"
     elif kind is int and not has_decimal_text(value):
         yield hex(value)
@@ -82,12 +92,18 @@ def _pieces(value: Any, characters: int, sets: int) -> Iterator[str | list[Any]]
 
 
 def _sorted_members(members: Any, characters: int, sets: int) -> list[str]:
+    """Return the texts of a set's members: first the numbers by their value, then the others by their text."""
     if sets >= _SETS_DEEP_MAX:
         return ["…"]
-    numbers = sorted(member for member in members if type(member) in (int, float) and member == member)  # noqa: PLR0124
-    others = (member for member in members if type(member) not in (int, float) or member != member)  # noqa: PLR0124
+    numbers = sorted(filter(_is_ordered_number, members))
+    others = (member for member in members if not _is_ordered_number(member))
     texts = [_format(number, characters, sets) for number in numbers]
     return texts + sorted(_format(member, characters, sets + 1) for member in others)
+
+
+def _is_ordered_number(value: Any) -> bool:
+    """Return whether a value is an integer or a float other than NaN, which has no place in the order."""
+    return type(value) is int or (type(value) is float and not math.isnan(value))
 
 
 def _has_generated_repr(cls: type) -> bool:

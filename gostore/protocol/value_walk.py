@@ -31,22 +31,24 @@ def fold(value: Any, expand: Callable[[Any], Opened | None], depth_max: int = DE
 
     Raises ``RecursionError`` beyond ``depth_max`` levels, and ``ValueError`` beyond :data:`STEPS_MAX` containers.
     """
+    # Three variables describe the innermost open container: the function that will build its result, its remaining
+    # parts in reverse order, and the results of its other parts. The stack holds the same for the enclosing ones.
     stack: list[tuple[Callable[[list[Any]], Any], list[Any], list[Any]]] = []
     build: Callable[[list[Any]], Any] = itemgetter(0)
     waiting = [value]
     done = list[Any]()
-    for _ in range(2 * STEPS_MAX):
+    for _ in range(2 * STEPS_MAX):  # each container takes one step to open, and one to close
         while waiting and (opened := expand(waiting[-1])) is None:
             done.append(waiting.pop())
-        if waiting and opened is not None:
+        if waiting and opened is not None:  # open the next part
             if len(stack) >= depth_max:
                 raise RecursionError
             waiting.pop()
             stack.append((build, waiting, done))
-            build = opened[0]
-            waiting = opened[1][::-1]
+            build, parts = opened
+            waiting = parts[::-1]
             done = []
-        elif stack:
+        elif stack:  # close the innermost container
             result = build(done)
             build, waiting, done = stack.pop()
             done.append(result)
@@ -65,6 +67,7 @@ def expand_collection(value: Any) -> Opened | None:
 
 
 def _dict_of(parts: list[Any]) -> dict[Any, Any]:
+    """Build a dictionary from a list in which keys and values alternate."""
     return dict(zip(parts[::2], parts[1::2], strict=True))
 
 
@@ -72,7 +75,8 @@ def types_by_level(value: Any) -> Iterator[set[type]]:
     """Yield the types that occur at each level of a value without cycles, from the outside to the innermost parts."""
     level = [value]
     while True:
-        yield (kinds := set(map(type, level)))
+        kinds = set(map(type, level))
+        yield kinds
         if kinds <= ATOMS:
             return
         if kinds <= PLAIN_TYPES:
@@ -84,6 +88,7 @@ def types_by_level(value: Any) -> Iterator[set[type]]:
 
 
 def _parts_of(value: Any) -> Iterable[Any] | None:
+    """Return the items, the keys and values, or the fields of a container, or None for any other value."""
     if type(value) in ATOMS:
         return None
     if isinstance(value, list | tuple | set | frozenset):
@@ -98,7 +103,8 @@ def is_deeper(values: Iterable[Any], depth_max: int) -> bool:
     """Return whether any of the values has more than ``depth_max`` levels. One that contains itself has."""
     for _ in range(depth_max + 1):
         distinct = {id(value): value for value in values if type(value) not in ATOMS}
-        if not distinct or not (containers := [one for one in map(_parts_of, distinct.values()) if one is not None]):
+        containers = [parts for parts in map(_parts_of, distinct.values()) if parts is not None]
+        if not containers:
             return False
         values = chain.from_iterable(containers)
     return True

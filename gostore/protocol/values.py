@@ -9,6 +9,13 @@ warning. Integers may have any size, and a numeric NumPy array keeps its shape a
 The format is MessagePack. Whatever it lacks, such as a tuple, set or typed value, is an extension that holds a
 serialized list. The members of a set are sorted by their bytes, so the result does not depend on the hash seed of the
 process.
+
+Theory of operation
+-------------------
+msgpack handles plain values by itself, and calls a hook for all others: :func:`_other` when it writes, and
+:func:`_extension` when it reads. These hooks recurse, so a value with many nested extensions takes a second, slower
+path through :func:`~gostore.protocol.value_walk.fold`, which is iterative. A message that is one small dataclass is
+so frequent that it bypasses the hooks.
 """
 
 from __future__ import annotations
@@ -89,10 +96,11 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
 
     Raises a ``TypeError`` or ``ValueError`` that names the unsupported part and a remedy.
     """
-    _sender[0] = classes
+    _sender[0] = classes  # msgpack's hook takes no further argument
     try:
         try:
-            if (encoder := classes.encoders.get(type(value))) is None:
+            encoder = classes.encoders.get(type(value))
+            if encoder is None:
                 data: bytes = _packer.pack(value)
             else:  # a typed message, which msgpack would only hand back through its hook
                 code, parts = encoder(value)
@@ -101,7 +109,7 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
                     return _DATACLASS_HEADS[size] + data
                 _has_converted[0] = True
                 data = _packer.pack(_new_tuple(msgpack.ExtType, (code, _limited(data))))
-        except RecursionError:
+        except RecursionError:  # too deep for the hooks, so start again without recursion
             _reset_packers()
             data = bytes(_bytes_of(fold(value, _expand_value)))
     except BaseException as error:
@@ -111,7 +119,7 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
         if not isinstance(error, _UNFIT):
             raise
         raise ValueError(f"this value cannot be sent: {_why(error)}") from None
-    if len(data) > DEPTH_MAX:
+    if len(data) > DEPTH_MAX:  # each level takes at least one byte, so a shorter value is within both limits
         _check_limits(value, data)
     return data
 
@@ -124,12 +132,18 @@ def _reset_packers() -> None:
 
 def _check_limits(value: Any, data: bytes) -> None:
     """Raise ``ValueError`` if a value is too large or too deep. Most values pass one of two quick tests of depth."""
-    is_builtin, _has_converted[0] = not _has_converted[0], False
+    is_builtin = not _has_converted[0]
+    _has_converted[0] = False
     if len(data) > VALUE_SIZE_BYTES_MAX:
         raise ValueError(f"this value takes {len(data):,} bytes; at most {VALUE_SIZE_BYTES_MAX:,} can be sent at once")
-    if len(data.translate(None, _NO_CONTAINER)) <= DEPTH_MAX or (is_builtin and is_shallow(value, len(data))):
+    # Each container begins with one of certain bytes, so the number of those bytes bounds the depth.
+    containers_max = len(data.translate(None, _NO_CONTAINER))
+    if containers_max <= DEPTH_MAX:
         return
-    if next(islice(types_by_level(value), DEPTH_MAX + 1, None), None) is not None:
+    if is_builtin and is_shallow(value, len(data)):
+        return
+    levels_beyond_limit = islice(types_by_level(value), DEPTH_MAX + 1, None)
+    if next(levels_beyond_limit, None) is not None:
         raise ValueError(f"this value cannot be sent: {_TOO_DEEP}")
 
 
@@ -139,6 +153,7 @@ def unpack(data: bytes, classes: ClassTable = NO_CLASSES) -> Any:
     ``data`` need not be trusted. Raises ``ValueError`` or ``TypeError`` if it is malformed or nested too deeply, or if
     a typed value does not fit its class.
     """
+    # Fast path: the whole value is one small dataclass, whose content follows a head of three bytes.
     if classes.dataclass_decoders and data[:3] == _EXT8_HEAD_BY_SIZE.get(len(data)):
         if (hook := classes.inner_hook) is None:
             hook = classes.inner_hook = partial(_extension, classes, 1)
@@ -148,7 +163,7 @@ def unpack(data: bytes, classes: ClassTable = NO_CLASSES) -> Any:
         except (LookupError, TypeError):  # a new header, or malformed data
             return _built(classes, DATACLASS, parts)
         if type(parts) is list:
-            del parts[0]
+            del parts[0]  # the header
             return decoder(parts)
     if (hook := classes.hook) is None:
         hook = classes.hook = partial(_extension, classes, 0)
@@ -160,7 +175,9 @@ def unpack_pairs(pairs: Sequence[tuple[str, bytes]], classes: ClassTable) -> lis
     if not pairs:
         return []
     keys, parts = zip(*pairs, strict=True)
-    values = unpack(b"\xdd" + len(parts).to_bytes(4, "big") + b"".join(parts), classes)  # the head of an array
+    # Behind the head of an array, all parts are one value, which a single call reads.
+    array_head = b"\xdd" + len(parts).to_bytes(4, "big")
+    values = unpack(array_head + b"".join(parts), classes)
     return list(zip(keys, values, strict=True))
 
 
@@ -181,13 +198,12 @@ def register_symbol(cls: type, to_parts: Callable[[Any], list[Any]], from_parts:
 
 
 def embed_packed(data: bytes) -> msgpack.ExtType:
-    """Wrap the output of :func:`pack` so that it can be embedded in another message. :func:`unpack_embedded` decodes
-    it.
-    """
+    """Wrap the output of :func:`pack` for use inside another message. :func:`unpack_embedded` decodes it."""
     return msgpack.ExtType(EMBEDDED, data)
 
 
 def unpack_embedded(value: msgpack.ExtType, classes: ClassTable = NO_CLASSES) -> Any:
+    """Deserialize the value that :func:`embed_packed` has wrapped."""
     return unpack(value.data, classes)
 
 
@@ -201,6 +217,7 @@ def map_scalars(data: bytes, change: Callable[[Any], Any], *, keys: bool = True)
     _sender[0] = NO_CLASSES
 
     def expand(part: Any) -> Opened | None:
+        """Open a part for :func:`fold`. A scalar counts as an empty container whose result is its replacement."""
         if type(part) in ATOMS:
             return lambda _: change(part), []
         if type(part) is dict and not keys:
@@ -213,7 +230,7 @@ def map_scalars(data: bytes, change: Callable[[Any], Any], *, keys: bool = True)
         parts = _parts_in(part.data)
         if code == WIDE_INTEGER:
             return lambda _: change(integer_from_parts(parts)), []
-        kept = _DESCRIBING_PARTS.get(code, 0)
+        kept = _DESCRIBING_PARTS.get(code, 0)  # the first parts, such as a header, are no scalars of the value
         return lambda values: _serialized_extension(code, parts[:kept] + values), parts[kept:]
 
     return bytes(_bytes_of(fold(msgpack.unpackb(data, strict_map_key=False), expand)))
@@ -250,46 +267,64 @@ def _encoded(value: Any) -> Encoded | None:
     if type(value) in _symbols:
         return SYMBOL, _symbols[type(value)](value)
     if classes.has_types:
-        if (encoded := classes.encode(value)) is not None:
+        encoded = classes.encode(value)
+        if encoded is not None:
             return encoded
         if isinstance(value, set | frozenset):
-            return SET if isinstance(value, set) else FROZENSET, list(without_attributes(value, set))
+            code = SET if isinstance(value, set) else FROZENSET
+            return code, list(without_attributes(value, set))
         if isinstance(value, int) and int.__int__(value) not in NATIVE_INTEGERS:
             return WIDE_INTEGER, integer_to_parts(_plain(value))
         if is_array(value):
             return ARRAY, array_to_parts(value, VALUE_SIZE_BYTES_MAX)
-    return (TUPLE, list(without_attributes(value, tuple))) if isinstance(value, tuple | OtherNodes) else None
+    if isinstance(value, tuple | OtherNodes):
+        return TUPLE, list(without_attributes(value, tuple))
+    return None
 
 
 def _expand_value(value: Any) -> Opened | None:
+    """Open a container for :func:`fold`, which then serializes it from its parts. Return None for other values."""
     if type(value) in ATOMS:
         return None
-    if (encoded := _encoded(value)) is not None:
-        return partial(_serialized_extension, encoded[0]), encoded[1]
-    return _expand_collection(value)
+    encoded = _encoded(value)
+    if encoded is None:
+        return _expand_collection(value)
+    code, parts = encoded
+    return partial(_serialized_extension, code), parts
 
 
 def _expand_collection(value: Any) -> Opened | None:
-    if (opened := expand_collection(value)) is None:
+    """Like :func:`_expand_value`, but only for a list or a dictionary."""
+    opened = expand_collection(value)
+    if opened is None:
         return None
-    without_attributes(value, dict if isinstance(value, dict) else list)
-    return _serialized_map if isinstance(value, dict) else _serialized_list, opened[1]
+    _, parts = opened
+    if isinstance(value, dict):
+        without_attributes(value, dict)  # only warns
+        return _serialized_map, parts
+    without_attributes(value, list)
+    return _serialized_list, parts
 
 
 def _serialized_list(parts: list[Any]) -> _Serialized:
+    """Serialize a list from its items, which may be serialized already."""
     return _Serialized(_list_of(TUPLE, map(_bytes_of, parts), len(parts)))
 
 
 def _serialized_map(parts: list[Any]) -> _Serialized:
     """Serialize a dictionary from its keys and values in turn."""
-    return _Serialized(_limited(_packer.pack_map_header(len(parts) // 2) + b"".join(map(_bytes_of, parts))))
+    head = _packer.pack_map_header(len(parts) // 2)
+    return _Serialized(_limited(head + b"".join(map(_bytes_of, parts))))
 
 
 def _serialized_extension(code: int, parts: list[Any]) -> _Serialized:
-    return _Serialized(_packer.pack(msgpack.ExtType(code, _list_of(code, map(_bytes_of, parts), len(parts)))))
+    """Serialize the extension ``code`` from its parts, which may be serialized already."""
+    content = _list_of(code, map(_bytes_of, parts), len(parts))
+    return _Serialized(_packer.pack(msgpack.ExtType(code, content)))
 
 
 def _bytes_of(part: Any) -> bytes:
+    """Serialize a part, unless that has been done already."""
     data: bytes = part if type(part) is _Serialized else _packer.pack(part)
     return data
 
@@ -308,8 +343,11 @@ def _limited(data: bytes) -> bytes:
 
 
 def _wrap(packer: msgpack.Packer, code: int, parts: list[Any]) -> msgpack.ExtType:
-    is_set = code in (SET, FROZENSET)
-    data = _list_of(code, map(packer.pack, parts), len(parts)) if is_set else _limited(packer.pack(parts))
+    """Return the extension ``code`` with ``parts`` as its content. ``packer`` must not be in use."""
+    if code in (SET, FROZENSET):  # the members are serialized one by one, so that they can be sorted
+        data = _list_of(code, map(packer.pack, parts), len(parts))
+    else:
+        data = _limited(packer.pack(parts))
     return _new_tuple(msgpack.ExtType, (code, data))
 
 
@@ -362,6 +400,7 @@ def _instead(value: Any) -> str:
 
 
 def _new_packer(depth: int) -> msgpack.Packer:
+    """Create the packer for values that ``depth`` extensions enclose. It passes subclasses to :func:`_other`."""
     return msgpack.Packer(strict_types=True, default=partial(_other, depth), autoreset=True, buf_size=_BUFFER_BYTES)
 
 
@@ -396,6 +435,7 @@ def _extension(classes: ClassTable, depth: int, code: int, data: bytes) -> Any:
 
 
 def _expand_packed(classes: ClassTable, part: Any) -> Opened | None:
+    """Open an extension, list or dictionary for :func:`fold`, which then builds its deserialized value."""
     if type(part) is msgpack.ExtType:
         return partial(_built, classes, part.code), _parts_in(part.data)
     return expand_collection(part)
@@ -407,7 +447,8 @@ def _parts_in(data: bytes) -> list[Any]:
 
 
 def _built(classes: ClassTable, code: int, parts: list[Any]) -> Any:
-    if DATACLASS <= code <= MIXED_ENUM and type(parts) is list:
+    """Build the value of the extension ``code`` from its deserialized parts. Raises ``ValueError``."""
+    if DATACLASS <= code <= MIXED_ENUM and type(parts) is list:  # the codes of typed values
         return classes.decode(code, parts)
     if code not in _COLLECTIONS:
         raise ValueError(f"unknown extension {code}")
@@ -424,6 +465,7 @@ _COLLECTIONS: Final[dict[int, Callable[[list[Any]], Any]]] = {
 
 
 def _why(error: BaseException) -> str:
+    """Explain an error of serialization in the user's terms, with a remedy if one is known."""
     if isinstance(error, OverflowError):
         return "an integer needs more than 64 bits; send it as text"
     if isinstance(error, UnicodeEncodeError):
