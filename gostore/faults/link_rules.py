@@ -41,6 +41,7 @@ class LinkRule(Mapping[tuple[str, str], LinkFault]):
         return self._joins(sending, receiving)
 
     def _joined_groups(self) -> Iterator[tuple[list[str], list[str]]]:
+        """Yield the members of the sending and of the receiving group, for each pair of groups that the rule covers."""
         members: dict[int, list[str]] = {}
         for node in self.nodes:
             members.setdefault(self._groups.get(node, OTHERS), []).append(node)
@@ -55,10 +56,17 @@ class LinkRule(Mapping[tuple[str, str], LinkFault]):
 
     def __iter__(self) -> Iterator[tuple[str, str]]:
         for sources, targets in self._joined_groups():
-            yield from ((source, target) for source, target in product(sources, targets) if source != target)
+            for source, target in product(sources, targets):
+                if source != target:
+                    yield source, target
 
     def __len__(self) -> int:
-        return sum(len(sources) * (len(targets) - (sources is targets)) for sources, targets in self._joined_groups())
+        count = 0
+        for sources, targets in self._joined_groups():
+            count += len(sources) * len(targets)
+            if sources is targets:  # within one group, no node has a link to itself
+                count -= len(sources)
+        return count
 
 
 def effect_on(rules: Iterable[LinkRule], source: str, target: str) -> LinkFault:

@@ -62,6 +62,7 @@ JOURNAL_TIMEOUT_S: Final = 2.0
 """How long a failed node waits for its failure event to reach the journal before it exits, in seconds."""
 
 Take = tuple[str, int, int, float, str, bytes]
+"""A message that has arrived: its sender, number, logical timestamp, time of sending, label and serialized value."""
 
 _CLOCK_TICK_S_MAX: Final = 0.05
 """The most by which the wall clock and the monotonic clock differ in measuring a duration, unless one is set."""
@@ -99,9 +100,10 @@ class ProtocolAdmin(ControlService):
     @remote
     async def attribute_values(self, call: Call) -> dict[str, Any]:
         """Return the packed attributes of the user's protocol object. Raises :class:`Unavailable` before its start."""
-        if self._node.driver is None or self._node.driver.core.app is None:
+        driver = self._node.driver
+        if driver is None or driver.core.app is None:
             raise Unavailable("the protocol is not running")
-        return pack_attributes(self._node.driver.core.app)
+        return pack_attributes(driver.core.app)
 
     @remote
     async def sent_to(self, call: Call) -> dict[str, int]:
@@ -110,6 +112,7 @@ class ProtocolAdmin(ControlService):
 
     @remote
     async def statistics(self, call: Call) -> dict[str, Any]:
+        """Return this process's counts of messages, requests and saves. There are none before the protocol starts."""
         return self._node.driver.figures.statistics() if self._node.driver is not None else {}
 
 
@@ -154,10 +157,11 @@ class ProtocolService:
         A datagram waits only briefly for a handshake, so it would be lost while the neighbour is loading its class.
         """
         node = self._node
-        node.meet({name: Address.from_wire(wire) for name, wire in peers.items()}, ())
-        await asyncio.gather(
-            *(node.endpoint.call(name, "admin", "statistics") for name in peers_from_wire(neighbourhood))
-        )
+        addresses = {name: Address.from_wire(wire) for name, wire in peers.items()}
+        node.meet(addresses, ())
+        # Any call needs the handshake, and this one has no effect.
+        calls = [node.endpoint.call(name, "admin", "statistics") for name in peers_from_wire(neighbourhood)]
+        await asyncio.gather(*calls)
 
     @remote
     async def hold(self, call: Call) -> None:
@@ -169,9 +173,8 @@ class ProtocolService:
         """Run a phase of a synchronous round, and return whether it is complete; see :mod:`gostore.launch.rounds`."""
         current_cause.set(None)
         rounds = self._node.rounds
-        return {"close": rounds.close, "flush": rounds.flush, "accept": rounds.accept, "turn": rounds.turn}[phase](
-            nodes
-        )
+        phases = {"close": rounds.close, "flush": rounds.flush, "accept": rounds.accept, "turn": rounds.turn}
+        return phases[phase](nodes)
 
     @remote
     async def activity(self, call: Call, timers: bool) -> dict[str, Any]:
@@ -203,7 +206,8 @@ class ProtocolService:
     def take_all(self, call: Call, life: int, first: int, messages: list) -> None:  # type: ignore[type-arg]
         """Receive a batch of messages from a FIFO channel. ``first`` is the sequence number of the first one."""
         current_cause.set(None)
-        for number, stamp, sent_s, label, data in self._node.ordered.fresh(call.source, life, first, messages):
+        new_messages = self._node.ordered.fresh(call.source, life, first, messages)
+        for number, stamp, sent_s, label, data in new_messages:
             self._node.take((call.source, number, stamp, sent_s, label, data))
 
     @remote
@@ -290,6 +294,7 @@ class ProtocolNode(StoppableNode):
         await self.endpoint.start()
 
     async def stop(self) -> None:
+        """Stop the protocol, the endpoint and all tasks of the node."""
         if self.driver is not None:
             self.driver.stop()
             self.driver.end()
@@ -301,6 +306,10 @@ class ProtocolNode(StoppableNode):
     def begin(
         self, addresses: dict[str, Address], peers: tuple[str, ...], channels: str, begun_s: float, wall_s: float
     ) -> None:
+        """Start the protocol, with a log of its inputs, and pass it the messages that have arrived early.
+
+        A repeated call has no effect. :meth:`ProtocolService.begin` describes the arguments.
+        """
         if self.driver is not None:
             return
         self._begun_s = begun_s
@@ -308,8 +317,8 @@ class ProtocolNode(StoppableNode):
         self._channels = channels
         clock = self.env.clock
         data_dir = Path(self.config.data_dir)
-        notes = FileInputLog(data_dir.parent / FOLDER / data_dir.name, self.life)
-        self._noted = RecordingProtocol(self._program, notes, lambda: machine_time_s() - begun_s)
+        input_log = FileInputLog(data_dir.parent / FOLDER / data_dir.name, self.life)
+        self._noted = RecordingProtocol(self._program, input_log, lambda: machine_time_s() - begun_s)
         self.driver = Driver(
             self.env, self._noted, self, peers=peers, life=self.life,
             clock=Clock(lambda: clock.wall_s() - wall_s),
@@ -319,23 +328,29 @@ class ProtocolNode(StoppableNode):
         self._take_queued()
 
     def _take_queued(self) -> None:
+        """Stop holding messages back, and handle those that are queued."""
         self.held_since_s = None
         while self._early:
             self.take(self._early.popleft())
 
     def meet(self, addresses: dict[str, Address], peers: tuple[str, ...]) -> None:
-        for name in [name for name in self._peers.addresses if name not in addresses]:
+        """Replace the addresses and the peers after nodes or links have changed, and release the queued messages."""
+        departed = [name for name in self._peers.addresses if name not in addresses]
+        for name in departed:
             self.endpoint.forget(name)
         self._peers.addresses = addresses
         if self.driver is None:
             return
-        if (before := on_graph(self.driver.core.given_peers)) is not None and self.held_since_s is not None:
-            strangers = (name for name in addresses if name not in before.predecessors)
-            self._works_since_s |= dict.fromkeys(strangers, self.held_since_s)
+        old_graph = on_graph(self.driver.core.given_peers)
+        if old_graph is not None and self.held_since_s is not None:
+            # A node that had no link to this one may get one now. What it has sent before the change stays lost.
+            unlinked = (name for name in addresses if name not in old_graph.predecessors)
+            self._works_since_s |= dict.fromkeys(unlinked, self.held_since_s)
         self.driver.meet(peers)
         self._take_queued()
 
     def take(self, message: Take) -> None:
+        """Handle a message that has arrived, or queue it until its round ends or the protocol is ready for it."""
         if self._channels == LOSSY_FIFO and self._is_overtaken(message):
             return
         if self._channels == SYNCHRONOUS:
@@ -371,12 +386,19 @@ class ProtocolNode(StoppableNode):
         return True
 
     def deliver(self, message: Take) -> None:
+        """Pass a message to the protocol's driver."""
         assert self.driver is not None
         sender, number, stamp, sent_s, label, data = message
         self._noted.number = number
-        self.driver.on_message(sender, number, stamp, max(0.0, self.env.clock.wall_s() - sent_s), label, data)
+        delay_s = max(0.0, self.env.clock.wall_s() - sent_s)  # the two clocks may differ
+        self.driver.on_message(sender, number, stamp, delay_s, label, data)
 
     async def ask(self, identity: RequestId, operation: int, kind: str, args: bytes) -> tuple[bool, bytes]:
+        """Pass a client's request to the protocol, and return whether it has succeeded and the serialized reply.
+
+        ``operation`` is the request's number in the client history. With synchronous channels, the request is handled
+        between two rounds.
+        """
         if self.driver is None or self._ended.is_set():
             raise Unavailable(f"{self.env.name} has not started")
         self._last_request = number = self._last_request + 1
@@ -390,10 +412,12 @@ class ProtocolNode(StoppableNode):
             del self._asked[number]
 
     def _request(self, driver: Driver, number: int, operation: int, kind: str, args: bytes) -> None:
+        """Give the driver a request, and the input log its serialized arguments."""
         self._noted.asked = operation, args
         driver.on_request(number, operation, kind, tuple(unpack(args)))
 
     def status(self) -> dict[str, Any]:
+        """Return the node's entry in a cluster snapshot, with an outline of its state once the protocol has started."""
         if self.driver is None:
             return {"name": self.env.name, "life": self.life, "begun": False}
         driver = self.driver
@@ -403,6 +427,7 @@ class ProtocolNode(StoppableNode):
     # the network interface for the driver
 
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
+        """Send a message: at the end of the round, through this node's loop, on a FIFO channel, or as a datagram."""
         sent_s = self.env.clock.wall_s()
         if self._channels == SYNCHRONOUS:
             self.rounds.outbox.append((to, (number, stamp, sent_s, label, data)))
@@ -421,6 +446,7 @@ class ProtocolNode(StoppableNode):
         return self.endpoint.links.outgoing.get(to, NO_FAULT)
 
     def reply(self, request: int, ok: bool, data: bytes) -> None:
+        """Complete the :meth:`ask` that waits for this reply, unless it has timed out."""
         future = self._asked.get(request)
         if future is not None and not future.done():
             future.set_result((ok, data))
@@ -432,6 +458,7 @@ class ProtocolNode(StoppableNode):
         """A real process cannot tell a crash from a delay."""
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
+        """Call ``function(name)`` after ``seconds``, and not earlier by either clock of the machine."""
         if self._channels == SYNCHRONOUS:
             return self.rounds.call_later(seconds, function, name)
         loop = asyncio.get_running_loop()
@@ -441,6 +468,7 @@ class ProtocolNode(StoppableNode):
         return PunctualTimer(loop.call_later, seconds, left_s, partial(function, name))
 
     def asked(self) -> int:
+        """Return the number of client requests and synchronous rounds that this process has had."""
         return self._last_request + self.rounds.turns
 
     def failed(self, error: BaseException) -> None:
@@ -453,6 +481,7 @@ class ProtocolNode(StoppableNode):
         self.env.tasks.start(self._end(), name="end")
 
     async def _end(self) -> None:
+        """Wait until the failure is in the journal, fail the open requests, and stop the process."""
         await self._admin.delivered(JOURNAL_TIMEOUT_S)
         for future in self._asked.values():
             if not future.done():
@@ -460,6 +489,7 @@ class ProtocolNode(StoppableNode):
         self.request_stop()
 
     def _on_comm(self, event: Event) -> None:
+        """Forward a drop that an injected fault has caused from the endpoint's event bus to the node's."""
         if event.kind == "drop" and event.data["reason"] == "fault":
             self.env.events.publish("drop", **event.data)
 
@@ -475,6 +505,7 @@ def main_in_child(config: NodeConfig, sockets: dict[str, socket.socket], ready_f
 async def _serve(
     config: NodeConfig, sockets: dict[str, socket.socket], on_ready: Callable[[dict[str, Any]], None]
 ) -> int:
+    """Run a protocol node within its resource limits until it ends, and return its exit status."""
     async with open_real_node(ProtocolNode, config, sockets) as node:
         with limit_node_process() as restart_watchdog:
             _repeat(restart_watchdog)

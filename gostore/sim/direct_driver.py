@@ -65,7 +65,11 @@ class DirectDriver(Driver):
         self._host.direct = self
 
     def _do(self, actions: list[Action], is_stamped: bool = False) -> None:  # noqa: PLR0912, PLR0915  # inlined for speed
-        """Perform the actions. ``is_stamped`` says that the logical clock already has the present time."""
+        """Perform the actions. ``is_stamped`` says that the logical clock already has the present time.
+
+        This is the simulator's hottest loop, so it inlines what :meth:`Driver._send`, :meth:`Driver._set_timer` and the
+        layers below them do. The comments name these steps.
+        """
         figures = self.figures
         scheduler = self._scheduler
         figures.callbacks += 1
@@ -74,12 +78,13 @@ class DirectDriver(Driver):
                 to, label, data = action
                 size = len(data)
                 source = self._host
-                target = self._hosts.get(to, source)
+                target = self._hosts.get(to, source)  # like the node itself, an unknown one takes the general path
                 links = self._links
                 link = links.default if links.is_uniform else links.get(source.name, to)
                 if target is source or size > LARGE_BYTES or not link.only_loses or self._mail.carrier is not None:
                     self._send(action)
                     continue
+                # Count the message.
                 self.sent = number = self.sent + 1
                 row = figures.messages[label]
                 row.sent += 1
@@ -88,18 +93,22 @@ class DirectDriver(Driver):
                     figures.bytes_max = size
                 if self._is_on_graph:
                     figures.sent_to[to] = figures.sent_to.get(to, 0) + 1
+                # Timestamp it. No time passes in a callback, so after its first timestamp the clock only counts.
                 stamps = self._stamps
                 if is_stamped:
                     stamps.last = stamp = stamps.last + 1
                 else:
                     stamp = stamps.sent()
                     is_stamped = True
+                # Record it in the journal.
                 now = scheduler.now
                 bus = self._postmark
                 bus._seq = event = bus._seq + 1
                 record = self._journal.append_message
                 record((bus.node, event, "send", stamp, now, fields_sent, to, number, label, size, data))
-                packet = pack_parts(parts := (number, stamp, now, label, data))
+                # Schedule its arrival, unless the link loses it.
+                parts = (number, stamp, now, label, data)
+                packet = pack_parts(parts)
                 if link.is_plain:  # Network.transit and Link.draw_s, inlined
                     start = source.nic_free_at if source.nic_free_at > now else now
                     source.nic_free_at = departs = start + len(packet) / source.bandwidth
@@ -118,7 +127,7 @@ class DirectDriver(Driver):
                     self._cancel(name)
                 when = scheduler.now + seconds
                 timer = self._fired
-                if timer is not None and timer.call[2] is name:
+                if timer is not None and timer.call[2] is name:  # a periodic timer; `call` is (function, driver, name)
                     self._fired = None
                     timer._when = when
                     timer._scheduler = scheduler
@@ -129,25 +138,30 @@ class DirectDriver(Driver):
                 heappush(scheduler.heap, (when, seq, _fire, timer))
             else:
                 self._do_other(action)
-        self._actions_left = left = self._actions_left - len(actions)
-        if left < 0:
+        self._actions_left = actions_left = self._actions_left - len(actions)
+        if actions_left < 0:
             self._check_flood()
         if self.after_callback is not None:
             self.after_callback()
 
     def _receive(self, message: _InFlight) -> None:
+        """Handle a message that arrives at an idle node: trace, count and record it, and run its callback.
+
+        This inlines what ``Network._arrive``, the node's loop and :meth:`Driver.on_message` do on the general path.
+        """
         source, target, _, packet, (number, stamp, sent_s, label, data) = message
         sender = source.name
         now = self._scheduler.now
         trace = self._trace
         trace.messages += 1
-        if (buffer := trace.buffer) is not None:
+        if (buffer := trace.buffer) is not None:  # the entries for the arrival and for the callback, in one step
             size = len(packet)
             buffer += arrival_entries(size)(now, b"D", source.index, target.index, size, packet, now, self._loop.index)
         row = self.figures.messages[label]
         row.received += 1
         row.delay_s += now - sent_s
-        stamps = self._stamps  # SimStamps.received, inlined
+        # Merge the timestamp into the hybrid logical clock, unless it is too far ahead (SimStamps.received, inlined).
+        stamps = self._stamps
         clock = stamps._clock
         physical = floor((clock._base + (now - clock._since) * clock._rate) * 1000.0) << LOGICAL_BITS
         last = stamp if stamps.last < stamp < physical + _AHEAD else stamps.last
@@ -156,13 +170,15 @@ class DirectDriver(Driver):
         bus._seq = event = bus._seq + 1
         record = self._journal.append_message
         record((bus.node, event, "recv", stamp, now, fields_received, sender, number, label, len(data), None))
-        if (log := self._program.inline) is None:
+        # Run the callback. If the recorder allows it, the input is logged here instead of by its wrapper of the core.
+        input_log = self._program.inline
+        if input_log is None:
             self._program.number = number
             actions = self.core.message(sender, data)
         else:
-            add, handle, _, did = log
-            add((MESSAGE, now, sender, number, data))
-            actions = did(handle(sender, data))
+            log_input, handle_message, _, log_actions = input_log
+            log_input((MESSAGE, now, sender, number, data))
+            actions = log_actions(handle_message(sender, data))
         if actions or self.after_callback is not None:
             self._do(actions, True)
         else:
@@ -173,32 +189,36 @@ class DirectDriver(Driver):
         self._expire(name)
 
     def _expire_now(self, timer: SimTimer) -> None:
+        """Handle a timer that is due at an idle node: trace it, log it as an input, and run its callback."""
         _, _, name = timer.call
         if self._timers.pop(name, None) is timer:
             self._fired = timer
         now = self._scheduler.now
         if (buffer := self._trace.buffer) is not None:
             buffer += mark(now, self._loop.index)
-        if (log := self._program.inline) is None or type(name) is not str:
+        input_log = self._program.inline
+        if input_log is None or type(name) is not str:
             self._do(self.core.timer(name))
         else:
-            add, _, handle, did = log
-            add((TIMER, now, name))
-            self._do(did(handle(name)))
+            log_input, _, handle_timer, log_actions = input_log
+            log_input((TIMER, now, name))
+            self._do(log_actions(handle_timer(name)))
 
 
 def _fire(timer: SimTimer) -> None:
+    """Handle a timer that leaves the scheduler's heap: run it at once if its node is idle, or else queue it there."""
     if not timer._cancelled:
         timer._scheduler = None
-        driver = timer.call[1]
+        _, driver, _ = timer.call
         if not driver._loop.run_if_idle(timer._context, _expire_now, driver, timer):
             driver._loop.post(timer)
-    elif timer._scheduler is not None:
+    elif timer._scheduler is not None:  # the scheduler counts the cancelled timers that are still in its heap
         timer._scheduler.cancelled -= 1
         timer._scheduler = None
 
 
 def _arrive(message: _InFlight) -> None:
+    """Hand a message that leaves the scheduler's heap to its receiver's driver, or else to the general path."""
     source, target, _, _, _ = message
     driver = target.direct
     if driver is not None and driver._mail.link_history is None:
@@ -216,20 +236,23 @@ _expire_later = DirectDriver._expire_later
 
 
 def _datagram(message: _InFlight) -> Any:
+    """Convert a message on the fast path to the packet that ``Network._arrive`` takes."""
     source, target, link, _, parts = message
     return source, target, link, (source.address, PORT), (target.address, PORT), packet_of(parts)
 
 
 def is_direct_message(entry: Entry) -> bool:
     """Return whether an entry of the scheduler's heap is the arrival of a message on the fast path."""
-    return entry[2] is _arrive
+    _, _, function, _ = entry
+    return function is _arrive
 
 
 def owner_of_direct_timer(entry: Entry) -> str | None:
     """Return the name of the node whose pending timer on the fast path an entry of the heap is, or None."""
-    if entry[2] is not _fire or entry[3].cancelled():
+    _, _, function, timer = entry
+    if function is not _fire or timer.cancelled():
         return None
-    driver: DirectDriver = entry[3].call[1]
+    driver: DirectDriver = timer.call[1]
     return driver._host.name
 
 
@@ -237,5 +260,5 @@ def expose_datagrams(net: Network) -> None:
     """Turn the messages on the fast path into ordinary datagrams, before the network's contents are inspected."""
     heap = net.scheduler.heap
     for index, (when, seq, function, message) in enumerate(heap):
-        if function is _arrive:
+        if function is _arrive:  # the time and the sequence number stay, so the heap remains ordered
             heap[index] = when, seq, net._arrive, _datagram(message)

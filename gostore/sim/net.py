@@ -138,16 +138,19 @@ class Host:
         """
         addresses = self.local_addresses(wanted)
         port = port or self.free_port(kind)
-        taken = [a for a in addresses if (kind, a, port) in self.sockets]
+        taken = [address for address in addresses if (kind, address, port) in self.sockets]
         if taken and not shared:
             raise OSError(
                 errno.EADDRINUSE, f"{taken[0]}:{port} on {self.name}: {os.strerror(errno.EADDRINUSE).lower()}"
             )
         for address in addresses:
             self.sockets[kind, address, port] = endpoint
-        return (self.address if wanted is None or wanted in ANY else addresses[0], port)
+        if wanted is None or wanted in ANY:
+            return self.address, port
+        return addresses[0], port
 
     def free_port(self, kind: int) -> int:
+        """Return the next ephemeral port that no socket of this ``kind`` uses. Raises ``OSError`` if there is none."""
         for _ in range(EPHEMERAL_PORT_MAX - EPHEMERAL_PORT_MIN + 1):
             port = self._next_port
             self._next_port = port + 1 if port < EPHEMERAL_PORT_MAX else EPHEMERAL_PORT_MIN
@@ -156,7 +159,9 @@ class Host:
         raise OSError(errno.EADDRINUSE, f"{self.name} has no free port left")
 
     def unbind(self, endpoint: Any) -> None:
-        for key in [key for key, value in self.sockets.items() if value is endpoint]:
+        """Release all addresses to which ``endpoint`` is bound."""
+        keys = [key for key, bound in self.sockets.items() if bound is endpoint]
+        for key in keys:
             del self.sockets[key]
 
 
@@ -211,7 +216,8 @@ class Network:
             raise ValueError(f"the network is full: it has {HOSTS_MAX:,} addresses")
         if name != self.client:
             self.placement.place(name)
-        host = Host(self, name, index, f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}")
+        address = f"10.{index >> 16}.{index >> 8 & 255}.{index & 255}"  # the three bytes of the index
+        host = Host(self, name, index, address)
         self.hosts[name] = self.by_address[host.address] = host
         self.in_order.append(host)
         return host
@@ -225,6 +231,7 @@ class Network:
         return self.by_address.get(address)
 
     def name_of(self, address: str) -> str:
+        """Return the name of the host at ``address``, or the address itself if there is none."""
         host = self.by_address.get(address)
         return address if host is None else host.name
 
@@ -249,16 +256,21 @@ class Network:
         name = host.decode("ascii") if isinstance(host, bytes) else host
         if family not in (0, socket.AF_INET):
             raise socket.gaierror(getattr(socket, "EAI_ADDRFAMILY", socket.EAI_FAMILY), "only IPv4 is simulated")
-        address = LOOPBACK if name is None else "0.0.0.0" if name in ANY else self.resolve(source, name)  # noqa: S104
+        if name is None:
+            address = LOOPBACK
+        elif name in ANY:
+            address = "0.0.0.0"  # noqa: S104  # no real socket is bound
+        else:
+            address = self.resolve(source, name)
         try:
             number = int(port or 0)
         except ValueError:
             raise socket.gaierror(socket.EAI_SERVICE, f"{port!r}: Servname not supported") from None
         kinds = ((socket.SOCK_STREAM, socket.IPPROTO_TCP), (socket.SOCK_DGRAM, socket.IPPROTO_UDP))
         return [
-            (socket.AF_INET, socket.SocketKind(k), p, "", (address, number))
-            for k, p in kinds
-            if kind in (0, k) and proto in (0, p)
+            (socket.AF_INET, socket.SocketKind(offered_kind), offered_proto, "", (address, number))
+            for offered_kind, offered_proto in kinds
+            if kind in (0, offered_kind) and proto in (0, offered_proto)  # 0 accepts any
         ]
 
     # -- datagrams
@@ -290,13 +302,17 @@ class Network:
         return transport, protocol
 
     def dropped(self, reason: str, source: int, target: int, data: bytes) -> None:
+        """Count and trace a lost datagram. ``source`` and ``target`` are the indexes of the hosts."""
         self.drops[reason] = self.drops.get(reason, 0) + 1
         self.scheduler.trace.message(self.scheduler.now, b"d", source, target, data)
         if self.on_drop is not None:
             self.on_drop(reason, source, target, data)
 
     def send_to(self, host: Host, source: Host, name: SocketAddress, target: SocketAddress, data: bytes) -> None:
-        """Send a datagram to ``target``, an address of ``host``. As with UDP, delivery is not confirmed."""
+        """Send a datagram to ``target``, an address of ``host``. As with UDP, delivery is not confirmed.
+
+        ``name`` is the address of the sending socket on the host ``source``.
+        """
         scheduler = self.scheduler
         if host is source:
             when = scheduler.now + self.config.loopback_latency_s
@@ -325,8 +341,9 @@ class Network:
         departs, seconds = self.transit(link, source, host, data)
         if link.reorder:
             seconds = self._reordered_s(link, source, seconds)
-        is_random = self.latency is None and link.latency is None and link.sigma and not link.reorder
-        if is_random or self.ties is None or len(data) > FRAME_BYTES:
+        # Datagrams with a random latency are shuffled already, so they need no tie breaker.
+        has_random_latency = self.latency is None and link.latency is None and link.sigma and not link.reorder
+        if has_random_latency or self.ties is None or len(data) > FRAME_BYTES:
             scheduler.at(departs + seconds, self._arrive, packet)
         else:
             # A datagram that has waited for a slow link must not change places with one that has not.
@@ -370,7 +387,8 @@ class Network:
 
     def waiting(self, port: int) -> list[tuple[Host, Host, bytes]]:
         """Return (source, target, data) for each datagram in flight to ``port``, in order of arrival."""
-        packets = self.scheduler.waiting_for(self._arrive) + (self.ties.waiting() if self.ties is not None else [])
+        scheduled = self.scheduler.waiting_for(self._arrive)
+        packets = scheduled if self.ties is None else scheduled + self.ties.waiting()
         return [(source, host, data) for source, host, _, _, target, data in packets if target[1] == port]
 
     def draw_s(self, link: Link, source: Host, target: Host, data: bytes = b"") -> float:
@@ -386,6 +404,7 @@ class Network:
         return latency_s + link.draw_fault_s(source.rng)
 
     def _value_of(self, data: bytes) -> Any:
+        """Return the message in a packet, for a user's latency function that asks for it."""
         if self.message_of is None:
             raise BadRequest(
                 "the latency function takes 'message', which is known only with protocol=...; remove that parameter"
@@ -393,11 +412,19 @@ class Network:
         return self.message_of(data)
 
     def _reordered_s(self, link: Link, source: Host, latency_s: float) -> float:
+        """Return a packet's latency. With the probability ``link.reorder``, it grows so that others overtake it."""
         if link.reorder and source.rng.random() < link.reorder:
-            latency_s += 10 * (latency_s if link.latency or self.latency else link.latency_s) * source.rng.random()
+            typical_s = latency_s if link.latency or self.latency else link.latency_s
+            latency_s += 10 * typical_s * source.rng.random()
         return latency_s
 
     def _arrive(self, packet: tuple[Host, Host, Link | None, SocketAddress, SocketAddress, bytes]) -> None:
+        """Put a datagram into the receive buffer of its socket, or drop it if it cannot get there.
+
+        ``packet`` has the sending and the receiving host, the link (None for loopback), the addresses of the sending
+        and the receiving socket, and the data. The link is looked up again, because it may have been cut in the
+        meantime.
+        """
         source, host, link, name, target, data = packet
         links = self.links
         address = host.address
@@ -439,8 +466,8 @@ class Network:
     def partition(self, *groups: Iterable[str]) -> None:
         """Cut all links between different groups, in both directions. Hosts that are in no group reach every host."""
         sides = [list(group) for group in groups]
-        for i, side in enumerate(sides):
-            for other in sides[i + 1 :]:
+        for index, side in enumerate(sides):
+            for other in sides[index + 1 :]:
                 self.cut(side, other)
                 self.cut(other, side)
 
@@ -495,6 +522,7 @@ class DatagramTransport(asyncio.DatagramTransport):
         self._name: SocketAddress = ("", 0)
 
     def bind(self, wanted: str | None, port: int, *, shared: bool) -> None:
+        """Bind the socket as :meth:`Host.bind` does, and record its addresses for ``get_extra_info``."""
         self._name = self._host.bind(socket.SOCK_DGRAM, wanted, port, self, shared=shared)
         described = SimSocket.named(socket.SOCK_DGRAM, self._name, self._remote)
         self._extra = {"sockname": self._name, "peername": self._remote, "socket": described}
@@ -543,6 +571,7 @@ class DatagramTransport(asyncio.DatagramTransport):
         self._loop.post(SimHandle((self._deliver, data, source, size), self._context))
 
     def _deliver(self, data: bytes, source: SocketAddress, size: int) -> None:
+        """Pass a datagram from the receive buffer to the protocol, and charge the node for its processing time."""
         self.queued_bytes -= size + DATAGRAM_OVERHEAD_BYTES
         if not self._closing:
             self._loop.debt_s += size * self._byte_s

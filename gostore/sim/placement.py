@@ -26,6 +26,7 @@ def region_name(region: Any) -> str:
 
 
 def _plain_region(region: Any) -> Any:
+    """Return a region with Python's numbers in place of NumPy's, and integers in place of whole floats."""
     if isinstance(region, tuple):
         return tuple(map(_plain_region, region))
     region = from_numpy_scalar(region)
@@ -102,8 +103,10 @@ class NodePlacement:
         topology = topology_in(nodes)
         self.labels: dict[str, Hashable] = {} if topology is None else dict(topology.labels)
         """The label of each node that a graph has had."""
-        self.own_regions = self._table.keys() & map(region_name, self.labels.values()) if table else set()
+        self.own_regions: set[str] = set()
         """The regions that are the labels of the first nodes."""
+        if table:
+            self.own_regions = self._table.keys() & map(region_name, self.labels.values())
         self._roles = roles
         self._given_regions = NodeSetting("regions", regions, nodes, roles)
         self._given_bandwidths = NodeSetting("bandwidth", bandwidth, nodes, roles)
@@ -113,7 +116,9 @@ class NodePlacement:
             checked_bandwidth(value, f"bandwidth[{name!r}]" if name else "bandwidth")
         reserved = {*nodes, *roles}
         self._shared = [name for name in table if name not in reserved and not _NUMBERED.fullmatch(name)]
+        """The regions that any node may take, because they are not named after a node or a role."""
         self._turn = 0
+        """The number of nodes that have taken a shared region in turn."""
         for node in nodes:
             data = {} if topology is None else topology.data[node]
             self.place(node, data.get("region"), data.get("bandwidth"))
@@ -140,11 +145,13 @@ class NodePlacement:
 
     def find_site(self, node: str, region: Any, bandwidth: Any) -> Site:
         """Return where a node with these attributes belongs. Without a region of its own, it keeps its present one."""
-        if (bandwidth := self._given_bandwidths.of(node, bandwidth)) is not None:
+        bandwidth = self._given_bandwidths.of(node, bandwidth)
+        if bandwidth is not None:
             bandwidth = checked_bandwidth(bandwidth, f"the bandwidth of {node}")
         if not self._table:
             return Site(None, bandwidth)
-        if (region := self._given_regions.of(node, region)) is not None:
+        region = self._given_regions.of(node, region)
+        if region is not None:
             return Site(self.checked_region(region, f"the region of {node}"), bandwidth)
         return Site(self.regions.get(node) or self._default_region(node), bandwidth)
 
@@ -160,6 +167,7 @@ class NodePlacement:
 
     def override(self, node: str, region: Any, bandwidth: Any) -> None:
         """Let the arguments of ``add_node``, unless None, take precedence over those of the cluster."""
+        # Both arguments are validated before either is recorded.
         if bandwidth is not None:
             checked_bandwidth(bandwidth, "bandwidth")
         if region is not None:
@@ -168,6 +176,11 @@ class NodePlacement:
             self._given_bandwidths.values[node] = bandwidth
 
     def _default_region(self, node: str) -> str:
+        """Return the region of a node for which the user has given none. Raises :class:`ConfigError`.
+
+        That is the region named after its label, name or role. Otherwise n1, n2, ... take the shared regions by their
+        numbers, and other nodes take them in turn.
+        """
         label = self.label_of(node)
         for name in (region_name(label), node, role_of(node, self._roles)):
             if name in self._table:
@@ -185,5 +198,6 @@ class NodePlacement:
                 f"{node} has no region, because each region of latency= holds only the node or role of its name; "
                 f"add regions={{{role_of(node, self._roles) or node!r}: {next(iter(self._table))!r}}}"
             )
+        region = self._shared[self._turn % len(self._shared)]
         self._turn += 1
-        return self._shared[(self._turn - 1) % len(self._shared)]
+        return region

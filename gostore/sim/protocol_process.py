@@ -112,14 +112,17 @@ class _Events(Events, MessageStamper):
         self._clock = env.hlc
         self._journal = journal
         # The tables of subscribers take 2 kB, so all nodes share those of ``model``.
-        self._subscribers, self._wanted, self._by_category = model._subscribers, model._wanted, model._by_category
+        self._subscribers = model._subscribers
+        self._wanted = model._wanted
+        self._by_category = model._by_category
         self.active = self.messages = True
 
     def subscribe(self, subscriber: Subscriber, categories: Iterable[str] | None = None) -> Callable[[], None]:
-        self._subscribers = dict(self._subscribers)
+        self._subscribers = dict(self._subscribers)  # a copy, so that the other nodes do not get this subscriber
         return super().subscribe(subscriber, categories)
 
     def sent(self, to: str, number: int, label: str, data: bytes) -> int:
+        """Append the ``send`` event of an outgoing message to the journal, and return the message's timestamp."""
         stamp = self._clock.sent()
         size = len(data)
         content = data if size <= LARGE_BYTES else content_of(data)
@@ -130,6 +133,7 @@ class _Events(Events, MessageStamper):
         return stamp
 
     def received(self, sender: str, number: int, label: str, size_bytes: int, stamp: int) -> None:
+        """Merge an incoming message's timestamp into the logical clock, and append its ``recv`` event."""
         merged = self._clock.received(stamp)
         now = self._scheduler.now
         self._seq = seq = self._seq + 1
@@ -167,6 +171,11 @@ class NodeWire:
         self.watch()
 
     def _new_driver(self, clock: Clock) -> Driver:
+        """Create the node's driver: one with a fast path if the channels allow it, else the general one.
+
+        A fast path bypasses the methods of the wire and the trace, so a subclass of either, or a trace sink, rules it
+        out.
+        """
         cluster = self._cluster
         trace = self._scheduler.trace
         is_observed = trace.sink is not None or type(trace) is not Trace
@@ -203,6 +212,7 @@ class NodeWire:
         self._cluster.check_invariants()
 
     def start(self) -> None:
+        """Bind the node's socket, start the user's protocol, and wake whoever waits for that start."""
         self._name = self._host.bind(socket.SOCK_DGRAM, self._host.address, PORT, self)
         self._host.direct = None
         if isinstance(self._driver, DirectDriver):
@@ -213,8 +223,10 @@ class NodeWire:
         self._place.wire = self
         self._place.failed_app = self._place.raised = None
         self._cluster._instances.note_start(self._place)
-        self._driver.start(self._node.draw_seed()[0], has_disk=self._node.has_disk)
-        if self._place.driver is not None and self._cluster._peers_are_pulled and self._cluster.topology is None:
+        seed = self._node.draw_seed()[0]
+        self._driver.start(seed, has_disk=self._node.has_disk)
+        has_survived = self._place.driver is not None
+        if has_survived and self._cluster._peers_are_pulled and self._cluster.topology is None:
             self._driver.core.update_peers = self.update_peers
         if self._place.life is ProcessState.STARTING:
             self._place.life = ProcessState.RUNNING
@@ -224,6 +236,7 @@ class NodeWire:
             self._place.started = None
 
     def _new_tasks(self) -> Tasks:
+        """Create the owner of the node's asyncio tasks, such as its disk writes."""
         return Tasks(self._place.name, lambda _, error: self._fail(error))
 
     def take_request(self, number: int, operation: int, kind: str, args: tuple[Any, ...], data: bytes) -> None:
@@ -234,29 +247,35 @@ class NodeWire:
     # called by the driver
 
     def send(self, to: str, number: int, stamp: int, label: str, data: bytes) -> None:
-        host = self._net.hosts.get(to)
+        """Send a message as a datagram, or through the cluster's carrier. One to an unknown host is ignored."""
+        target = self._net.hosts.get(to)
+        if target is None:
+            return
         source = self._host
-        if host is not None:
-            packet = packet_of((number, stamp, self._scheduler.now, label, data))
-            carrier = self._mail.carrier
-            if carrier is None or (host is source and not carrier.own):
-                self._net.send_to(host, source, self._name, (host.address, PORT), packet)
-            else:
-                carrier.send(source, host, packet)
+        packet = packet_of((number, stamp, self._scheduler.now, label, data))
+        carrier = self._mail.carrier
+        if carrier is None or (target is source and not carrier.own):
+            self._net.send_to(target, source, self._name, (target.address, PORT), packet)
+        else:
+            carrier.send(source, target, packet)
 
     def call_later(self, seconds: float, function: Callable[[Hashable], None], name: Hashable) -> Timer:
+        """Call ``function(name)`` after ``seconds`` of virtual time. The round timer is fired by its round instead."""
         if self._mail.rounds is not None and name == ROUND_TIMER:
             return self._mail.rounds.set_timer(self._host, seconds)
+        # Only a node that reads its clock could notice that a timer is early by that clock.
         if self._node.is_clock_read and 0 < seconds < math.inf:
             left_s = partial(self._node.reach, self._node.deadline_after(seconds))
             return PunctualTimer(self._start_timer, seconds, left_s, partial(function, name))
         return self._start_timer(seconds, function, name)
 
     def _start_timer(self, seconds: float, *call: Any) -> Timer:
+        """Start a timer on the node's loop. ``call`` is a function followed by its arguments."""
         scheduler = self._scheduler
         return self._loop.start(PlainTimer(scheduler.now + seconds, call, self._context, scheduler))
 
     def is_down(self, node: str) -> bool:
+        """Return whether ``node`` has crashed or does not exist, and register this node as a watcher of crashes."""
         self._cluster._crash_watchers[self._place.name] = None  # it asks again after each crash
         record = self._cluster._places.get(node)
         return record is None or record.life in (ProcessState.KILLED, ProcessState.CRASHED)
@@ -271,10 +290,12 @@ class NodeWire:
         return unpack(data, self._cluster.classes)
 
     def asked(self) -> int:
+        """Return the number of client requests and synchronous rounds in the cluster so far."""
         asked: int = self._cluster.asked + self._cluster.rounds
         return asked
 
     def failed(self, error: BaseException) -> None:
+        """Crash the node, because the user's class has raised ``error``."""
         scheduler = self._net.scheduler
         if isinstance(error, DeterminismError) and scheduler.failure is error:
             scheduler.failure = None  # the bug is in the user's class, so only its node crashes and the run continues
@@ -285,10 +306,12 @@ class NodeWire:
     # called by the network
 
     def has_room(self, data: bytes) -> bool:
+        """Return whether ``data`` fits in the node's receive buffer."""
         size = self.queued_bytes + len(data) + DATAGRAM_OVERHEAD_BYTES
         return size <= self._net.config.receive_buffer_bytes
 
     def receive(self, data: SimProtocolMessage, source: SocketAddress) -> None:
+        """Put an arriving message into the receive buffer, and schedule its handling on the node's loop."""
         size = len(data) + DATAGRAM_OVERHEAD_BYTES
         self.queued_bytes += size
         # Use one callback per message, so that an interrupt (Ctrl-C) loses at most the message being handled.
@@ -314,9 +337,12 @@ class NodeWire:
     def take_round(self, letters: list[RoundMessage]) -> None:
         """Handle the messages of a synchronous round within the running callback of the node's loop."""
         driver = self._driver
-        if not (type(driver) is RoundDriver and driver.take_all(letters)):
-            for letter in letters:
-                self.take_now(letter[0], letter[2:])
+        if type(driver) is RoundDriver and driver.take_all(letters):
+            return
+        for letter in letters:
+            sender = letter[0]
+            parts = letter[2:]  # those after the receiver
+            self.take_now(sender, parts)
 
     def take_now(self, sender: str, parts: Parts) -> None:
         """Handle a message within the running callback of the node's loop."""
@@ -328,14 +354,18 @@ class NodeWire:
         self._driver.on_message(sender, number, stamp, self._scheduler.now - sent_s, label, value)
 
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
+        """Take a message out of the receive buffer and handle it, unless its link has failed since it was sent."""
         self.queued_bytes -= size
         sender = self._net.by_address[source[0]]
-        if self._mail.link_history is not None and self._mail.is_lost(sender.name, self._host.name, parts[2], parts[1]):
-            self._net.dropped("cut", sender.index, self._host.index, packet_of(parts))
-        else:
-            self.take_now(sender.name, parts)
+        if self._mail.link_history is not None:
+            _, stamp, sent_s, _, _ = parts
+            if self._mail.is_lost(sender.name, self._host.name, sent_s, stamp):
+                self._net.dropped("cut", sender.index, self._host.index, packet_of(parts))
+                return
+        self.take_now(sender.name, parts)
 
     def _on_error(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        """Handle an error that the node's event loop reports. This is the loop's exception handler."""
         if (error := context.get("exception")) is None:
             loop.default_exception_handler(context)
         else:

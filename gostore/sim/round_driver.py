@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from gostore.sim.protocol_process import NodeWire, _Events
 
 _sender_and_data: Final = itemgetter(0, 6)
+"""Selects the sender and the serialized value of a :data:`~gostore.sim.rounds.RoundMessage`."""
 
 
 class RoundDriver(Driver):
@@ -35,6 +36,7 @@ class RoundDriver(Driver):
     _postmark: _Events
 
     def _do(self, actions: list[Action]) -> None:
+        """Perform the actions of one callback in order. Consecutive messages that arrive in time leave as a batch."""
         wire = self._wire
         rounds = wire._mail.rounds
         assert rounds is not None
@@ -46,6 +48,7 @@ class RoundDriver(Driver):
         for action in remaining:
             unbatched: Action | None = action
             if type(action) is Send and rounds.arrives_in_time(wire._host, len(actions)):
+                # The batch takes its messages out of `remaining`, and returns the action that has ended it.
                 unbatched = self._send_batch(chain((action,), remaining), rounds)
             if type(unbatched) is SetTimer and unbatched.name == ROUND_TIMER:
                 self._timers.pop(ROUND_TIMER, None)  # the timers are listed in the order in which they were set
@@ -54,14 +57,15 @@ class RoundDriver(Driver):
                 self._send(unbatched)
             elif unbatched is not None:
                 self._do_other(unbatched)
-        self._actions_left = left = self._actions_left - len(actions)
-        if left < 0:
+        self._actions_left = actions_left = self._actions_left - len(actions)
+        if actions_left < 0:
             self._check_flood()
         if self.after_callback is not None:
             self.after_callback()
 
     def _send_batch(self, actions: Iterator[Action], rounds: SynchronousChannels) -> Action | None:
         """Send the first actions for as long as they are small messages to other nodes. Return the next one, if any."""
+        # This loop runs for every message, so its counters are local variables, which are written back at the end.
         figures = self.figures
         bus = self._postmark
         source = self._wire._host
@@ -125,7 +129,9 @@ class RoundDriver(Driver):
             row = rows[label]
             row.received += 1
             row.delay_s += now - sent_s
-            last = (stamp if last < stamp < too_late else last) + 1
+            if last < stamp < too_late:  # the logical clock ignores a timestamp that is too far ahead
+                last = stamp
+            last += 1
             event += 1
             record((receiver, event, "recv", last, now, fields_received, sender, number, label, len(data), None))
         bus._seq = event
