@@ -142,7 +142,9 @@ def open_programs(
     Return both arguments with these programs replaced by their supervised copies, and the functions to call when the
     cluster shuts down. Protocol classes are returned unchanged.
     """
-    instances = {id(one): one.opened() if hasattr(one, "opened") else one for one in (program, *others.values())}
+    # The keys are identities, so the nodes that run one program share its supervised copy.
+    given = (program, *others.values())
+    instances = {id(entry): entry.opened() if hasattr(entry, "opened") else entry for entry in given}
     closers = [instance.close for instance in instances.values() if hasattr(instance, "close")]
     opened_others = {name: instances[id(other)] for name, other in others.items()}
     return instances[id(program)], opened_others, closers

@@ -55,6 +55,7 @@ def layer_classes(
         candidates += [scope[name] for name in names if name in scope]
     found = [cls]
     for owner in found:  # grows during the loop
+        # A default value of a parameter may be the class of a layer, as in `detector=HeartbeatDetector`.
         constructor = inspect.getattr_static(owner, "__init__")
         candidates += getattr(constructor, "__defaults__", None) or ()
         candidates += (getattr(constructor, "__kwdefaults__", None) or {}).values()
@@ -84,6 +85,7 @@ def misspelled(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]) -> t
     source code of ``cls`` and of the modules that it imports.
     """
     tree = _parsed(texts)
+    # Names are compared without their prefix, which would make all of them look similar.
     missing = [name.removeprefix(_PREFIX) for name in callbacks if not callable(getattr(cls, name, None))]
     for name in _methods(tree, cls):
         if name in CALLBACKS or name in NETWORK_CALLBACKS or not name.startswith(_PREFIX):

@@ -253,10 +253,7 @@ class Program:
             raise PolicyError(describe_failure(error, self.source)) from None
         if not isinstance(cls, type):
             raise PolicyError(f"{self.name} is not a class")
-        role = self._code.latest.get(ROLE, {"parameters": {}})
-        if isinstance(role, bytes):
-            role = unpack(role)
-        parameters = role["parameters"]
+        parameters = self._loaded_parameters()
         self._checked_classes = {self.name: cls}
         if uses_layers(self._texts):
             scopes = [self._code.latest, *map(vars, outside.modules.loaded.values())]
@@ -270,6 +267,14 @@ class Program:
             _check_parameters(self.name, cls, list(parameters))
         hint = f"; pass other arguments with gs.role({self.name}, name=value)"
         check_constructor(self.name, cls, "me", parameters, hint)
+
+    def _loaded_parameters(self) -> Mapping[str, Any]:
+        """Return the keyword arguments for ``__init__`` that the role in the latest copy of the source gives."""
+        role = self._code.latest.get(ROLE, {"parameters": {}})
+        if isinstance(role, bytes):
+            role = unpack(role)
+        parameters: Mapping[str, Any] = role["parameters"]
+        return parameters
 
     def check_network(self, callbacks: list[str]) -> None:
         """Validate those of the :data:`NETWORK_CALLBACKS` that a cluster will call. Raises :class:`PolicyError`."""

@@ -106,6 +106,7 @@ def names_for(labels: Sequence[Hashable], is_used: Callable[[str], bool] = lambd
             return False
         return not is_used(name)
 
+    # A name that is not free gets a suffix: _2, _3 and so on.
     repeats: Counter[str] = Counter()
     for label, stem in names.items():
         name = stem
@@ -132,7 +133,7 @@ def _with_roles(topology: Topology, roles: Mapping[str, Role]) -> Topology:
     """Rename the nodes after their roles, from which every engine derives a node's class."""
     assigned = _assign_roles(topology, roles)
     counts = Counter(assigned.values())
-    if all(role_of(name, (role,)) for name, role in assigned.items()):
+    if all(role_of(name, (role,)) for name, role in assigned.items()):  # the names fit the roles already
         return topology
     for role, given in roles.items():
         if given.count not in (None, counts[role]):

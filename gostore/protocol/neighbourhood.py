@@ -99,7 +99,7 @@ def peers_to_log(peers: Sequence[str]) -> list[str] | dict[str, Any]:
     """Like :func:`peers_to_wire`, but the labels of all nodes are not copied, and may be any mapping."""
     if type(peers) is not Neighbourhood:
         return list(peers)
-    values = {one.name: getattr(peers, one.name) for one in fields(peers)}
+    values = {attribute.name: getattr(peers, attribute.name) for attribute in fields(peers)}
     values["edges"] = {**peers.edges, _LABELS: values.pop("labels")}
     return values | {name: list(values[name]) for name in ("peers", "predecessors", "unreachable", "nodes")}
 

@@ -850,13 +850,14 @@ class Core:
     def request(self, number: int, kind: str, args: tuple[Any, ...]) -> list[Action]:
         """Pass a client's request to ``on_request``. ``number`` identifies it in the :class:`Reply`."""
         request = Request(self, number, kind, args)
-        function = getattr(self.app, "on_request", None)
-        if function is None:
+        on_request = getattr(self.app, "on_request", None)
+        if on_request is None:
             return self._run("on_request", lambda: request.fail(f"{type(self.app).__name__} has no on_request"))
 
         def ask() -> None:
+            # The arguments are copied within the callback, so that an error there is reported as the node's failure.
             request.args = self.own_arguments(args)
-            value = function(request)
+            value = on_request(request)
             if isinstance(value, AWAITABLE_TYPES):
                 self.scheduler().spawn("on_request", value, request)
             elif value is not None:

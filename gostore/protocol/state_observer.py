@@ -283,24 +283,22 @@ class _Shadow:
         kind = type(value)
         base = next((base for base in _BRACKETS if isinstance(value, base)), None)
         is_extended = _is_extended(value)
-        if base is not None and not hasattr(kind, "_fields") and not is_extended:
+        is_named_tuple = base is not None and hasattr(kind, "_fields")
+        if base is not None and not is_named_tuple and not is_extended:
             self._update_items(list(value) if base is deque else value, base, path, above, removed)
         elif isinstance(value, Mapping) and not is_extended:
-            copies, text = self._update_members(value, False, path, above, removed)
+            copies, text = self._update_members(value, are_fields=False, path=path, above=above, removed=removed)
             keys = list(copies)  # == ignores the order, which a queue or an LRU cache depends on
             self.copy = _Equal(lambda other: copies == other and keys == list(other))
-            self.text = f"{{{text}}}"
+            self.text = "{" + text + "}"
         elif isinstance(value, set | frozenset) and not is_extended:
-            texts = sorted((text_of_value(member, above) for member in value), key=lambda text: (len(text), text))
-            may_change = any(map(_is_hashed_by_identity, value))
-            self.copy = _DIFFERENT if may_change else frozenset(value)
-            self.text = f"{{{', '.join(texts)}}}" if texts else "set()"
+            self._update_set(value, above)
         elif kind.__module__ == "numpy" and getattr(value, "shape", None):  # its repr omits the middle of a long array
             items = value.tolist()
             self.copy = _Equal(lambda other: type(other) is kind and other.tolist() == items)
             self.text = f"array{text_of_value(items, above)}"
         elif (fields := _fields_of(value)) is not None:
-            copies, text = self._update_members(fields, True, path, above, removed)
+            copies, text = self._update_members(fields, are_fields=True, path=path, above=above, removed=removed)
             is_plain = fields is getattr(value, "__dict__", None)  # the fast path for the entries of a log
             read: Callable[[Any], Any] = vars if is_plain else _fields_of
             self.copy = _Equal(lambda other: type(other) is kind and copies == read(other))
@@ -311,6 +309,13 @@ class _Shadow:
         if isinstance(value, _CONTAINERS) and kind not in _CONTAINERS and not is_extended:
             plain = self.copy  # an instance of a subclass may get its first field later
             self.copy = _Equal(lambda other: not _is_extended(other) and plain == other)
+
+    def _update_set(self, members: set[Any] | frozenset[Any], above: tuple[int, ...]) -> None:
+        """Set the copy and the text for a set. Its members are sorted by their texts, the shorter ones first."""
+        texts = sorted((text_of_value(member, above) for member in members), key=lambda text: (len(text), text))
+        may_change = any(map(_is_hashed_by_identity, members))
+        self.copy = _DIFFERENT if may_change else frozenset(members)
+        self.text = "{" + ", ".join(texts) + "}" if texts else "set()"
 
     def _update_items(
         self, values: Any, base: type, path: str, above: tuple[int, ...], removed: dict[str, int]

@@ -291,8 +291,8 @@ class Tasks:
             self._end(wait, None, None)
             return
         missing = short(", ".join(wait.numbers), 200)
-        got = f"{len(wait.replies)} of {wait.count} replies; none" if wait.method == "quorum" else "no reply"
-        self._end(wait, None, TimeoutError(f"{wait!r}: {got} from {missing} within {wait.seconds:g} s"))
+        outcome = f"{len(wait.replies)} of {wait.count} replies; none" if wait.method == "quorum" else "no reply"
+        self._end(wait, None, TimeoutError(f"{wait!r}: {outcome} from {missing} within {wait.seconds:g} s"))
 
     def round_waits(self) -> list[Wait]:
         """Return the waits for the end of the round."""
@@ -389,11 +389,11 @@ class Tasks:
 
     def _end(self, wait: Wait, value: Any, error: Exception | None) -> None:
         """Remove a wait from the tables, and let its task continue with ``value`` or ``error``."""
-        for call in wait.numbers.items():
+        for call in wait.numbers.items():  # the unanswered calls, whose replies will now be ignored
             self.calls.pop(call, None)
         if wait.timer:
             self._timer_numbers.release(wait.timer)
-            if self.timers.pop(wait.timer, None) is not None:
+            if self.timers.pop(wait.timer, None) is not None:  # it has not expired
                 self._core.me.cancel(wait.timer)
         if wait.task is not None:  # it has none if the user's code has driven the coroutine itself
             self._ready.append((wait.task, value, error))
@@ -449,13 +449,17 @@ class Tasks:
 
     def call_ranks(self) -> dict[tuple[str, int], int]:
         """Map each unanswered call to its place among those to the same receiver, counted from 1."""
-        by_receiver = groupby(sorted(self.calls), key=lambda call: call[0])
-        return {call: rank for _, calls in by_receiver for rank, call in enumerate(calls, 1)}
+        by_receiver = groupby(sorted(self.calls), key=lambda call: call[0])  # a call is (receiver, number)
+        ranks: dict[tuple[str, int], int] = {}
+        for _, calls in by_receiver:
+            ranks |= {call: rank for rank, call in enumerate(calls, 1)}
+        return ranks
 
     def renumber_callers(self, numbers: Mapping[Caller, int]) -> None:
         """Give some of the :meth:`callers` the numbers by which their nodes now know them."""
-        for task in (wait.task for wait in self.waits() if wait.task is not None):
-            if isinstance(task.asker, Caller) and task.asker in numbers:
+        for wait in self.waits():
+            task = wait.task
+            if task is not None and isinstance(task.asker, Caller) and task.asker in numbers:
                 task.asker = task.asker._replace(number=numbers[task.asker])
 
     def renumber(self) -> None:

@@ -262,7 +262,7 @@ class NodeClasses(ClassTable):
         """Return the decoder for the class that ``header`` names, or None if there is no class of that name."""
         classes = [cls for cls in self.named(header.name) if header.module in ("", _module_of(cls))]
         fitting: dict[type, Decoder] = {}
-        misfit = None
+        misfit = None  # the first reason why a class does not fit, which matters only if none does
         for cls in classes:
             try:
                 fitting[cls] = _decoder(code, header, cls)
@@ -464,7 +464,7 @@ def _decoder(code: int, header: Header, cls: Any) -> Decoder:
         raise _changed(header, "is a different kind of class")
     if code in (ENUM, MIXED_ENUM):
         if issubclass(cls, enum.Flag):
-            return lambda values: cls(*values[:1])
+            return lambda values: cls(*values[:1])  # by its value, because a combination of flags is no member
         if header.member not in cls.__members__:
             raise _changed(header, f"has no member {header.member}")
         return lambda values: cls[header.member]

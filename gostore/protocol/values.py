@@ -220,7 +220,7 @@ def map_scalars(data: bytes, change: Callable[[Any], Any], *, keys: bool = True)
         """Open a part for :func:`fold`. A scalar counts as an empty container whose result is its replacement."""
         if type(part) in ATOMS:
             return lambda _: change(part), []
-        if type(part) is dict and not keys:
+        if type(part) is dict and not keys:  # only the values are opened, and then joined with the old keys
             return lambda values: _serialized_map([*chain(*zip(part, values, strict=True))]), list(part.values())
         if type(part) is not msgpack.ExtType:
             return _expand_collection(part)

@@ -290,7 +290,11 @@ class Network:
         if sock is not None:
             local_addr = sock.name
             remote_addr = sock.peer
-        wanted, port = (None, 0) if local_addr is None else (local_addr[0], int(local_addr[1]))
+        wanted: str | None = None  # by default, all addresses and a free port
+        port = 0
+        if local_addr is not None:
+            wanted = local_addr[0]
+            port = int(local_addr[1])
         remote = None
         if remote_addr is not None:
             remote = (self.resolve(host, remote_addr[0]), int(remote_addr[1]))

@@ -74,7 +74,7 @@ class NodeSetting:
         """Return the value for a node, or None. ``attribute`` takes precedence over the value for all nodes."""
         if not self.values:
             return attribute
-        for name in (node, role_of(node, self._roles)):
+        for name in (node, role_of(node, self._roles)):  # the more specific entry comes first
             if name is not None and name in self.values:
                 return self.values[name]
         return self.values.get(None) if attribute is None else attribute
