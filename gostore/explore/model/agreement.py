@@ -65,9 +65,10 @@ class AgreementRules(Rules):
         try:
             return reach(self)
         except ViolationFound as error:
+            # A violation of the kind "check" is a conflict here. `conflicts_last` is None until one has been tested.
             if error.kind == "check" and self._monitor.observed.conflicts_last is None:
                 state_with_conflict = reach(self._tolerant())
-                self._lasting_conflict(state_with_conflict)
+                self._lasting_conflict(state_with_conflict)  # It raises if the conflict is temporary.
             raise
 
     def _tolerant(self) -> Rules:
@@ -83,6 +84,7 @@ class AgreementRules(Rules):
         observed = self._monitor.observed
         conflict = self._monitor.conflict(self.clients.states[state.clients].known)
         if conflict and observed.conflicts_last is None:
+            # This is the first conflict. Its test decides for all later ones, and the fixed seeds make it repeatable.
             with self.nodes.drawing_from(random.Random(0)):
                 observed.conflicts_last = all(self._lasts(state, seed) for seed in range(CONTINUATIONS))
         if conflict and not observed.conflicts_last:
@@ -100,7 +102,7 @@ class AgreementRules(Rules):
         client_states = self.clients.states
 
         def choose(state: FairState) -> Step | None:
-            """Choose a random step. A timer expires only occasionally, or if nothing else can happen."""
+            """Choose a random step, or None if there is none. Timers expire occasionally, or as a last resort."""
             steps = model.urgent_steps(state)
             timers_may_overtake = next(step_numbers) % TIMER_EVERY == 0
             if timers_may_overtake or not steps:
@@ -108,10 +110,10 @@ class AgreementRules(Rules):
             return rng.choice(steps) if steps else None
 
         run = model.random_run(model.state_of(current), choose, CONFLICT_STEPS)
-        before = client_states[current.clients].known
+        deliveries_before = client_states[current.clients].known
         try:
-            return not any(
-                self._monitor.has_caught_up(before, client_states[state.clients].known) for _, _, state in run
-            )
+            # The run is a generator: its steps are taken here, and only until the nodes have caught up.
+            later_deliveries = (client_states[state.clients].known for _, _, state in run)
+            return not any(self._monitor.has_caught_up(deliveries_before, later) for later in later_deliveries)
         except ViolationFound:  # a node has failed, so this continuation proves nothing about the conflict
             return False

@@ -59,7 +59,7 @@ class Remedy(NamedTuple):
 
     @property
     def arguments(self) -> str:
-        """The changes as they are written in a call."""
+        """The changes as they are written in a call, with double quotes around strings."""
         return ", ".join(f"{name}={value!r}".replace("'", '"') for name, value in self.changes.items())
 
     def __str__(self) -> str:
@@ -81,7 +81,7 @@ class Approximations:
             self.remedies.append(remedy)
 
     def add(self, cause: Cause, text: str) -> None:
-        """Record an approximation. An empty or repeated ``text`` is ignored."""
+        """Record an approximation. An empty or repeated ``text`` is ignored, as is any beyond ``ENTRIES_MAX``."""
         texts = self._texts[cause]
         if text and len(texts) < ENTRIES_MAX and text not in texts:
             texts.append(text)
@@ -93,6 +93,7 @@ class Approximations:
 
     def text(self, *causes: Cause) -> str:
         """Return the entries with one of these causes, or all entries, as one text without repetitions."""
+        # The dictionary serves as a set that keeps the order of the entries.
         texts = dict.fromkeys(text for cause, text in self if not causes or cause in causes)
 
         def is_part_of_another(text: str) -> bool:

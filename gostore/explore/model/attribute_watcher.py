@@ -23,6 +23,7 @@ SURROUNDINGS: Final = ""
 """Stands for a node's timers and disk among the names that a callback reads, if it reads or changes any of them."""
 
 _BYPASS: Final = re.compile("__getattribute__|__getstate__|__reduce|__del__|getattr_static|get_referents")
+"""Matches the names with which code can reach attributes without the watcher noticing."""
 
 T = TypeVar("T")
 
@@ -43,10 +44,13 @@ class AttributeWatcher:
     def __init__(self) -> None:
         self.read_outside: set[str] = set()
         self._read = self.read_outside
+        """The set that collects the reads at present. :meth:`record` and :meth:`callback` put in their own."""
         self._assigned: dict[int, set[str]] = {}
         """The names that the running callback has assigned in each object of its node, by the object's ``id``."""
         self._runs: list[Accesses] = []
+        """The accesses of each callback that has ended within the running call of :meth:`record`."""
         self._classes: set[type] = set()
+        """The classes that are being watched."""
 
     def watch(self, cls: Any, texts: tuple[str, ...]) -> bool:
         """Begin to watch the instances of ``cls``. Return False if the source ``texts`` could access them unnoticed."""
@@ -54,6 +58,7 @@ class AttributeWatcher:
             return True
         if not _is_watchable(cls) or any(map(_may_bypass, texts)):
             return False
+        # The class has the default methods, so its two replacements can delegate to those of `object`.
         get = object.__getattribute__
         assign = object.__setattr__
 
@@ -69,6 +74,7 @@ class AttributeWatcher:
             assign(node_object, name, value)
             if name in ("__class__", "__dict__"):
                 self._read |= EVERYTHING
+            # An object has an entry only while a callback of its node is running.
             elif (assigned := self._assigned.get(id(node_object))) is not None:
                 assigned.add(name)
 
@@ -89,7 +95,7 @@ class AttributeWatcher:
         self._read.add(SURROUNDINGS)
 
     def close(self) -> None:
-        """Restore the classes."""
+        """Stop watching: remove the methods that :meth:`watch` has added to the classes."""
         while self._classes:
             cls: Any = self._classes.pop()
             del cls.__getattribute__, cls.__setattr__
@@ -99,6 +105,7 @@ class AttributeWatcher:
 
         Accesses that ``function`` makes outside these callbacks are disregarded.
         """
+        # Collect into new containers, so that the reads of `function` do not count as those of the calling code.
         outer = self._read, self._runs
         self._read = set()
         self._runs = []
@@ -128,6 +135,7 @@ class AttributeWatcher:
         """Return the accesses of the callback that has just run on a node's protocol ``objects``."""
         assigned = set[str]().union(*self._assigned.values())
         # If one layer keeps its old value of a name that another assigns, the result depends on the old values.
+        # Such a name therefore counts as read, and not as assigned.
         kept = {
             name
             for node_object in objects
@@ -141,6 +149,7 @@ def combined(runs: list[Accesses]) -> Accesses:
     """Return the accesses of a callback that has run several times, with different draws or orders of its sets."""
     if len(runs) < 2:
         return runs[0] if runs else Accesses()
+    # An old value matters if any run reads it, and is certainly overwritten only if every run assigns it.
     reads, assignments = zip(*runs, strict=True)
     return Accesses(frozenset.union(*reads), frozenset.intersection(*assignments))
 
@@ -159,6 +168,7 @@ def _is_watchable(cls: Any) -> bool:
 
 def _is_private_copy(cls: type) -> bool:
     """Return whether ``cls`` is a node's own copy of a class of protocol code, rather than the imported original."""
+    # If the module or the name cannot be found, the class counts as the original.
     original = getattr(sys.modules.get(cls.__module__), cls.__qualname__, cls)
     return is_protocol_code(cls.__module__) and original is not cls
 

@@ -44,13 +44,16 @@ class BroadcastMonitor(DeliveryMonitor):
         self.name = check
         self.asks = {number: ask for number, ask in asks.items() if ask.args and ask.kind not in (kinds or ())}
         """The requests that are broadcasts or proposals."""
-        self.first = ((),) * len(names)
+        self.first = ((),) * len(names)  # an empty log for each node
         self.checks_end = self.checks_only_at_end = self.checks_crash_stop = check in RELIABLE_CHECKS
         self._stopped: tuple[int, ...] = ()
         """The nodes that have crashed for ever."""
         self._is_ordered = check in (FIFO, CAUSAL_ORDER)
+        """Whether the property depends on the order of the entries in a node's log."""
         self._violations: dict[Logs, str] = {}
+        """The cached violation of safety in each state, or "" if it has none."""
         self._missing: dict[Logs, str] = {}
+        """The cached results of :meth:`at_end`."""
 
     def asked(self, known: Any, request: int) -> Any:
         """Add a broadcast request to the log of its node."""
@@ -96,6 +99,7 @@ class BroadcastMonitor(DeliveryMonitor):
         """Append an entry to a node's log. Unless the order matters, the entries since its last crash are sorted."""
         log = (*known[node], entry)
         if not self._is_ordered:
+            # Sorting merges the states that differ only in this order. No entry may move across a crash.
             after_crash = max((index + 1 for index, logged in enumerate(log) if logged == _CRASH), default=0)
             log = (*log[:after_crash], *sorted(log[after_crash:]))
         return (*known[:node], log, *known[node + 1 :])
@@ -105,14 +109,16 @@ class BroadcastMonitor(DeliveryMonitor):
         deliveries: list[DeliveredValue] = []
         submissions = []
         restarts = []
+        # A request or a restart gets its position among the deliveries: the number of those listed so far.
         for name, log in zip(self._names, known, strict=True):
             for kind, what in log:
                 if kind == "deliver":
                     deliveries.append(DeliveredValue(name, unpack(what, self.classes)))
                 elif kind == "crash":
                     restarts.append(Restart(name, len(deliveries)))
-                else:
-                    submissions.append(Submission(name, self.asks[what].args, len(deliveries), kind == "replied"))
+                else:  # `what` is the number of a request.
+                    is_acknowledged = kind == "replied"
+                    submissions.append(Submission(name, self.asks[what].args, len(deliveries), is_acknowledged))
         return BroadcastRun(deliveries, submissions, restarts, self.byzantine)
 
     def _checked_logs(self, known: Logs) -> Logs | Rejection:
@@ -123,6 +129,7 @@ class BroadcastMonitor(DeliveryMonitor):
             violation = run.violation(self.name)
             self._violations[known] = violation.text if violation else ""
             if run.deliveries and not violation:
+                # Record what the check could not evaluate, and whether it had anything to compare; see `scope`.
                 observed.approximations.add(Cause.UNEVALUATED, run.doubt(self.name))
                 observed.related |= bool(run.ordered_pairs(self.name) if self._is_ordered else run.submissions)
         text = self._violations[known]
@@ -131,6 +138,7 @@ class BroadcastMonitor(DeliveryMonitor):
     def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
         """Describe a broadcast value that a correct node has not delivered at the end of an execution, or return ""."""
         if self.checks_end and known not in self._missing:
+            # A correct node is one that has never crashed.
             correct = [
                 name for node, name in enumerate(self._names) if node not in self._stopped and _CRASH not in known[node]
             ]
@@ -142,7 +150,7 @@ class BroadcastMonitor(DeliveryMonitor):
         """Return a copy of this monitor for which the nodes ``crashed`` need not deliver anything."""
         monitor = copy.copy(self)
         monitor._stopped = crashed
-        monitor._missing = {}
+        monitor._missing = {}  # These results depend on the stopped nodes, so the copy cannot share them.
         return monitor
 
     def scope(self) -> str:

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from gostore.explore.model.global_state import Rules
 
 STALE: Final = 0
+"""The number for whatever belongs to a call that has ended. The numbers of open calls begin at 1."""
 
 RECURRENCES: Final = 3
 """The number of states on one path that must differ only in their call numbers, before a search starts again."""
@@ -38,7 +39,11 @@ def can_renumber(rules: Rules) -> bool:
 def renumbered(
     transitions: NodeTransitions, nodes: tuple[int, ...], in_flight: Sequence[int]
 ) -> tuple[tuple[int, ...], list[int]]:
-    """Return the node states and the messages, in the same order, with the lowest call numbers."""
+    """Return the node states and the messages, in the same order, with the lowest call numbers.
+
+    ``nodes`` and ``in_flight`` hold the numbers of node states and of messages. They are returned unchanged if no call
+    has ended, or if a node holds calls whose numbers cannot be changed.
+    """
     runner = transitions.local_callbacks
     assert runner is not None, "the caller has asked can_renumber"
     states = [transitions.states[number] for number in nodes]
@@ -51,13 +56,16 @@ def renumbered(
         """Return the new number of a call that the incarnation ``life`` of ``caller`` has made to ``callee``."""
         if caller not in calls or life != states[caller].life:
             return number  # That incarnation makes no further calls.
+        # Only the open calls have a rank.
         return calls[caller].ranks.get((transitions.names[callee], number), STALE)
 
     # Renumber the calls that each node has made, and those that it has yet to answer.
     new_nodes = list(nodes)
     for node, open_calls in calls.items():
+        # Without an argument, the event renumbers the node's own calls.
         if not open_calls.is_compact:
             new_nodes[node] = transitions.after(new_nodes[node], Event(RENUMBER)).state
+        # With pairs of (call, new number), it renumbers the calls that the node has received.
         changed = []
         for held in open_calls.callers:
             renamed = new_number(transitions.names.index(held.node), node, held.life, held.number)
@@ -68,11 +76,11 @@ def renumbered(
 
     # Renumber the calls and the replies in flight.
     new_messages = list(in_flight)
-    for place, message in enumerate(map(transitions.messages.__getitem__, in_flight)):
-        if (call := call_id(message.data)) is not None:
+    for index, message in enumerate(map(transitions.messages.__getitem__, in_flight)):
+        if (call := call_id(message.data)) is not None:  # The message is a call or a reply.
             caller, callee = (message.to, message.sender) if call.is_reply else (message.sender, message.to)
             data = with_call_number(message.data, new_number(caller, callee, call.life, call.number))
-            new_messages[place] = transitions.number(message._replace(data=data))
+            new_messages[index] = transitions.number(message._replace(data=data))
     return tuple(new_nodes), new_messages
 
 

@@ -17,6 +17,7 @@ from gostore.explore.model.transitions import VisibleEffects
 
 def request_entry(client: str, node: str, kind: str, args: Sequence[Any], names: Collection[str]) -> tuple[Any, ...]:
     """Return the entry of the argument ``ask`` with which ``client`` sends a request to ``node``."""
+    # The clients of the node "n1" have the names "n1", "n1/2" and so on.
     # The node can be left out if it is the client's own, and `kind` cannot be mistaken for a node's name.
     is_implied = client.partition("/")[0] == node and kind not in names
     return (kind, *args) if is_implied else (node, kind, *args)
@@ -64,6 +65,8 @@ class Clients:
         self._before = before
         self.states: list[ClientState] = []
         self._numbers: dict[ClientState, int] = {}
+        """The index of each client state in ``states``."""
+        # The cached results of `can_ask`, `after_effects` and `unmet`.
         self._can_ask: dict[int, tuple[int, ...]] = {}
         self._after_effects: dict[tuple[int, int, VisibleEffects], int | Rejection] = {}
         self._at_end: dict[int, str] = {}
@@ -71,6 +74,7 @@ class Clients:
 
     def with_monitor(self, monitor: PropertyMonitor) -> Clients:
         """Return a view of these clients, with the same state numbers, whose property monitor is ``monitor``."""
+        # The view has its own caches, because their results depend on the monitor.
         view = Clients(self.asks, monitor, self._before)
         view.states = self.states
         view._numbers = self._numbers
@@ -96,7 +100,9 @@ class Clients:
                 next_index, is_waiting = divmod(at[client], 2)
                 if is_waiting or next_index >= len(asks):
                     continue
-                if waits.get(asks[0].client) not in lost:  # It awaits no request from before the search either.
+                # A request from before the search blocks its client too, until the reply removes it from `lost`.
+                earlier_request = waits.get(asks[0].client)
+                if earlier_request not in lost:
                     clients.append(client)
             ready = self._can_ask[number] = tuple(clients)
         return ready
@@ -113,6 +119,7 @@ class Clients:
         """Return the client state that follows when ``client`` sends its next request."""
         at, lost, known = self.states[number]
         known = self.monitor.asked(known, self.request(number, client))
+        # The client's progress becomes odd: it now waits for the reply.
         at = (*at[:client], at[client] + 1, *at[client + 1 :])
         return self._number(ClientState(at, lost, known))
 
@@ -122,6 +129,7 @@ class Clients:
         These await a reply, or have ended without a known outcome, for example because their node crashed.
         """
         at, lost, _ = self.states[number]
+        # An odd progress means that the client waits for the reply to its request `progress // 2`.
         unanswered = (client * REQUESTS_MAX + progress // 2 for client, progress in enumerate(at) if progress & 1)
         return (*lost, *unanswered)
 
@@ -135,6 +143,7 @@ class Clients:
 
     def _after(self, number: int, node: int, visible: VisibleEffects) -> int | Rejection:
         """Compute :meth:`after_effects`: pass each reply to its client and the monitor, and then each delivery."""
+        # `number` is the client state so far. Each reply and each delivery advances it.
         for request, ok, data in visible.replies:
             at, lost, known = self.states[number]
             client, position = divmod(request, REQUESTS_MAX)
@@ -161,6 +170,7 @@ class Clients:
         """Return the client state after ``node`` crashes: its clients give up on their pending requests."""
         at, lost, known_before = self.states[number]
         known = self.monitor.crashed(known_before, node)
+        # These clients are waiting (their progress is odd) for a reply from the crashed node.
         affected = [
             client for client, asks in enumerate(self.asks) if at[client] & 1 and asks[at[client] // 2].node == node
         ]
@@ -168,6 +178,7 @@ class Clients:
             return number
         abandoned = [client * REQUESTS_MAX + at[client] // 2 for client in affected]
         lost = tuple(sorted((*lost, *abandoned)))
+        # Each of them moves on to its next request.
         at = tuple(progress + 1 if client in affected else progress for client, progress in enumerate(at))
         return self._number(ClientState(at, lost, known))
 
@@ -188,6 +199,7 @@ class Clients:
         """Describe the reply or delivery that is missing if an execution ends in the client state ``number``, or ""."""
         if number not in self._at_end:
             client_state = self.states[number]
+            # A lost request needs no reply.
             waiting = tuple(request for request in self.waiting(number) if request not in client_state.lost)
             self._at_end[number] = self.monitor.at_end(client_state.known, waiting)
         return self._at_end[number]

@@ -61,6 +61,7 @@ class Continuations:
         self._is_fifo = rules.network is Network.FIFO
         self._stopped = stopped
         self._noticed: dict[tuple[Outcome, int], Outcome] = {}
+        """The cached results of :meth:`_with_crash_notices`, by outcome and resulting node state."""
 
     def state(self, nodes: Sequence[int], clients: int, in_flight: Iterable[int]) -> FairState:
         """Return the state in which faults stop with these nodes, clients and messages."""
@@ -78,7 +79,7 @@ class Continuations:
         # Keep the first message of each FIFO channel, or else one of each group of equal messages.
         heads = dict[object, int]()
         for number in state.in_flight:
-            group = messages[number][:2] if self._is_fifo else number
+            group = messages[number][:2] if self._is_fifo else number  # A channel is (sender, receiver).
             heads.setdefault(group, number)
         return [Step(StepKind.MESSAGE, messages[number].to, number) for number in heads.values()]
 
@@ -87,7 +88,7 @@ class Continuations:
         states = self._transitions.states
         clients = self.rules.clients
         steps = self.deliveries(state)
-        if not self._is_within_round(state):
+        if not self._is_within_round(state):  # Requests arrive only between rounds.
             for client in clients.can_ask(state.clients):
                 addressee = clients.next_request(state.clients, client).node
                 steps.append(Step(StepKind.REQUEST, addressee, client))
@@ -95,6 +96,7 @@ class Continuations:
         down = [node for node, number in enumerate(state.nodes) if not states[number].is_up]
         if not down:
             return steps
+        # A message or a request for a node that is down waits until that node has restarted.
         at_running = [step for step in steps if step.node not in down]
         if not self.rules.has_final_crashes:
             return at_running + [Step(StepKind.RESTART, node) for node in down]
@@ -107,18 +109,21 @@ class Continuations:
 
     def expiries(self, state: FairState) -> list[Step]:
         """Return the expiry of each timer that may be the next of its node, those with less time left first."""
-        if self._is_within_round(state):
+        if self._is_within_round(state):  # Timers expire only between rounds.
             return []
         steps = []
         for node, number in enumerate(state.nodes):
             node_state = self._transitions.states[number]
             due = [node_state.timers[index] for index in node_state.due()]
-            due.sort(key=lambda timer: timer[1])  # (name, seconds left)
+            due.sort(key=lambda timer: timer[1])  # A timer is (name, seconds left).
             steps += [Step(StepKind.TIMER, node, name) for name, _ in due if node not in self._stopped]
         return steps
 
     def branches(self, state: FairState, steps: Iterable[Step]) -> list[Step]:
-        """Return each of ``steps`` once for each result of its random draws."""
+        """Return each of ``steps`` once for each result of its random draws.
+
+        The first branch of a callback is selected by empty draws, so it is the unchanged step.
+        """
         return [
             step._replace(draws=draws) if draws else step
             for step in steps
@@ -128,9 +133,10 @@ class Continuations:
     def outcome(self, state: FairState, step: Step) -> Outcome:
         """Return the outcome of ``step`` at its node."""
         kind, node, what = step[:3]
-        if kind == "lose":
+        if kind == "lose":  # No callback runs, so the node keeps its state and sends nothing.
             return Outcome(state.nodes[node], ())
         if kind == "request":
+            # The step names the client, whereas the event needs the number of that client's next request.
             what = self.rules.clients.request(state.clients, what)
         event = Event("start" if kind == "restart" else kind, what, step.draws, step.clock)
         outcome = self._transitions.after(state.nodes[node], event)
@@ -144,6 +150,7 @@ class Continuations:
         if noticed == outcome.state:
             return outcome
         if (outcome, noticed) not in self._noticed:
+            # A watch leaves `watches` when its timer starts. Sorting gives the set a repeatable order.
             started = transitions.states[outcome.state].watches - transitions.states[noticed].watches
             started_timers = [(watch.name, watch.seconds) for watch in sorted(started, key=repr)]
             timers_set = (*outcome.timers_set, *started_timers)
@@ -176,7 +183,7 @@ class Continuations:
         if outcome.state != nodes[node] or outcome.timers_set:
             timers = self._next_order(timers, step, outcome)
             nodes = (*nodes[:node], outcome.state, *nodes[node + 1 :])
-        if rules.rounds is not None:
+        if rules.rounds is not None:  # The node states also say which steps remain in the round.
             nodes = rules.rounds.after(state.nodes, state.in_flight, step, outcome.state)
         if rules.steering.renumbers_calls:
             nodes, renamed = renumbered(self._transitions, nodes, in_flight)
@@ -188,7 +195,7 @@ class Continuations:
     ) -> Iterator[tuple[Step, Outcome, FairState]]:
         """Yield each step that ``choose`` selects, with its outcome and the next state, until it returns None.
 
-        Raises :class:`ViolationFound`.
+        The run also ends after ``steps_max`` steps. Raises :class:`ViolationFound`.
         """
         for _ in range(steps_max):
             if (step := choose(state)) is None:
@@ -198,11 +205,14 @@ class Continuations:
             yield step, outcome, state
 
     def _next_order(self, order: int, step: Step, outcome: Outcome) -> int:
-        """Return the number of the timers' order after a callback. Here, each node's state has its own."""
+        """Return :attr:`FairState.timers` after a callback. Only a subclass orders the timers of different nodes."""
         return order
 
     def _ordered(self, in_flight: Iterable[int]) -> tuple[int, ...]:
-        """Sort messages so that equal networks compare equal. Each FIFO channel keeps its order."""
+        """Sort messages so that equal networks compare equal. Each FIFO channel keeps its order.
+
+        The messages to stopped nodes are dropped.
+        """
         messages = self._transitions.messages
         if self._stopped:
             in_flight = [number for number in in_flight if messages[number].to not in self._stopped]
@@ -217,12 +227,12 @@ def reachable(
     """Return the successors of every state that ``first`` leads to, or None if there are more than ``STATES_MAX``."""
     graph: dict[FairState, list[FairState]] = {first: []}
     queue = [first]
-    for state in queue:
+    for state in queue:  # A breadth-first search: the list grows while the loop reads it.
         if len(graph) > STATES_MAX:
             return None
         graph[state] = list(successors(state))
         for following in graph[state]:
             if following not in graph:
-                graph[following] = []
+                graph[following] = []  # This marks the state as seen. Its successors are added later.
                 queue.append(following)
     return graph

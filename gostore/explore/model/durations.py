@@ -11,6 +11,7 @@ from gostore.usercode.imported_code import imported_code
 from gostore.usercode.syntax_trees import parse
 
 _DRAWS: Final = ("random", "uniform", "randint", "randrange")
+"""The functions of ``random`` that the formula for a duration may call."""
 _MODULES_WITHOUT_DRAWS: Final = frozenset({
     "__future__", "collections", "collections.abc", "contextlib", "dataclasses", "enum", "functools", "itertools",
     "gostore", "math", "typing",
@@ -55,18 +56,22 @@ def draws_only_durations(source: str) -> bool:
 
 
 def _draws_only_durations(text: str, without_draws: frozenset[str]) -> bool:
-    """Test one source ``text``, which may import only ``random`` and the modules ``without_draws``."""
-    in_durations: set[ast.AST] = set()
+    """Return whether each draw in one source ``text`` is part of a timer's duration.
+
+    The answer is also False if the text imports anything other than ``random`` and the modules ``without_draws``.
+    """
+    in_durations: set[ast.AST] = set()  # the syntax nodes within the formulas for durations
     for node in ast.walk(parse(text)):  # parents come before their children
         match node:
             case ast.Call(ast.Attribute(ast.Name("me") | ast.Attribute(attr="me"), "timer"), [_, duration]):
                 if _is_formula(duration):  # as in `me.timer(name, 1 + random.random())`
                     in_durations.update(ast.walk(duration))
             case ast.Name(id=name) | ast.Attribute(attr=name):
+                # Reflection can reach the generator without naming it, and `gs.algorithms` has code that may draw.
                 may_hide_draws = name in REFLECTION or name == "algorithms"
                 if may_hide_draws or (name == "random" and node not in in_durations):
                     return False
-            case ast.Import([ast.alias("random", None)]):
+            case ast.Import([ast.alias("random", None)]):  # `import random`, without another name
                 pass
             case ast.Import(aliases) if not without_draws.issuperset(alias.name for alias in aliases):
                 return False
@@ -82,8 +87,9 @@ def _is_formula(node: ast.expr) -> bool:
     match node:
         case ast.BinOp(left, _, right):
             return _is_formula(left) and _is_formula(right)
+        # A call such as `random.uniform(1, 2)` or `me.random.uniform(1, 2)`, without keyword arguments.
         case ast.Call(ast.Attribute(ast.Name("random") | ast.Attribute(attr="random") as generator, draw), args, []):
             return draw in _DRAWS and all(map(_is_formula, (generator, *args)))
-        case ast.Attribute(value):
+        case ast.Attribute(value):  # as in `self.timeout_s`
             return _is_formula(value)
     return isinstance(node, ast.Constant | ast.Name)

@@ -39,6 +39,7 @@ KINDS: Final = ("any", "lowest", "highest")
 """
 
 TICKS: Final = 1 << 53
+"""The number of values that ``random()`` can return, which is also the largest number of results of one draw."""
 
 UNIQUE: Final = -1
 """The draw of a pseudo-random value that this node has not had before."""
@@ -46,16 +47,19 @@ LOWEST: Final = -2
 HIGHEST: Final = -3
 """The draws of the extreme values. Those of different nodes differ slightly, if the range is large enough."""
 _IN_SEQUENCE: Final = -4
+"""The draw of the next number in the fixed sequence of a generator in :data:`KINDS`."""
 _SHIFTS: Final = 12
 """The draw ``_IN_SEQUENCE - n`` is the value of :data:`UNIQUE`, rotated by ``n`` twelfths of its range."""
 
 SHOWN_CHARACTERS: Final = 60
+"""The limit on the length of a value in the description of a draw."""
 
 Draws = tuple[int, ...]
 
 _ROW: Final = tuple(map(Random.random, [Random(1)] * 256))
 """The fixed pseudo-random sequence of the generators in :data:`KINDS`."""
 _FIRST: Final = {"lowest": 0.0, "highest": 1.0 - 2**-53}
+"""The number with which each of these kinds starts a callback: the least or the greatest result of ``random()``."""
 _APART: Final = 1e-9
 """The offset between the extreme values of successive nodes, so that two nodes never draw the same extreme."""
 
@@ -66,11 +70,13 @@ def first_unique_id(place: int, life: int) -> int:
     The node's index ``place`` and its incarnation number ``life`` form the high bits, so each incarnation of each node
     has its own range.
     """
+    # The incarnation and the counter get 20 bits each.
     return (place << 20 | life) << 20
 
 
 def other_ranks(ranks: int) -> list[int]:
     """Return the draws that move the value of :data:`UNIQUE` to each other one of ``ranks`` parts of its range."""
+    # Rank 0 is the value of UNIQUE itself. Each further rank rotates it by `1 / ranks` of its range.
     return [_IN_SEQUENCE - rank * _SHIFTS // ranks for rank in range(1, ranks)]
 
 
@@ -84,12 +90,13 @@ class DrawChooser(Protocol):
     def choose(self, size: int, ids: Container[object], *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
         """Return the next draw from ``range(size)``, and the symbol that the callback gets in its place, if any.
 
-        ``ids`` has the unique IDs that were drawn before.
+        ``ids`` has the unique IDs that were drawn before. ``can_be_id`` says that the range is large enough for a
+        unique ID, and ``is_seed`` that the result will seed another generator.
         """
 
 
 def _range_of(method: str, args: tuple[Any, ...]) -> range:
-    """Return the integers that a method of the generator can return for these arguments."""
+    """Return the integers that a method of the generator can return for these arguments, or else ``ANY_ID``."""
     # An argument that is not a plain integer, such as a symbol, matches no case.
     match method, *(arg if type(arg) is int else None for arg in args):
         case "randint", int(low), int(high):
@@ -102,7 +109,10 @@ def _range_of(method: str, args: tuple[Any, ...]) -> range:
 
 
 def _shown(method: Callable[..., Any]) -> Any:
-    """Wrap a method of the generator so that its result is listed in :attr:`FixedRandom.shown`."""
+    """Wrap a method of the generator so that its result is listed in :attr:`FixedRandom.shown`.
+
+    If the method has drawn a unique ID, the wrapper also records that in ``ids`` and ``orders``.
+    """
 
     @functools.wraps(method)
     def wrapper(self: FixedRandom, *args: Any, **options: Any) -> Any:
@@ -114,6 +124,7 @@ def _shown(method: Callable[..., Any]) -> Any:
             self.depth -= 1
         has_drawn_id = self.names["next"] != counter_before
         if has_drawn_id and type(result) is int:
+            # Keyword arguments are not analyzed, so they leave the range unknown.
             possible = _range_of(method.__name__, () if options else args)
             self.ids.add(result, possible)
             if possible is not ANY_ID:
@@ -150,6 +161,7 @@ class FixedRandom(Random):
         self.ids = KnownIds()
         """Gets each unique ID that is drawn."""
         self.orders = IdOrders()
+        """Gets each unique ID whose range is known, and says which IDs need a branch in each rank."""
         self.on_stray_draw: Callable[[], None] | None = None
         """Called for each draw between two callbacks; the search does not branch on such a draw."""
         self.operand_hooks: dict[str, Any] = {}
@@ -158,17 +170,20 @@ class FixedRandom(Random):
         self.follow(tuple(script))
 
     def follow(self, script: Draws) -> None:
-        """Take the next draws from ``script``."""
+        """Take the next draws from ``script``, and forget any seed that the protocol has set."""
         self._script = script
         self._position = 0
+        """The index of the next draw in the script."""
         self._continuation: Random | None = None
+        """The source of the draws after the end of the script. It is created for the first of them."""
         self.original: Random | None = None
         self.begin()
 
     def begin(self) -> None:
         """Note the beginning of a callback."""
         self._drawn = 0
-        self.gauss_next = None
+        """The number of values that the present callback has taken from the fixed sequence."""
+        self.gauss_next = None  # `gauss` keeps a second result, which must not reach the next callback.
         self.draws.clear()
         self.shown.clear()
 
@@ -184,7 +199,7 @@ class FixedRandom(Random):
             if draw >= 0:  # A negative draw is a code, not an index.
                 draw %= size
             self._position += 1
-        elif self.kind in KINDS and not self._script:
+        elif self.kind in KINDS and not self._script:  # a token of an earlier release
             draw = UNIQUE if can_be_id else _IN_SEQUENCE
         else:
             # The script has ended. Its content seeds the further draws, so that they can be repeated.
@@ -204,8 +219,10 @@ class FixedRandom(Random):
         drawn = self._drawn
         # Only the first draw of a sequence is extreme, so that a loop that retries for a different number terminates.
         if drawn == 1 and self.kind in _FIRST:
+            # With `abs`, the offset moves both extremes into the range from 0 to 1.
             return abs(_FIRST[self.kind] - self.place * _APART)
-        # Each node reads the fixed sequence from a position of its own.
+        # Each node reads the fixed sequence from a position of its own. The factors only scatter the positions, but
+        # old tokens depend on them.
         return _ROW[(drawn * 7 + drawn // 256 + self.place * 37) % 256]
 
     def next_id_ranks(self) -> int:
@@ -214,8 +231,8 @@ class FixedRandom(Random):
 
     def _unique(self) -> Random:
         """Advance the counter of unique IDs, and return a generator whose seed is its new value."""
-        self.names["next"] = name = self.names["next"] + 1
-        return Random(name)
+        self.names["next"] = serial = self.names["next"] + 1
+        return Random(serial)
 
     def _integer(self, count: int, bits: int, *, is_seed: bool = False) -> Any:
         """Return an integer from ``range(count)``, or its symbol. A unique ID is made of ``bits`` random bits."""
@@ -225,8 +242,9 @@ class FixedRandom(Random):
             shift = max(_IN_SEQUENCE - draw, 0) * count // _SHIFTS
             return (self._unique().getrandbits(bits) + shift) % count
         if draw < 0:
+            # Another code stands for a fraction. Scaling it in integers also works for a range beyond that of floats.
             return int(self._fraction(draw) * TICKS) * count // TICKS
-        if count <= TICKS:
+        if count <= TICKS:  # The draw is the result itself.
             return draw if symbol is None else symbol
         # The range has more values than there are draws, so the draw selects a part of it.
         spread = functools.partial(_spread, count)
@@ -250,6 +268,7 @@ class FixedRandom(Random):
 
     def _randbelow(self, n: int) -> Any:
         """Return an integer from ``range(n)``. The base class builds ``randrange``, ``choice`` and others on this."""
+        # The 64 extra bits make the remainder modulo `n` almost uniform.
         return self._integer(n, n.bit_length() + 64) if self.original is None else self.original.randrange(n)
 
     def seed_bits(self, k: int) -> Any:
@@ -261,6 +280,7 @@ class FixedRandom(Random):
         """Return an exponentially distributed number. It is monotone in one draw, so it can remain a symbol."""
 
         def inverse(fraction: float) -> float:
+            """Apply the inverse of the distribution function to a uniform ``fraction``."""
             return -math.log(1.0 - fraction) / lambd
 
         fraction = self.random()

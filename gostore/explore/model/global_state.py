@@ -85,7 +85,9 @@ class Rules:
     """The transition system of a protocol: its initial global state, the enabled steps, and their successor states.
 
     ``steering`` restricts the executions: it limits the timers of single nodes, drops the messages that cross a
-    partition, and gives pruned states no successors. ``timing`` is None if time is not measured.
+    partition, and gives pruned states no successors. ``timing`` is None if time is not measured. ``peek`` names the
+    request whose replies an invariant receives instead of the objects. ``start`` is the running simulation from which
+    the search starts, if any.
     """
 
     def __init__(
@@ -108,9 +110,13 @@ class Rules:
         self.steering = steering or Steering()
         self.timing = timing
         self._pruned: dict[Hashable, bool] = {}
+        """The cached results of :meth:`is_pruned` and :meth:`prunes`."""
         self.count = len(nodes.names)
+        """The number of nodes."""
         self.rounds = nodes.rounds
+        """The rules of synchronous rounds, or None if the protocol has no rounds."""
         self.has_final_crashes = self.rounds is not None or not self.steering.restarts
+        """Whether a node that crashes stays down for ever."""
         self.rescue = RescueSearch(self)
 
     def again(self, network: str, budget: Budget) -> Rules:
@@ -133,7 +139,7 @@ class Rules:
         """Return the same rules with other fields of their steering."""
         rules = self.again(self.network, self.budget)
         rules.steering = replace(self.steering, **changes)
-        if "renumbers_calls" in changes:
+        if "renumbers_calls" in changes:  # The shared rescue search would still follow the old steering.
             rules.rescue = RescueSearch(rules)
         return rules
 
@@ -149,6 +155,7 @@ class Rules:
     @property
     def may_lose_nodes(self) -> bool:
         """Whether a node may be down for ever in some state."""
+        # A node may crash during the search, or be down already in the simulation from which that starts.
         return self.has_final_crashes and (self.budget.crashes > 0 or self._start is not None)
 
     @property
@@ -201,6 +208,7 @@ class Rules:
         messages_read = None if with_messages is None else state.messages
         key = "prune", state.nodes, messages_read
         if (key, state.time) not in self._pruned:
+            # With symbolic time, the predicate may have several results in one state.
             self._pruned[key, state.time] = all(self.results(state, key, is_true))
         return self._pruned[key, state.time]
 
@@ -225,9 +233,10 @@ class Rules:
         return describe_in_flight(packed, self.clients.monitor.classes, is_fifo=self.network is Network.FIFO)
 
     def travelling(self, sent: tuple[int, ...]) -> tuple[int, ...]:
-        """Return those of the messages ``sent`` that enter the network, because they cross no partition."""
+        """Return those of the messages ``sent`` that enter the network, crossing no partition or failed link."""
         if self.steering.groups is None and not self.steering.failed_links:
             return sent
+        # A message begins with its sender and its receiver.
         return tuple(number for number in sent if self.steering.connects(*self.nodes.messages[number][:2]))
 
     def first(self) -> GlobalState:
@@ -260,7 +269,7 @@ class Rules:
         )
 
     def _started(self, starts: Iterable[tuple[int, ...]]) -> tuple[GlobalState, list[Outcome]]:
-        """Return the global state after the first start of all nodes.
+        """Return the global state after the first start of all nodes, and the outcomes that lead to it.
 
         ``starts`` holds (node, cut, *draws), as in a :class:`Step`, for each node that crashes or takes another branch.
         """
@@ -268,7 +277,7 @@ class Rules:
         chosen = {node: (cut, tuple(draws)) for node, cut, *draws in starts}
         outcomes: list[Outcome] = []
         for node in range(self.count):
-            cut, draws = chosen.get(node, (0, ()))
+            cut, draws = chosen.get(node, (0, ()))  # By default, a start takes its first branch and does not crash.
             state = self._finish(state, node, self.nodes.start(node, draws), cut)
             outcomes += self._effects(self.nodes.start(node, draws), cut)
         return state, outcomes
@@ -285,7 +294,7 @@ class Rules:
         first_node = taken[-1].node + 1 if taken else 0
         for node in range(first_node, self.count):
             for draws, outcome in self.nodes.start(node).branches():
-                if draws:
+                if draws:  # The first branch has no draws, and is a part of the initial state already.
                     yield Step(StepKind.START, node, earlier, 0, draws)
                 for cut in self.cuts(outcome, self.budget.crashes - cuts_in(taken)):
                     yield Step(StepKind.START, node, earlier, cut, draws)
@@ -309,9 +318,14 @@ class Rules:
                         yield opening
 
     def _moment(self, state: GlobalState, cluster: SimProtocolCluster) -> tuple[GlobalState, list[Outcome]]:
-        """Return the global state that corresponds to the current state of a simulated cluster."""
+        """Return the global state that corresponds to the current state of a simulated cluster.
+
+        ``state`` is the empty global state. The second result has an outcome for each node that sets its pending
+        timers, from which a model of time learns their durations.
+        """
         names = self.nodes.names
         drivers = cluster.drivers()
+        # Only a running node has a driver. For any other one, the model takes over its disk.
         states = [
             self.nodes.adopt(node, drivers[name]) if name in drivers else self.nodes.down(node, cluster.sim.node(name))
             for node, name in enumerate(names)
@@ -353,7 +367,7 @@ class Rules:
         if self.rounds is not None:
             for step in self.rounds.steps(state.nodes, self.in_flight(state)):
                 yield from self.variants(state, step)
-            if self.rounds.is_within(state.nodes):
+            if self.rounds.is_within(state.nodes):  # Everything else happens only between rounds.
                 return
         yield from self.steps_outside_rounds(state)
 
@@ -391,7 +405,9 @@ class Rules:
             if self.nodes.states[state.nodes[node]].is_up:
                 yield from self.variants(state, Step(StepKind.REQUEST, node, client))
 
-        yield from self.timing.waits(self, state) if self.timing is not None else ()
+        # Time passes.
+        if self.timing is not None:
+            yield from self.timing.waits(self, state)
 
     def is_round_step(self, state: GlobalState, step: Step) -> bool:
         """Return whether ``step`` is a part of a synchronous round, and so neither a fault nor a choice."""
@@ -406,6 +422,7 @@ class Rules:
         """Return whether the budget allows another expiry at ``node``."""
         if not state.left.timers:
             return False
+        # `node_timers` is empty if only the total is limited.
         return not state.node_timers or state.node_timers[node] != 0
 
     def expiries(self, current: GlobalState, node: int) -> Iterator[Step]:
@@ -414,7 +431,7 @@ class Rules:
         has_budget = self.has_timer_budget(current, node)
         for index in state.due():
             name, _ = state.timers[index]
-            is_allowed = has_budget or state.is_instant(name)
+            is_allowed = has_budget or state.is_instant(name)  # A timer of 0 s uses no budget.
             if is_allowed and (self.timing is None or self.timing.is_due(self, current, node, index)):
                 yield Step(StepKind.TIMER, node, name)
 
@@ -437,7 +454,7 @@ class Rules:
         if self.network is Network.FIFO:
             last_by_receiver = {messages[number].to: number for number in sent}
             sent = list(last_by_receiver.values())
-        for number in dict.fromkeys(sent):
+        for number in dict.fromkeys(sent):  # one step for all equal copies
             to = messages[number].to
             receiver_is_up = self.nodes.states[state.nodes[to]].is_up
             # At a crashed receiver, the loss of an arriving message is already a step of that node or of the round.
@@ -446,6 +463,7 @@ class Rules:
 
     def copy_taken(self, state: GlobalState, step: Step) -> int:
         """Return which of the equal messages in a FIFO channel ``step`` removes, as an index. -1 is the latest."""
+        # Only a loss in a FIFO network without lossy queues needs a decision. Any other step names its copy.
         if step.kind != StepKind.LOSE or self.network is not Network.FIFO or self.steering.has_lossy_queues:
             return step.equal_ahead
         receiver_is_up = self.nodes.states[state.nodes[step.node]].is_up
@@ -467,13 +485,13 @@ class Rules:
 
     def variants(self, state: GlobalState, step: Step) -> Iterator[Step]:
         """Yield ``step`` for each branch of its callback, and for each crash that can interrupt that branch."""
-        if self.timing is not None:
+        if self.timing is not None:  # The time may exclude some branches, or add others.
             for branch, outcome in self.timing.branches(self, state, step):
                 yield branch
                 yield from (branch._replace(cut=cut) for cut in self.cuts(outcome, state.left.crashes))
             return
         for draws, outcome in self.outcome(state, step).branches():
-            yield step._replace(draws=draws) if draws else step
+            yield step._replace(draws=draws) if draws else step  # The first branch has no draws.
             if state.left.crashes:
                 for cut in self.cuts(outcome, state.left.crashes):
                     yield step._replace(cut=cut, draws=draws)
@@ -499,6 +517,7 @@ class Rules:
         """
         numbers = []
         for number, cut in enumerate(outcome.cuts, 1):
+            # A cut withholds actions if it comes after its write. Otherwise it comes before, and loses the write.
             loses_write = not cut.withheld
             if loses_write or not self.network.is_lossy or any(isinstance(action, Deliver) for action in cut.withheld):
                 numbers.append(number)
@@ -515,13 +534,14 @@ class Rules:
     def _arriving(self, state: GlobalState, node: int) -> Iterator[int]:
         """Yield the messages that can arrive at ``node`` next: the head of each queue, or each distinct one."""
         if self.network is Network.FIFO:
+            # The slice selects the queue from each sender to this node; see `InFlight`.
             for queue in state.messages[node :: self.count]:
                 if queue:
                     yield queue[0]
             return
         for number in bits(state.messages):
             message = self.nodes.messages[number]
-            if message.to == node and not message.copy:
+            if message.to == node and not message.copy:  # Copy 0 stands for all equal messages.
                 yield number
 
     def outcome(self, current: GlobalState, step: Step) -> Outcome:
@@ -557,9 +577,11 @@ class Rules:
             case StepKind.MESSAGE | StepKind.DOUBLE:
                 return Event("message", self.nodes.original(step.what), step.draws, step.clock)
             case StepKind.REQUEST:
+                # The step names the client, whereas the event needs the number of that client's next request.
                 return Event("request", self.clients.request(state.clients, step.what), step.draws, step.clock)
             case StepKind.RESTART | StepKind.START:
                 return Event("start", None, step.draws, step.clock)
+        # For the other steps, such as the expiry of a timer, the event has the same kind as the step.
         return Event(step.kind, step.what, step.draws, step.clock)
 
     def after(self, current: GlobalState, step: Step) -> GlobalState:
@@ -568,7 +590,9 @@ class Rules:
         if not self.steering.renumbers_calls:
             return after
         nodes, in_flight = renumbered(self.nodes, after.nodes, self.in_flight(after))
-        return after._replace(nodes=nodes, messages=self._with(self._empty().messages, tuple(in_flight)))
+        # Renumbering changes the messages themselves, so the network is filled anew.
+        no_messages = self._empty().messages
+        return after._replace(nodes=nodes, messages=self._with(no_messages, tuple(in_flight)))
 
     def renamed_messages(self, current: GlobalState, step: Step) -> dict[int, int]:
         """Map the messages that are in flight after ``step`` to those that renumbering the calls makes of them."""
@@ -591,13 +615,15 @@ class Rules:
         match step.kind:
             case StepKind.MESSAGE | StepKind.LOSE:
                 in_flight = self._without(in_flight, step.what, self.copy_taken(current, step))
-            case StepKind.DOUBLE:
+            case StepKind.DOUBLE:  # The message stays in flight.
                 left = left._replace(doubles=left.doubles - 1)
             case StepKind.TIMER if not state.is_instant(step.what):
                 left = left._replace(timers=left.timers - 1)
+                # Only the count of this node decreases, since True is 1.
                 node_timers = tuple(count - (node == step.node) for node, count in enumerate(node_timers))
             case StepKind.REQUEST:
                 clients = self.clients.asked(clients, step.what)
+            # The restart of a running node includes its crash. The crash of a node that is down was counted.
             case StepKind.CRASH | StepKind.RESTART if state.is_up:
                 left = left._replace(crashes=left.crashes - 1)
                 clients = self.clients.ended(clients, step.node)
@@ -618,7 +644,7 @@ class Rules:
         """
         if not cut:
             return self._apply(state, node, outcome)
-        until_crash, *restart = self._effects(outcome, cut)
+        until_crash, *restart = self._effects(outcome, cut)  # `restart` is empty if the node stays down.
         state = self._apply(state, node, until_crash)
         left = state.left._replace(crashes=state.left.crashes - 1)
         state = state._replace(left=left, clients=self.clients.ended(state.clients, node))
@@ -633,6 +659,7 @@ class Rules:
             while in_flight >> (next_copy := self.nodes.another(message)) & 1:
                 message = next_copy
             return in_flight & ~(1 << message)
+        # In a FIFO network, rebuild the queue of the message without it.
         sender, to = self.nodes.messages[message][:2]
         channel = sender * self.count + to
         queue = in_flight[channel]
@@ -656,7 +683,7 @@ class Rules:
             clients = successor
         in_flight = self._with(state.messages, outcome.sent)
         nodes = (*state.nodes[:node], outcome.state, *state.nodes[node + 1 :])
-        if self.nodes.has_watches:
+        if self.nodes.has_watches:  # The timers of `me.watch` start as soon as their nodes are down.
             nodes = self.nodes.with_crash_notices(nodes)
         return GlobalState(nodes, clients, in_flight, state.left, state.node_timers)
 
@@ -696,10 +723,12 @@ class Rules:
         With rounds, crashes are final, so they do not count for a property that says what the survivors must deliver.
         """
         if self.rounds is not None and self.clients.monitor.checks_crash_stop:
+            # A client whose next request is for a crashed node can never send it.
             ready_clients = self.clients.can_ask(state.clients)
             addressees = (self.clients.next_request(state.clients, client).node for client in ready_clients)
             return not any(self.nodes.states[state.nodes[node]].is_up for node in addressees)
-        if state.left.crashes != self.budget.crashes or self.clients.can_ask(state.clients):
+        has_crashed = state.left.crashes != self.budget.crashes
+        if has_crashed or self.clients.can_ask(state.clients):
             return False
         return all(self.nodes.states[number].is_up for number in state.nodes)
 
@@ -710,12 +739,14 @@ class Rules:
         """
         if self.steering.groups is not None or self.prunes(state):
             return False
+        # `at_end` describes the missing reply or delivery, and is empty if the execution may end here.
         if not self.is_at_rest(state) or not self.clients.at_end(state.clients):
             return False
         if self.rounds is not None and self.rounds.steps(state.nodes, self.in_flight(state)):
-            return False
+            return False  # The rounds continue.
         in_flight = set(self.in_flight(state))
         if self.timing is not None and self.timing.follows_messages:
+            # Here even a message without an effect bears on the time, so the network must be empty.
             return not in_flight and self.timing.is_hopeless(self, state)
         # The rescue search runs without the messages in flight. That is safe if they have no effect, either now or in
         # any state that the timers lead to.
@@ -731,12 +762,13 @@ class Rules:
         In the ``growing`` network model, where sent messages stay in flight for ever, they may cause each other to be
         sent again.
         """
-        resent = messages if self.network is Network.GROWING else set()
+        may_be_resent = messages if self.network is Network.GROWING else set()
         for state, message in product(states, messages):
             if self.nodes.messages[message].to != self.nodes.states[state].node:
                 continue
             for _, outcome in self.nodes.branches(state, Event("message", message)):
-                if outcome.state != state or any(outcome.visible) or not resent.issuperset(outcome.sent):
+                # `visible` is the pair of the replies and the deliveries.
+                if outcome.state != state or any(outcome.visible) or not may_be_resent.issuperset(outcome.sent):
                     return False
         return True
 
@@ -748,10 +780,12 @@ class Rules:
         if self.rounds is not None:
             return self.rounds.is_within(nodes)
         states = self.nodes.states
+        # In these models, downtime is a real part of an execution, so the invariants apply during it.
         if self.has_final_crashes or not self.network.is_lossy:
             return False
         if all(states[number].is_up for number in nodes):
             return False
+        # A node that is down in its initial state has not crashed during the search.
         initial_nodes = self.first().nodes
         return any(not states[now].is_up and now != initial for now, initial in zip(nodes, initial_nodes, strict=True))
 
@@ -770,6 +804,7 @@ class Rules:
             if self._peek is not None:
                 by_name[name] = self._answer(number)
             else:
+                # A node state caches its view once that has been built.
                 by_name[name] = state.view or self.nodes.view(number)
         return by_name
 
@@ -781,9 +816,10 @@ class Rules:
         event = Event("request", PEEK)
         observed = self.clients.monitor.observed
         outcome = self.nodes.after(state, event) if self.timing is None else self.timing.peek(self, state, event)
+        # The invariant sees only the first branch, so a reply that differs in another one is not checked.
         if any(other.visible != outcome.visible for other in outcome.others):
             observed.approximations.add(Cause.RANDOMNESS, f"the reply to peek={self._peek!r} depends on a random draw")
-        if outcome.failed is not None and not observed.peek_error:
+        if outcome.failed is not None and not observed.peek_error:  # Only the first exception is reported.
             error = self.explain(self.nodes.states[state].node, outcome.failed).partition("\n")[0]
             observed.peek_error = f"peek={self._peek!r} raises an exception ({error})"
             observed.approximations.add(Cause.UNEVALUATED, observed.peek_error)

@@ -57,8 +57,12 @@ class HistoryMonitor(RequestMonitor):
         self._asks = asks
         self._consistency = spec.consistency or "serializable"
         self._is_timed = isinstance(spec.check, Replied) or spec.consistency in (LINEARIZABLE, STRICT_SERIALIZABLE)
+        """Whether the property depends on real time, so that all clients share one timeline."""
         self._results: dict[tuple[Timelines, tuple[int, ...]], str] = {}
+        """The cached violation, or "", for each state with the pending requests that it lacks."""
         self.checks_end = spec.check in NEVER_BLOCKING
+        # Convert a history in which every request is invoked. An operation's ID is its position in `asks`, and the
+        # result lacks the requests that `kinds` omits.
         planned = self._prepared([(number, None) for number in asks])
         numbers = list(asks)
         self.operations = {numbers[operation.id]: operation for operation in planned}
@@ -80,6 +84,7 @@ class HistoryMonitor(RequestMonitor):
         if request not in self.operations:
             return known
         name = self._timeline_of(request)
+        # A timeline has no name of its own, but `moments[0][0]`, the number of its first request, identifies it.
         timeline = next((moments for moments in known if self._timeline_of(moments[0][0]) == name), ())
         recorded = {number for moments in known for number, _ in moments}
         unrecorded = [
@@ -90,15 +95,16 @@ class HistoryMonitor(RequestMonitor):
         invoked = sorted(number for number in unrecorded if self._timeline_of(number) == name)
         if request not in recorded:
             invoked.append(request)
-        if self._is_timed:
+        if self._is_timed:  # No reply lies between these invocations, so any fixed order will do.
             invoked.sort()
         invocations = [(number, None) for number in invoked]
-        reply = (request, (ok, data if ok else b""))
+        reply = (request, (ok, data if ok else b""))  # The reason for a failure does not matter.
         known = (known - {timeline}) | {(*timeline, *invocations, reply)}
 
         # The unanswered requests of the other timelines may have taken effect too.
         pending = tuple(sorted(set(unrecorded).difference(invoked)))
         if (known, pending) not in self._results:
+            # Several timelines exist only if real time is ignored, so they can follow each other in any order.
             moments = [*chain.from_iterable(sorted(known)), *((number, None) for number in pending)]
             self._results[known, pending] = self._violation(self._prepared(moments))
         violation = self._results[known, pending]
@@ -109,7 +115,7 @@ class HistoryMonitor(RequestMonitor):
         history = History(REQUESTS)
         operations: dict[int, Operation] = {}
         for number, reply in moments:
-            if reply is None:
+            if reply is None:  # an invocation
                 client, node, kind, args = self._asks[number]
                 details = {"node": node, "args": list(args), "named": True}
                 operations[number] = history.invoke(client, kind, None, details)
@@ -127,7 +133,7 @@ class HistoryMonitor(RequestMonitor):
         """Check ``history``, and describe its violation or return "". An undecided check is recorded as such."""
         check = self._spec.check
         initial = self._spec.initial
-        if isinstance(check, Replied):
+        if isinstance(check, Replied):  # the user's own function
             return check(history)
         result = judge_consistency(history, check, self._consistency, initial=initial, explained=False)
         if result.fine:
@@ -135,7 +141,7 @@ class HistoryMonitor(RequestMonitor):
         # The first check has left out the explanation, which only a violation needs.
         if isinstance(result, Consistency) and result.outcome == VIOLATED:
             result = judge_consistency(history, check, self._consistency, initial=initial)
-        answer = answer_for(history, result, False, STEPS_MAX)
+        answer = answer_for(history, result, strict=False, steps_max=STEPS_MAX)
         self.observed.approximations.add(Cause.UNEVALUATED, answer.reason)
         return answer.violation if answer.outcome == VIOLATED else ""
 

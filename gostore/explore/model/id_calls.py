@@ -24,6 +24,7 @@ class CallKind(Enum):
     ITERATING = auto()
     """The same for the IDs in a container, but it would take the text of an ID apart."""
     ORDERING = auto()
+    """It compares its arguments, or their items, with each other."""
     INSERTING = auto()
     """It compares its second argument with the items of its first."""
     SEARCHING = auto()
@@ -47,6 +48,7 @@ def _table(**names: str) -> dict[str, CallKind]:
     return {name: CallKind[kind] for kind, listed in names.items() for name in listed.split()}
 
 
+# The kinds of single functions, by module.
 _FUNCTIONS: Final = {
     "builtins": _table(
         HARMLESS="print type setattr hasattr dict next bool id callable locals vars globals dir",
@@ -63,17 +65,21 @@ _FUNCTIONS: Final = {
     "uuid": _table(CONVERTING="UUID uuid3 uuid5"),
     "json": _table(HARMLESS="loads", FORMATTING="dumps"),
 }
+# The kind of all functions of a module.
 _MODULES: Final = _table(
     HARMLESS="copy dataclasses typing types logging gostore",
     CONVERTING="hashlib blake2 md5 sha1 sha2 sha256 sha3 sha512 hmac zlib base64 binascii",
     INSPECTING="pickle",
 )
+# These names are recognized in every library, whichever generator they belong to.
 _RANDOM_METHODS: Final = _table(ITERATING="choice sample shuffle", UNKNOWN="Random seed default_rng")
+# The methods of `str`, `bytes` and `int`.
 _TEXT_METHODS: Final = _table(
     FORMATTING="format join encode decode hex to_bytes lower",
     SPLITTING="split rsplit partition rpartition removeprefix strip replace",
     SEARCHING="startswith endswith",
 )
+# The methods of the standard containers. Any other one of them counts as ITERATING.
 _CONTAINER_METHODS: Final = _table(
     HARMLESS="append appendleft add insert setdefault pop discard remove move_to_end __getitem__ __setitem__",
     SEARCHING="get index count __contains__",
@@ -88,10 +94,10 @@ _WAITING_METHODS: Final = tuple(method.__name__ for method in (Me.timer, Me.slee
 
 def kind_of_call(function: Any) -> CallKind:
     """Return what ``function`` may do with an ID among its arguments."""
-    home = home_of(function)
+    home = home_of(function)  # the name of its module
     if is_user_module(home):
         return CallKind.HARMLESS
-    owner = getattr(function, "__self__", None)
+    owner = getattr(function, "__self__", None)  # the object of a bound method
     name = getattr(function, "__name__", "")
     if isinstance(owner, Me) and name in _WAITING_METHODS:
         return CallKind.WAITING
@@ -99,6 +105,7 @@ def kind_of_call(function: Any) -> CallKind:
         return _TEXT_METHODS.get(name, CallKind.UNKNOWN)
     if isinstance(owner, Collection) and home in ("builtins", "collections"):
         return _CONTAINER_METHODS.get(name, CallKind.ITERATING)
+    # The method of a generator only passes a value on, and an exception only stores it.
     if isinstance(owner, types.GeneratorType) or (isinstance(function, type) and issubclass(function, BaseException)):
         return CallKind.HARMLESS
     if isinstance(function, operator.itemgetter | operator.attrgetter):
@@ -108,6 +115,7 @@ def kind_of_call(function: Any) -> CallKind:
     listed = _RANDOM_METHODS.get(name) or _FUNCTIONS.get(module, {}).get(name) or _MODULES.get(module)
     if listed:
         return listed
+    # A library outside the standard one is also assumed to read the attributes of its arguments.
     return CallKind.UNKNOWN if package in sys.stdlib_module_names else CallKind.INSPECTING
 
 

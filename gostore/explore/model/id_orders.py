@@ -23,7 +23,7 @@ class IdOrders:
     ranked: frozenset[int] = frozenset()
     ordered: set[int] = field(default_factory=set)
     _values: dict[object, tuple[int, Hashable]] = field(default_factory=dict)
-    """Maps each value that is ordered as its draw is to its serial number, and to its range and notation."""
+    """Maps each notation of an ID that sorts as its draw does to (serial number, (range, notation))."""
 
     def ranks_of(self, serial: int) -> int:
         """Return the number of branches that the draw of the ID ``serial`` gets."""
@@ -37,19 +37,20 @@ class IdOrders:
             as_uuid = uuid.UUID(int=number, version=4)
             values += [as_uuid, str(as_uuid), as_uuid.hex, as_uuid.hex[:8], as_uuid.int]
         for value in values:
+            # The notations as text differ in their lengths, and the others in their types.
             notation = len(value) if isinstance(value, str) else type(value).__name__
             self._values[value] = serial, (possible, notation)
 
     def covers(self, one: object, other: object) -> bool:
         """Note that two different values are ordered, and return whether other branches have the opposite order."""
         if not all(type(value) in (int, str, uuid.UUID) and value in self._values for value in (one, other)):
-            return False
-        first, form = self._values[one]
-        second, other_form = self._values[other]
+            return False  # At least one of them is not the direct result of a draw.
+        serial, form = self._values[one]
+        other_serial, other_form = self._values[other]
         if form != other_form:  # Ranks say nothing about IDs from different ranges, or in different notations.
             return False
-        self.ordered |= {first, second}
-        return {first, second} <= self.ranked
+        self.ordered |= {serial, other_serial}
+        return {serial, other_serial} <= self.ranked
 
     def widened(self) -> IdOrders | None:
         """Return the record for a search that covers the orders seen so far; None if it is needless or too large."""

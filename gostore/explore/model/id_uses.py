@@ -53,6 +53,7 @@ NOT_AN_ID: Final = (
 )
 
 _DIGITS: Final = re.compile(r"[0-9a-fA-F-]+")
+"""Matches a run of decimal or hexadecimal digits, with the hyphens of a UUID."""
 _TRUNCATING_FIELD: Final = re.compile(r"%[^a-z%]*\.\d+[sra]|\{[^{}]*(\[|\.\d+s?\})")
 """Matches a field of a template that takes only a part of a text, such as ``%.1s`` or ``{0[1]}``."""
 
@@ -83,6 +84,7 @@ class IdUses:
     def add_derived(self, value: Any) -> None:
         """Note a ``value`` that is derived from an ID. Report a misuse if it is too short to be an ID itself."""
         if _is_hash(value):
+            # A hash of variable length, such as SHAKE, has the size 0, and must be told how many bytes to return.
             value = value.digest() if value.digest_size else value.digest(DIGITS)
         if value is None or value in self.known:
             return
@@ -90,14 +92,19 @@ class IdUses:
             self.known.add(int(value))
         elif type(value) is str and len(value) >= DIGITS:
             self.known.add_text(value)
-        elif type(value) is bytes and 2 * len(value) >= DIGITS:
+        elif type(value) is bytes and 2 * len(value) >= DIGITS:  # Each byte is two hexadecimal digits.
+            # `KnownIds` looks for bytes in both of these notations.
             self.known.add_text(value.hex())
             self.known.add_text(value.decode("latin-1"))
         else:
             self.on_misuse()
 
     def derive(self, operation: Callable[[Any, Any], Any], left: Any, right: Any) -> Any:
-        """Return the result of ``+``, ``*``, ``<<`` or ``|`` with an ID, which must keep different IDs apart."""
+        """Return the result of ``+``, ``*``, ``<<`` or ``|`` with an ID, which must keep different IDs apart.
+
+        The result becomes an ID too. A misuse is reported if different IDs might give the same result, or if the result
+        is too small to be recognized.
+        """
         result = operation(left, right)
         drawn, other = (left, right) if left in self.known else (right, left)
         is_concatenation = type(drawn) is not int and operation is operator.add
@@ -105,6 +112,7 @@ class IdUses:
             self.add_derived(result)
         elif type(drawn) is type(other) is int and other >= 0 and result >= SMALL_MAX:
             possible = self.known.range_of(drawn)
+            # `|` would hide each bit of the ID that the other operand has too.
             may_lose_bits = operation is operator.or_ and not _has_room(possible, other)
             if possible.start < 0 or may_lose_bits:
                 self.on_misuse()
@@ -118,20 +126,24 @@ class IdUses:
         return result
 
     def note_text(self, template: Any, operands: Any, text: Any) -> Any:
-        """Return ``text``, which shows the ``operands``. Report a misuse if it has only a part of one of their IDs."""
+        """Return ``text``, which shows the ``operands``. Report a misuse if it has only a part of one of their IDs.
+
+        ``template`` is the format string from which the text was made. Any other value means that there is none.
+        """
         ids = [part for part in _contents(operands) if part in self.known]
         if not ids:
             return text
         is_truncated = type(template) is str and _TRUNCATING_FIELD.search(template)
+        # The text of an ID that may be negative begins with "-" for some of its values only.
         may_have_sign = any(type(drawn) is int and self.known.range_of(drawn).start < 0 for drawn in ids)
-        shows_whole_ids = text in self.known and all(_is_shown(drawn, text) for drawn in ids)
-        if is_truncated or may_have_sign or not shows_whole_ids:
+        if is_truncated or may_have_sign or text not in self.known or not all(_is_shown(drawn, text) for drawn in ids):
             self.on_misuse()
         return text
 
     def is_within_reach(self, value: Any) -> bool:
         """Return whether the items or attributes of ``value`` lead to an ID. A node may have one on its disk."""
         parts = _contents(value, with_attributes=True) if self.known else ()
+        # `me` gives access to the disk, whose contents cannot be searched here.
         return any(part in self.known or isinstance(part, Me) for part in parts)
 
     def is_in(self, value: Any) -> bool:
@@ -153,11 +165,11 @@ class IdUses:
         """Return whether two values have the same order for all IDs, or other branches have the opposite one."""
         drawn, constant = (one, other) if one in self.known else (other, one)
         if type(drawn) is int and type(constant) in (int, float) and constant not in self.known:
-            # A constant outside the range of the draw is on the same side of all its values.
+            # A constant that is not strictly within the range of the draw is on one side of all its values.
             possible = self.known.range_of(drawn)
             return bool(constant <= possible.start or constant >= possible.stop)
         if type(one) is type(other) is int and abs(one - other) >> NEAR_BITS == 0 and one >= SMALL_MAX:
-            return True  # one ID with two counters
+            return True  # They are so close that they are one ID plus two counters, and the counters decide.
         if type(one) is type(other) is str:
             start = min(found for found in map(self.known.position_in, (one, other)) if found is not None)
             if one[:start] != other[:start]:
@@ -170,25 +182,26 @@ class IdUses:
 
     def note_equality(self, one: Any, other: Any) -> None:
         """Report a misuse if one value is an ID, and the other is no ID, but a value that it might have had."""
-        if _parts_of(one):
+        if _parts_of(one):  # Sequences are compared item by item.
             for pair in zip(_parts_of(one), _parts_of(other), strict=False):
                 self.note_equality(*pair)
         elif type(one) is type(other):
             one_is_id = one in self.known
             other_is_id = other in self.known
             if one_is_id == other_is_id:
-                return
+                return  # Testing two IDs for equality is their intended use.
             drawn, constant = (one, other) if one_is_id else (other, one)
-            if constant != 0 and self._may_equal(drawn, constant):
+            if constant != 0 and self._may_equal(drawn, constant):  # A stored 0 stands for "no ID".
                 self.on_misuse()
 
     def _may_equal(self, drawn: Any, constant: Any) -> bool:
         """Return whether another draw could have made the ID ``drawn`` equal to ``constant``, of the same type."""
         if type(drawn) is int:
             possible = self.known.range_of(drawn)
+            # A large range is assumed not to yield 0; see ZERO_SIZE_MAX.
             return constant in possible and (constant != 0 or possible.stop - possible.start < ZERO_SIZE_MAX)
         if type(drawn) is not str or not (_DIGITS.fullmatch(drawn) and _DIGITS.fullmatch(constant)):
-            return False
+            return False  # Other values, such as text with a prefix, are assumed to differ.
         # Hexadecimal IDs have a fixed length, whereas decimal ones may have any.
         return len(drawn) == len(constant) or (drawn + constant).isdecimal()
 
@@ -209,7 +222,10 @@ class IdUses:
         return value
 
     def _indexed(self, value: Any) -> Any:
-        """Report a sequence that is long enough for an ID to be its index. A shorter one raises ``IndexError``."""
+        """Hook for the ``value`` in ``value[index]``: report a misuse if it is an ID, or an ID may be its index.
+
+        The hook does not see the index. A sequence that is too short for any ID raises ``IndexError`` instead.
+        """
         if isinstance(value, list | tuple | deque | str | bytes | bytearray) and len(value) > self.known.smallest:
             self.on_misuse()
         return self._computed(value)
@@ -234,6 +250,7 @@ class IdUses:
     def _augmented(self, operands: tuple[Any, Any, str]) -> Any:
         """Hook for ``target op= value``. It gets (value, target, name of the operator), and returns the value."""
         value, target, operator_name = operands
+        # `+=` and `|=` may derive a new ID. With any other operator, neither operand may be one.
         is_deriving = operator_name in ("Add", "BitOr") and type(value) is type(target)
         if is_deriving and (value in self.known or target in self.known):
             self.derive(operator.add if operator_name == "Add" else operator.or_, target, value)
@@ -247,7 +264,7 @@ class IdUses:
             return partial(self._called(function.func), *function.args, **function.keywords)
         if type(function) is MethodDescriptorType:  # as in set.union(*sets)
             return lambda owner, *args, **options: self._called(function.__get__(owner))(*args, **options)
-        # The caller is the user's code, in which the language gives the name `__hash__` its meaning.
+        # Frame 1 is the user's function that makes this call. Only a method `__hash__` may hash an ID.
         if function is hash and sys._getframe(1).f_code.co_name == "__hash__":
             return function  # it only places the ID in a set or a dictionary
         if function is getattr:
@@ -275,6 +292,7 @@ class IdUses:
 
     def _ordering(self, function: Any, /, *args: Any, key: Any = None, **options: Any) -> Any:
         """Call ``sorted``, ``min``, ``max`` or ``sort`` with a key that checks each comparison."""
+        # A single argument is an iterable, which must not be the text of an ID.
         if len(args) == 1:
             self._computed(args[0])
         key = None if key is None else self._called(key)
@@ -282,7 +300,7 @@ class IdUses:
 
     def _inserting(self, function: Any, items: Any, item: Any, /, *args: Any, **options: Any) -> Any:
         """Call a function that inserts ``item`` into a heap or a sorted list, comparing it with the ``items``."""
-        if options:
+        if options:  # A keyword such as `key` may change what is compared.
             return self._unknown(function, items, item, *args, **options)
         for other in items:
             self.note_order(item, other)
@@ -298,12 +316,13 @@ class IdUses:
         """Call a method that splits or strips text. Its separator must not be able to match the digits of an ID."""
         text = method.__self__
         result = method(*args, **options)
-        separator = (args[0] if args else options.get("sep")) or " "
+        separator = (args[0] if args else options.get("sep")) or " "  # The default is whitespace.
         # `strip` looks for each character of its argument.
         sought = tuple(separator) if method.__name__ == "strip" else separator
         _Searched(text, self).note(sought)
         if separator == "-" and text in self.known and not isinstance(result, str):
-            for group in filter(_DIGITS.fullmatch, result):  # of a UUID
+            # The text was split at the hyphens of a UUID, and each of its groups may now serve as an ID.
+            for group in filter(_DIGITS.fullmatch, result):
                 self.known.add_text(group)
         return result
 
@@ -314,6 +333,7 @@ class IdUses:
             # An iterator can be read only once, but both `join` and the check need its items.
             args = tuple([*self._iterated(arg)] for arg in args)
         text = function(*args, **options)
+        # The object of a method may be the template, as for `format`, or the ID, as for `encode`.
         return self.note_text(owner, (owner, args, options), text)
 
     def _waiting(self, method: Any, /, *args: Any, **options: Any) -> Any:
@@ -331,9 +351,10 @@ class IdUses:
         return self._unknown(function, *args, **options)
 
     def _unknown(self, function: Any, /, *args: Any, **options: Any) -> Any:
-        """Call a library function that may do anything with its arguments."""
+        """Call a library function that may do anything with its arguments, and report any ID among them."""
         self._note_contents((getattr(function, "__self__", None), *args, *options.values()))
-        if isinstance(function, type):  # An instance might keep wrappers in the node's state.
+        if isinstance(function, type):
+            # The new instance might keep a wrapped iterator in the node's state, so the iterators are searched instead.
             if self.is_within_reach([*filter(_is_plain_iterator, args)]):
                 self.on_misuse()
         else:
@@ -354,13 +375,17 @@ class IdUses:
             self._computed(arg)
 
     def _converting(self, function: Any, /, *args: Any, **options: Any) -> Any:
-        """Call a function that hashes or encodes its arguments, or a method of a hash object."""
+        """Call a function that hashes or encodes its arguments, or a method of a hash object.
+
+        If an ID goes in, the result becomes an ID too, unless it is a truth value.
+        """
         owner: Any = getattr(function, "__self__", None)
         has_id = self.is_in((*args, *options.values()))
         if not has_id and _is_hash(owner) and owner.digest_size:
             has_id = owner.digest() in self.known  # An earlier call has fed an ID to this hash object.
         result = function(*args, **options)
         if has_id and type(result) is not bool:
+            # `update` returns nothing, and leaves its result in the hash object.
             is_update = result is None and _is_hash(owner)
             self.add_derived(owner if is_update else result)
         return result
@@ -381,16 +406,19 @@ _CALLERS: Final[dict[CallKind, Callable[..., Any]]] = {
 
 
 def _contents(value: Any, *, with_attributes: bool = False) -> Iterator[Any]:
-    """Yield ``value`` and everything in the containers among its parts, once each."""
+    """Yield ``value`` and everything in the containers among its parts, once each.
+
+    ``with_attributes`` also follows the attributes of objects, except for those of classes, modules and functions.
+    """
     waiting = [value]
-    seen: set[int] = set()
-    for part in waiting:
+    seen: set[int] = set()  # This guards against cycles. `waiting` keeps the parts alive, so no `id` is reused.
+    for part in waiting:  # The list grows while the loop reads it.
         if id(part) in seen:
             continue
         seen.add(id(part))
         yield part
         waiting += _parts_of(part) or _members_of(part)
-        if isinstance(part, dict):
+        if isinstance(part, dict):  # Its members are only its keys.
             waiting += dict.values(part)
         elif with_attributes and not isinstance(part, type | ModuleType | FunctionType):
             waiting += gc.get_referents(part)
@@ -402,12 +430,14 @@ def _is_shown(drawn: Any, text: str | bytes) -> bool:
         return True  # An encoding has no fields, so the caller's test of the whole text is enough.
     if type(drawn) is int:
         return str(drawn) in text or f"{drawn:x}" in text
+    # The ID is a text or a UUID. Each run of digits in it that is long enough to be an ID must appear.
     return all(digits in text for digits in _DIGITS.findall(str(drawn)) if len(digits) >= DIGITS_MIN)
 
 
 def _has_room(possible: range, bits: int) -> bool:
     """Return whether none of the ``possible`` numbers has one of the ``bits``."""
     # A shifted ID leaves the bits below its step free.
+    # Its step is a power of two, and all its values are multiples of that.
     is_shifted = possible.step.bit_count() == 1 and possible.start % possible.step == 0
     if is_shifted and bits < possible.step:
         return True
@@ -418,14 +448,17 @@ def _has_room(possible: range, bits: int) -> bool:
 
 def _may_match_digits(text: str, start: int, part: str) -> bool:
     """Return whether ``part`` may be found in ``text`` for some digits of the IDs, which begin at ``start``."""
+    # The spans of the text that may be IDs. Their digits might have had any other values.
     runs = [run.span() for run in _DIGITS.finditer(text, start) if len(run.group()) >= DIGITS_MIN]
     if not runs or runs[0][0] != start:
         return any(map(str.isalnum, part))  # The ID has another alphabet.
     digit_indexes = {index for run in runs for index in range(*run) if text[index] != "-"}
 
     def may_have(index: int, character: str) -> bool:
+        """Return whether the text has ``character`` at ``index`` for some values of its IDs."""
         return character in string.hexdigits if index in digit_indexes else character == text[index]
 
+    # Try each position of `part`. A match that covers no digit of an ID does not depend on its value.
     for first in range(len(text) - len(part) + 1):
         fits = all(may_have(index, character) for index, character in enumerate(part, first))
         if fits and not digit_indexes.isdisjoint(range(first, first + len(part))):
@@ -444,7 +477,7 @@ def _is_hash(value: Any) -> bool:
 
 
 def _parts_of(value: Any) -> Any:
-    """Return the items or fields by which a value is compared."""
+    """Return the items of a sequence or the compared fields of an ordered dataclass; for any other value, ()."""
     if isinstance(value, tuple | list | deque):
         return value
     dataclass_options = getattr(type(value), "__dataclass_params__", None)
@@ -457,6 +490,7 @@ def _comparison(operation: Callable[[Any, Any], Any], note: Callable[[IdUses, An
     """Return a method of :class:`_Compared` that passes both operands to ``note``, and then compares them."""
 
     def method(self: _Compared, other: Any) -> Any:
+        # The other operand is wrapped too if it contains an ID.
         other = other.value if type(other) is _Compared else other
         note(self.uses, self.value, other)
         return operation(self.value, other)
@@ -490,7 +524,8 @@ class _Searched:
         """Evaluate ``item in container``, and check whether the value of an ID has decided the result."""
         is_found = item in self.container
         # The text of an ID equals itself, whatever its value. A number might have hit a table of constants.
-        if not is_found or type(self.container) not in (list, set, dict) or type(item) is not str:
+        is_text_in_collection = is_found and type(self.container) in (list, set, dict) and type(item) is str
+        if not is_text_in_collection:
             self.note(item)
         return is_found
 
@@ -498,17 +533,17 @@ class _Searched:
         """Report a misuse if the value of an ID decides whether ``item`` is found."""
         container = self.container
         uses = self.uses
-        if type(container) is str:
+        if type(container) is str:  # A search for a substring is a misuse if it may match the digits of an ID.
             start = uses.known.position_in(container)
             sought = _parts_of(item) or [item]  # `startswith` also takes a tuple.
             parts = [part for part in sought if type(part) is str and part not in uses.known]
             if start is not None and any(_may_match_digits(container, start, part) for part in parts):
                 uses.on_misuse()
-        elif type(container) is bytes:
+        elif type(container) is bytes:  # No search within the bytes of an ID is allowed.
             uses.hooks[COMPUTED](container)
-        elif type(container) is range:
+        elif type(container) is range:  # This compares the item with the bounds.
             uses.hooks[COMPUTED](item)
-        elif type(item) is int or uses.is_in(item):
+        elif type(item) is int or uses.is_in(item):  # A plain integer might equal an ID among the members.
             for member in _members_of(container):
                 uses.note_equality(item, member)
 
@@ -517,14 +552,19 @@ def _members_of(container: Any) -> Iterable[Any]:
     """Return the members of a built-in container, without using the order of a set that the search watches."""
     bases: tuple[Any, ...] = (tuple, list, set, frozenset, dict, deque)
     if isinstance(container, bases):
+        # Call the `__iter__` of the built-in base class, since that of a subclass may count as a use.
         builtin = next(base for base in bases if isinstance(container, base))
         members: Iterable[Any] = builtin.__iter__(container)
         return members
+    # A view, such as `keys()`, can be iterated as it is. Any other value has no known members.
     return container if isinstance(container, MappingView) and isinstance(container, Iterable) else ()
 
 
 def _deriving(operation: Callable[[Any, Any], Any], *, is_reflected: bool = False) -> Any:
-    """Return a method of :class:`_Source` that applies ``operation`` through :meth:`IdUses.derive`."""
+    """Return a method of :class:`_Source` that applies ``operation`` through :meth:`IdUses.derive`.
+
+    ``is_reflected`` is for a method such as ``__radd__``, whose object is the right operand.
+    """
 
     def method(self: _Source, other: Any) -> Any:
         other = other.value if type(other) is _Source else other
@@ -544,6 +584,7 @@ class _Source:
     def __getitem__(self, part: slice) -> Any:
         """Return a slice of the ID. The digits that it keeps must be enough to be an ID again."""
         result = self.value[part]
+        # The positions that the slice selects.
         indexes = range(len(self.value))[part]
         if type(result) is bytes:
             self.uses.add_derived(result)

@@ -33,8 +33,10 @@ SET_OF_IDS: Final = "a property depends on the order of a set of unique IDs{line
 F = TypeVar("F", bound=Callable[..., Any])
 
 _CACHED_FUNCTION: Final = type(functools.cache(len))
+"""The type of a function that ``functools.cache`` or ``lru_cache`` has wrapped."""
 
 _UNORDERED_CALLS: Final = (len, set, frozenset, any, all)
+"""The functions whose results do not depend on the order of their argument's items."""
 
 
 class PropertyIdUses(IdUses):
@@ -46,13 +48,18 @@ class PropertyIdUses(IdUses):
         self._find_line = LineFinder(())
         self._functions = HookedFunctions(self.hooks)
         self._reported: set[CodeType] = set()
+        """The code without hooks that has been reported already."""
         self._order = 0
         """Selects the order of sets: an odd number reverses them, and each further pair rotates them by one."""
         self._largest_set = 0, ""
         """The size of the largest set of IDs over which the running property has iterated, and the place."""
 
     def watching(self, function: F) -> F:
-        """Return a function with the name, the signature and the results of the property ``function``."""
+        """Return a function with the name, the signature and the results of the property ``function``.
+
+        It also runs the property with other orders of its sets of IDs, and records an approximation if one of them
+        changes the result.
+        """
 
         @functools.wraps(function, updated=())
         def watched(*args: Any) -> Any:
@@ -87,7 +94,7 @@ class PropertyIdUses(IdUses):
         try:
             return bool(self._evaluate(function, args, order) == result)
         except (ArithmeticError, AssertionError, AttributeError, LookupError, TypeError, ValueError):
-            return False
+            return False  # The first order has raised no exception, so this is another result.
 
     def _report(self, text: str) -> None:
         """Record an approximation, with the running line of the property in the field ``{line}`` of ``text``."""
@@ -97,6 +104,7 @@ class PropertyIdUses(IdUses):
         """Trace each call, and report the user's code that runs without hooks although it can reach an ID."""
         if not is_user_module(frame.f_globals.get("__name__", "")) or _is_generated(frame):
             return
+        # Code with hooks checks its own operations, and other code is reported only once.
         is_settled = self._functions.has_hooks(frame.f_code, frame.f_builtins) or frame.f_code in self._reported
         if not is_settled and self.is_within_reach([*frame.f_locals.values()]):
             self._reported.add(frame.f_code)
@@ -114,20 +122,24 @@ class PropertyIdUses(IdUses):
                 first if others else self._reordered(first), *others, **options
             )
         if function is map or function is filter:
-            # `first` is the function to apply. That of `filter` may be None.
-            return lambda first, *others: function(first and self._called(first), *map(self._iterated, others))
+            # These call the function `applied` themselves, so it gets its hooks here. That of `filter` may be None.
+            return lambda applied, *iterables: function(
+                applied and self._called(applied), *map(self._iterated, iterables)
+            )
         watched = super()._called(self._with_hooks(function))
         owner = getattr(function, "__self__", None)
         if isinstance(owner, set | frozenset):
             # `pop` cannot be given another order, so popping from a set of IDs is reported at once.
+            # `_iterated` returns another object exactly if the set has several members and an ID within reach.
             if function.__name__ == "pop" and self._iterated(owner) is not owner:
                 self._report(SET_OF_IDS)
         elif kind_of_call(function) in (CallKind.ITERATING, CallKind.ORDERING) and function not in _UNORDERED_CALLS:
+            # The result may depend on the order of a set among the arguments.
             return lambda *args, **options: watched(*map(self._reordered, args), **options)
         return watched
 
     def _with_hooks(self, function: Any) -> Any:
-        """Return the copy of a user's function, method or callable object; or else ``function`` itself."""
+        """Return a copy with hooks of a user's function, method or callable object; or else ``function`` itself."""
         if type(function) is _CACHED_FUNCTION:  # A cached result would hide the use.
             return self._with_hooks(function.__wrapped__)
         if type(function) is MethodType:
@@ -147,9 +159,11 @@ class PropertyIdUses(IdUses):
         """Return the members of a set with IDs in the present order, and any other value as it is."""
         if type(items) not in (set, frozenset) or len(items) < 2 or not self.is_within_reach(items):
             return items
+        # The largest set decides how many orders `watching` tries.
         largest_size, _ = self._largest_set
         if len(items) > largest_size:
             self._largest_set = len(items), str(self._find_line())
+        # An odd order reverses the members, and half of the order is the distance by which they are rotated.
         members = [*items]
         if self._order % 2:
             members.reverse()
@@ -160,7 +174,7 @@ class PropertyIdUses(IdUses):
 def _is_generated(frame: FrameType) -> bool:
     """Return whether ``frame`` runs a method that a dataclass or a named tuple has generated."""
     code = frame.f_code
-    if code.co_filename != "<string>":
+    if code.co_filename != "<string>":  # Generated code is compiled from a string.
         return False
     # A dataclass generates special methods, and a named tuple its `__new__` as a lambda.
     return code.co_name.startswith("__") or "_tuple_new" in frame.f_globals

@@ -30,6 +30,7 @@ _POSITIONS_MAX: Final = 10_000
 """The number of texts whose results are cached. A full cache is emptied."""
 
 _MANY_DIGITS: Final = re.compile(f"[0-9a-f]{{{DIGITS}}}")
+"""Matches :data:`DIGITS` hexadecimal digits in a row."""
 
 
 class KnownIds:
@@ -53,32 +54,37 @@ class KnownIds:
     def add(self, number: int, possible: range = ANY_ID) -> None:
         """Note that ``number`` stands for each of the values ``possible``."""
         if number >= 0 and number not in self._ranges:
-            data = number.to_bytes((number.bit_length() + 7) // 8, "big")
-            # Decimal, hexadecimal, padded as in a UUID, and as bytes in both orders.
+            data = number.to_bytes((number.bit_length() + 7) // 8, "big")  # in as few bytes as possible
+            # Decimal, hexadecimal, padded as in a UUID, and as bytes in both orders. The remainder is taken because
+            # Python refuses to convert very long integers to decimal.
             notations = (str(number % 10**1000), f"{number:x}", f"{number:032x}", data.hex(), data[::-1].hex())
             for text in notations:
                 if text[:DIGITS].strip("0"):  # Zeros alone would match too many other texts.
                     self.add_text(text)
             if number >= SMALL_MAX:
+                # The ID plus or minus a counter may carry into the high bits, so their neighbours count too.
                 high_bits = number >> NEAR_BITS
                 self._near |= {high_bits - 1, high_bits, high_bits + 1}
         self._ranges[number] = possible
         self.smallest = min(self.smallest, abs(number))
 
     def add_text(self, text: str) -> None:
-        """Note an ID that begins with ``text``."""
+        """Note an ID that begins with ``text``. A text of fewer than ``DIGITS_MIN`` characters is ignored."""
         if len(text) >= DIGITS_MIN and text[:DIGITS] not in self._prefixes:
             self._prefixes.add(text[:DIGITS])
-            self._positions.clear()
+            self._positions.clear()  # A text that was searched before may contain the new ID.
 
     def __contains__(self, value: object) -> bool:
         """Return whether ``value`` is an ID, or text that contains one."""
-        if type(value) is int:  # a UUID replaces some bits in the middle of its draw
+        if type(value) is int:
+            # A UUID replaces some bits in the middle of its draw, so a number of more than 64 bits is also recognized
+            # by the beginning of its 32 hexadecimal digits.
             is_uuid = value >> 64 > 0 and f"{value:032x}"[:DIGITS] in self._prefixes
             return is_uuid or value in self._ranges or value >> NEAR_BITS in self._near
         if isinstance(value, str):
             return len(value) >= DIGITS_MIN and self.position_in(value) is not None
         if type(value) is bytes:
+            # The bytes may be the number itself, or encoded text. Latin-1 can decode any bytes.
             return value.hex() in self or value.decode("latin-1") in self
         return type(value) is uuid.UUID and value.int in self
 
@@ -97,6 +103,7 @@ class KnownIds:
 
     def _begins_at(self, text: str, start: int) -> bool:
         """Return whether the first digits of an ID are at the index ``start`` of ``text``."""
+        # A prefix has DIGITS characters, unless the whole ID has only DIGITS_MIN.
         return text[start : start + DIGITS] in self._prefixes or text[start : start + DIGITS_MIN] in self._prefixes
 
 

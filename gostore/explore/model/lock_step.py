@@ -32,11 +32,13 @@ class LockStep:
         self._states = states
         self._messages = messages
         self._with_turns: dict[tuple[int, Turn], int] = {}
+        """Maps a node state without a turn, and a turn, to the node state that has both."""
         self._plain: dict[int, int] = {}
         """Maps each node state that has a turn to the same state without it."""
 
     def is_within(self, nodes: Iterable[int]) -> bool:
         """Return whether a round has begun and not ended in these node states."""
+        # The keys are exactly the node states that have a turn.
         return not self._plain.keys().isdisjoint(nodes)
 
     def is_round_step(self, nodes: Sequence[int], step: Step) -> bool:
@@ -49,7 +51,7 @@ class LockStep:
     def steps(self, nodes: Sequence[int], in_flight: Sequence[int]) -> list[Step]:
         """Return the next step of the present or the next round; none if no round is needed."""
         for node, turn in enumerate(self._turns(nodes, in_flight)):
-            if turn:
+            if turn:  # The node has a message left to receive.
                 kind = StepKind.MESSAGE if self._states[nodes[node]].is_up else StepKind.LOSE
                 return [Step(kind, node, turn[0])]
             if turn is not None:  # The node has received all its messages, and has yet to end its round.
@@ -58,6 +60,7 @@ class LockStep:
 
     def is_needed(self, nodes: Iterable[int], *, has_messages: bool) -> bool:
         """Return whether another round follows a state between two rounds."""
+        # A node asks for another round by setting its round timer to NEEDED_S.
         return has_messages or any(self._states[number].round_timer_s == NEEDED_S for number in nodes)
 
     def after(self, nodes: Sequence[int], in_flight: Sequence[int], step: Step, state: int) -> tuple[int, ...]:
@@ -69,6 +72,7 @@ class LockStep:
         turn = turns[step.node]
         # A delivery removes the first message of the turn. With no message left, the step has ended the node's round.
         turns[step.node] = self._remaining(state, turn[1:]) if turn else None
+        # Store every node's turn, since the first step of a round assigns all of them.
         return tuple(map(self._with_turn, following, turns))
 
     def without_turn(self, state: int) -> int:
@@ -80,6 +84,7 @@ class LockStep:
         states = [self._states[number] for number in nodes]
         if self.is_within(nodes) or not self.is_needed(nodes, has_messages=bool(in_flight)):
             return [state.turn for state in states]
+        # A new round begins, in which each node receives the messages that are now in flight to it.
         turns = []
         for node, number in enumerate(nodes):
             # The queues of the network are in the order of their senders.
@@ -100,6 +105,7 @@ class LockStep:
         if turn is None:
             return plain
         if (plain, turn) not in self._with_turns:
+            # This is a new node state. It is appended to the table that the nodes' transitions share.
             self._with_turns[plain, turn] = number = len(self._states)
             self._plain[number] = plain
             self._states.append(replace(self._states[plain], turn=turn))

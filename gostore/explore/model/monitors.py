@@ -187,12 +187,14 @@ class LinearizabilityMonitor(RequestMonitor):
         self._asks = asks
         self.operations = _operations(model, asks, kinds)
         self._keys = {number: repr(freeze(operation.key)) for number, operation in self.operations.items()}
+        """The key of each request, as text, so that keys of any types can be sorted."""
         self._open = {number: self._model.call(operation) for number, operation in self.operations.items()}
         """Each request as a call whose result is not known yet."""
         self._answers: dict[tuple[int, bool, bytes], Call | None] = {}
+        """The cached results of :meth:`_call`."""
         keys = sorted(set(self._keys.values()))
         starts = [PartialLinearization(state, ()) for state in _initial_states(self._model, initial)]
-        # A single key has one member for all initial values. Several keys have one for each, because they share it.
+        # Several keys must agree on their initial value, so each candidate then has its own group.
         groups = [frozenset(starts)] if len(keys) == 1 else [frozenset([start]) for start in starts]
         self.first = frozenset(tuple((key, group) for key in keys) for group in groups)
 
@@ -214,6 +216,8 @@ class LinearizabilityMonitor(RequestMonitor):
         key = self._keys[request]
         self._record_reply(request, completed=ok and not self._is_rejected(request, data))
         concurrent = tuple(other for other in waiting if other != request and self._keys.get(other) == key)
+        # A client whose acquire was never answered cannot know whether it holds the lock, so its release may succeed
+        # without an effect.
         if isinstance(self._model, Lock) and call is not None and self._is_uncertain_holder(call, concurrent):
             call = replace(call, kind=WITHDRAW)
         possible: set[Linearizations] = set()
@@ -222,7 +226,7 @@ class LinearizabilityMonitor(RequestMonitor):
             by_key[key] = frozenset(
                 fitting for before in by_key[key] for fitting in self._fitting(before, request, call, concurrent)
             )
-            if by_key[key]:
+            if by_key[key]:  # Otherwise, the reply has ruled out this initial value.
                 possible.add(tuple(by_key.items()))
         if not possible:
             ask = self._asks[request]
@@ -235,6 +239,7 @@ class LinearizabilityMonitor(RequestMonitor):
         if release.kind != "release":
             return False
         pending = (self._open[other] for other in others)
+        # The argument of a lock's call is its client.
         return any(call.kind == "acquire" and call.argument == release.argument for call in pending)
 
     def _is_rejected(self, request: int, data: bytes) -> bool:
@@ -264,6 +269,7 @@ class LinearizabilityMonitor(RequestMonitor):
                 yield settled
             return
         # The request takes effect now, possibly after any sequence of other pending requests.
+        # A depth-first search extends each allowed order by one more of them.
         orders = [after]
         while orders:
             order = orders.pop()
@@ -289,6 +295,7 @@ class LinearizabilityMonitor(RequestMonitor):
         """
         if not self._runs(state, after):
             return None
+        # Only the calls before the first unanswered request are final, because its reply may still refute the order.
         applied = 0
         for call in after:
             if isinstance(call, int):  # This request still awaits its reply.
@@ -312,7 +319,7 @@ class LinearizabilityMonitor(RequestMonitor):
                 for by_key in map(dict, known)
                 for state, after in by_key[key]
             ]
-            if all(enabled):
+            if all(enabled):  # Every linearization has such a request.
                 first_enabled = min(map(min, enabled))
                 return describe_waiting(self._asks[first_enabled])
         return ""
@@ -320,7 +327,7 @@ class LinearizabilityMonitor(RequestMonitor):
 
 def _initial_states(model: Model, initial: Any) -> list[State]:
     """Return the states in which the model may start. As in ``gs.check``, an unknown value may be any empty one."""
-    if initial is not FROM_HISTORY and initial is not MODELS_OWN:
+    if initial is not FROM_HISTORY and initial is not MODELS_OWN:  # The user has given the value.
         return [with_initial_value(model, initial).initial]
     states = [model.initial]
     if initial is FROM_HISTORY and isinstance(model, ValueReportingModel):
@@ -332,6 +339,7 @@ def _operations(
     model: str | CustomModel, asks: Mapping[int, PlannedRequest], kinds: Mapping[str, str | None] | None
 ) -> dict[int, Operation]:
     """Convert the requests to operations of ``model``, by number. Raises :class:`BadRequest` for an unknown one."""
+    # `as_model` converts whole histories, so build one in which every request is invoked.
     history = History(REQUESTS)
     request_numbers = {}
     for number, ask in asks.items():
@@ -351,6 +359,7 @@ class DeliveryMonitor(PropertyMonitor):
         self._check = check
         self._names = names
         self._results: dict[DeliveryState, str] = {}
+        """The cached results of :meth:`_violation_in`."""
 
     def delivered(self, known: Any, node: int, data: bytes) -> Any:
         """Append ``data`` to the deliveries of ``node``, and return the new state or a :class:`Rejection`."""
@@ -398,10 +407,12 @@ class AgreementMonitor(DeliveryMonitor):
 
     def __init__(self, names: list[str], observed: Observations | None = None) -> None:
         super().__init__("agreement", names, observed)
+        # Conflicts are violations until one has turned out to be temporary. None means that none has occurred.
         self.rejects_conflicts = self.observed.conflicts_last is not False
         self.late_nodes: Collection[str] = ()
         """The nodes that joined or restarted before the search. They need not deliver anything."""
         self._at_end: dict[DeliveryState, str] = {}
+        """The cached results of :meth:`at_end`."""
 
     def tolerant(self) -> AgreementMonitor:
         """Return a monitor that accepts conflicting deliveries at different nodes until the end of an execution.
@@ -424,7 +435,9 @@ class AgreementMonitor(DeliveryMonitor):
         self.observed.deliveries.add(known)
         if new_learners := dict(known).keys() - self.observed.learners:
             self.observed.learners |= new_learners
-            if any(self._at_end):  # earlier ends with a delivery were checked without these nodes
+            # The keys are the ends that were checked without these nodes. An end without deliveries is an empty tuple,
+            # and is correct for any set of learners.
+            if any(self._at_end):
                 raise AssumptionRevised
         return self.conflict(known) if self.rejects_conflicts else ""
 
@@ -452,6 +465,7 @@ class AgreementMonitor(DeliveryMonitor):
         self.observed.quiescent.add(known)
         if known not in self._at_end:
             must_deliver = {node for node in self.observed.learners if self._names[node] not in self.late_nodes}
+            # A late node is checked too, once it has delivered anything.
             correct = [self._names[node] for node in sorted(must_deliver | dict(known).keys())]
             violation = agreement(self._deliveries(known), correct)
             self._at_end[known] = violation.text if violation else ""
@@ -477,6 +491,7 @@ class AgreementMonitor(DeliveryMonitor):
                 f"{silent[0]} never delivers a value, although other nodes do; if that is intended, "
                 "use check='consensus' or your own check of deliveries"
             )
+        # After a crash, no end is checked, so any difference that was seen might last.
         if crashes and (difference := self._open_difference(())):
             return f"in some states {difference}; agreement is not checked in executions with a crash"
         if difference := self._open_difference(observed.quiescent):
@@ -494,6 +509,7 @@ class AgreementMonitor(DeliveryMonitor):
         In consensus, such nodes are acceptors. In a broadcast, they are correct nodes that miss every message.
         """
         delivered_sets = {values for known in self.observed.deliveries for values in _value_sets(known).values()}
+        # In consensus, a node delivers at most one value, and that value is not the same in all cases.
         is_consensus = len(delivered_sets) > 1 and all(len(values) == 1 for values in delivered_sets)
         if is_consensus:
             return []
@@ -510,6 +526,7 @@ class AgreementMonitor(DeliveryMonitor):
         def leads_to(
             known_sets: Mapping[int, frozenset[FrozenValue]], end: Mapping[int, frozenset[FrozenValue]]
         ) -> bool:
+            """Return whether each node has, at the ``end``, all the values that it has in ``known_sets``."""
             return all(values <= end.get(node, frozenset()) for node, values in known_sets.items())
 
         for known in sorted(self.observed.deliveries):
@@ -555,7 +572,7 @@ def make_monitor(
     """
     if check is None:
         return PropertyMonitor(observed)
-    name = check if isinstance(check, str) else ""
+    name = check if isinstance(check, str) else ""  # The user's own checks and models have no name.
     if name == "agreement":
         return AgreementMonitor(names, observed)
     if isinstance(check, Delivered) or name in CHECKS:
