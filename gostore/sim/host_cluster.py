@@ -367,6 +367,10 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         """Raise :class:`NotSupported`, because a program's objects are its own."""
         self._refuse("an invariant over the nodes' objects")
 
+    def messages_in_flight(self) -> NoReturn:
+        """Raise :class:`NotSupported`, because only a program itself knows the messages in its traffic."""
+        self._refuse("reading the messages in flight")
+
     async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> NoReturn:
         self._refuse("wait_settled")
 
