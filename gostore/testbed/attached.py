@@ -27,6 +27,7 @@ from gostore.testbed.store_cluster import Testbed
 from gostore.testbed.transport_faults import TransportFaults, send_link_faults
 
 _GONE: Final = ("offline", "left")
+"""The membership states of a node that counts as down."""
 
 
 class AttachedFaults(TransportFaults):
@@ -36,6 +37,7 @@ class AttachedFaults(TransportFaults):
     """
 
     async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:
+        """Send the faults to all nodes concerned, including those that the cluster counts as offline."""
         await send_link_faults(self._connected(), changed, self._answers, all_tried=True)
 
     def _why_not(self, kind: str) -> str:
@@ -57,7 +59,7 @@ class AttachedCluster(Testbed):
         self.printed = PRINTED_MAX  # Commands attach too, and the services' output must not mix with theirs.
         self._begun_s = machine_time_s()
         self._begun_ms = connection.env.wall_ms()
-        self._rest_ports: dict[str, int] = {}
+        self._rest_ports: dict[str, int] = {}  # the REST port that each member has announced
         self._lives: dict[str, int] = {}
         """Maps each node to the incarnation whose events are being collected, or are about to be."""
         self._away: dict[str, None] = {}
@@ -65,6 +67,7 @@ class AttachedCluster(Testbed):
         self._asked_about: dict[str, None] = {}
         """New members whose addresses are being requested from the node that reported them."""
         self._record_faults(connection.env, lambda: asyncio.get_running_loop().time(), "client")
+        # The events carry the time of the event loop. Its origin for display is the moment of attaching.
         self.events.origin_s = asyncio.get_running_loop().time() - self._time()[0]
         self.faults = AttachedFaults(self, lambda name: self.process_state(name).answers)
         self._receive_events(connection)
@@ -74,7 +77,7 @@ class AttachedCluster(Testbed):
         if not self._running:
             await self._boot()
             self._running = True
-            await self._ask_all("status", 2.0)
+            await self._ask_all("status", 2.0)  # only to store each node's status; the timeout is in seconds
         return self
 
     start_sync = sync_twin(start)
@@ -83,6 +86,7 @@ class AttachedCluster(Testbed):
         return "this program is not connected to the cluster (any more); connect with gs.connect(ADDRESS, SECRET)"
 
     async def _boot(self) -> None:
+        """Learn the members from the cluster, whose nodes are running already."""
         assert self._connection is not None
         self._take_members(await self._connection.refresh())
 
@@ -117,6 +121,7 @@ class AttachedCluster(Testbed):
         connection = self._connection
         if connection is None or status["epoch"] < self._opinions.epoch:
             return
+        # The connection takes the members' addresses from the view.
         connection.learn(status)
         for member, facts in status["members"].items():
             self._opinions.hear(member, status["epoch"], facts["state"])
@@ -131,8 +136,8 @@ class AttachedCluster(Testbed):
 
     def _note_incarnation(self, member: str, incarnation: int) -> None:
         """Resubscribe to the events of a member that has restarted, because its new process has no subscriptions."""
-        followed = self._lives.setdefault(member, incarnation)
-        if followed != incarnation:
+        followed_incarnation = self._lives.setdefault(member, incarnation)
+        if followed_incarnation != incarnation:
             self._lives[member] = incarnation
             self._follow_again(member)
 
@@ -163,7 +168,7 @@ class AttachedCluster(Testbed):
             self._connection.env.tasks.start(self._meet(member, event.node), name=f"meet {member}")
 
     def _note_return(self, member: str) -> None:
-        """Resubscribe to the events of a member that is back online, because it may be a new process."""
+        """Track whether a member is away. When it is back, resubscribe to its events: it may be a new process."""
         if self._opinions.state_of(member) in _GONE:
             self._away[member] = None
         elif member in self._away:
@@ -180,6 +185,7 @@ class AttachedCluster(Testbed):
 
         Members that count as offline only because of an injected partition are queried too.
         """
+        # `super()._look()` skips the members that are away. One that answered last time is queried even after a heal.
         on_faulty_links = {name for link in self.faults.links() for name in link}
         to_query = [name for name in self._away if name in on_faulty_links or name in self._cut_off]
         replies = await self._ask_nodes(to_query, "status", STATUS_TIMEOUT_S)
@@ -211,6 +217,7 @@ class AttachedCluster(Testbed):
     # methods that the base class requires
 
     def process_state(self, name: str) -> ProcessState:
+        """Infer the state of a node's process from the membership, as this program cannot see the process."""
         return ProcessState.STOPPED if self._opinions.state_of(name) in _GONE else ProcessState.RUNNING
 
     def state_of(self, name: str) -> str:
@@ -220,6 +227,7 @@ class AttachedCluster(Testbed):
         return f"is {self.state_of(name)}"
 
     def rest_url_of(self, name: str) -> str | None:
+        """Return the URL of a node's REST interface, or None if the node is down, unknown or has none."""
         address = self._connection.address(name) if self._connection is not None else None
         port = self._rest_ports.get(name, 0)
         if address is None or port <= 0 or not self.process_state(name).alive:

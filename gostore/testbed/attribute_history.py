@@ -16,7 +16,9 @@ from gostore.protocol.values import short
 from gostore.testbed.state_history import StateHistory, apply_splices
 
 CALLBACKS_MAX: Final = 2_000
+"""The number of callbacks, from the start of a run, whose changes are listed."""
 CHARACTERS: Final = 60
+"""The length to which the preview of a value is shortened."""
 PARTS_MAX: Final = 12
 """Maximum number of items of a collection that the preview of a value shows."""
 
@@ -40,13 +42,14 @@ class AttributeChange(NamedTuple):
 
 def attribute_changes(history: StateHistory, events: Iterable[Event]) -> list[AttributeChange]:
     """Return what each of the first :data:`CALLBACKS_MAX` callbacks of a run has changed."""
-    history.advance(CALLBACKS_MAX - history.replayed)
+    history.advance(CALLBACKS_MAX - history.replayed)  # an earlier reader may have replayed some or all
     events_by_node: dict[str, list[Event]] = {}
     for event in events:
         events_by_node.setdefault(event.node, []).append(event)
     texts_by_node: dict[str, dict[str, str]] = {}
     changes = []
     for change in history.changes[:CALLBACKS_MAX]:
+        # A change holds only splices, so the complete texts are rebuilt one change after another.
         texts = texts_by_node.setdefault(change.node, {})
         apply_splices(texts, change.splices)
         changed_names = [name for name, _, _, _ in change.splices if name not in _PSEUDO_ATTRIBUTES]
@@ -58,8 +61,8 @@ def attribute_changes(history: StateHistory, events: Iterable[Event]) -> list[At
 
 def _latest_seq(events: list[Event], time_s: float) -> int:
     """Return the sequence number of the last of a node's events up to ``time_s``, or 0 if there is none."""
-    count = bisect_right(events, time_s, key=lambda event: event.time_s)
-    return events[count - 1].seq if count else 0
+    earlier_count = bisect_right(events, time_s, key=lambda event: event.time_s)
+    return events[earlier_count - 1].seq if earlier_count else 0
 
 
 def preview_value(value: Any) -> str:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from gostore.testbed.graph_cluster import GraphCluster
 
 FAULTS: Final = ("kill", "power_cut", "lose_disk", "pause", "replace")
+"""The ways in which a node can leave. All but "replace" are methods of ``cluster.faults``."""
 
 
 class Churn(SyncTwins):
@@ -34,24 +35,26 @@ class Churn(SyncTwins):
         _check_fault(cluster, fault)
         if isinstance(session_s, int | float) and session_s <= 0:
             raise ConfigError(f"session_s = {session_s!r}: expected seconds above 0")
+        # Each is a function that draws seconds, given a random generator and the name of a node.
         self._session_s = waiting_time_of(session_s, "session_s", "node", cluster.nodes.label_of)
         self._downtime_s = waiting_time_of(downtime_s, "downtime_s", "node", cluster.nodes.label_of)
         self._cluster = cluster
-        self._runner = cluster._runner
+        self._runner = cluster._runner  # runs the blocking methods, such as stop_sync
         self._fault = fault
         self._rng: Random = cluster._new_rng("churn")
-        self._up = len(names)
+        self._up = len(names)  # the number of these nodes that the churn has not taken down
         self._changes: list[tuple[float, str, str, int]] = []  # the rows of table()
         self._sleepers: dict[asyncio.Future[None], None] = {}  # an ordered set with one future for each waiting task
         self._kept: set[str] = set()  # killed nodes that are removed only when their successor has joined
         topology = cluster.nodes.topology
+        # On a graph, this remembers the links and attributes of a departed node for its successor.
         self._positions = NodePositions(topology) if fault == "replace" and topology is not None else None
         self._is_stopping = False
-        self._error: Exception | None = None
+        self._error: Exception | None = None  # the first exception of any task
         # The first sessions are drawn here, so that an invalid function fails in the caller.
         sessions = {name: self._session_s(self._rng, name) for name in names}
         self._tasks = [asyncio.create_task(self._run(name, first_s)) for name, first_s in sessions.items()]
-        self._forget_stop = cluster.on_stop(self._cancel)
+        self._forget_stop = cluster.on_stop(self._cancel)  # calling it unregisters the callback
 
     def __repr__(self) -> str:
         return f"Churn({self._fault}: {self._up:,} of {len(self._tasks):,} nodes up, {len(self._changes):,} changes)"
@@ -63,7 +66,7 @@ class Churn(SyncTwins):
     async def stop(self) -> None:
         """End the churn, and bring back the nodes that it has taken down. Raises the error that ended it, if any."""
         self._wake_all()
-        if self._cluster._running:
+        if self._cluster._running:  # otherwise its stop has cancelled the tasks
             await asyncio.gather(*self._tasks)
         self._forget_stop()
         if self._error is not None:
@@ -72,13 +75,16 @@ class Churn(SyncTwins):
     stop_sync = sync_twin(stop)
 
     async def _run(self, name: str, session_s: float) -> None:
-        """Alternate between sessions and downtimes for one node and its successors. ``session_s`` is the first."""
+        """Alternate between sessions and downtimes for one node and its successors, until the churn stops.
+
+        ``session_s`` is the length of the first session. An exception ends the whole churn, and :meth:`stop` raises it.
+        """
         try:
             await self._sleep(session_s)
             while not self._is_stopping and name in self._cluster.nodes:
                 if self._can_leave(name):
                     await self._leave(name)
-                    await self._sleep(self._downtime_s(self._rng, name))
+                    await self._sleep(self._downtime_s(self._rng, name))  # stop() ends this wait early
                     name = await self._join(name)
                 await self._sleep(self._session_s(self._rng, name))
         except Exception as error:
@@ -97,7 +103,7 @@ class Churn(SyncTwins):
         self._record(name, "leave", -1)
         topology = self._cluster.nodes.topology
         if self._positions is not None and topology is not None:
-            self._positions.vacate(topology, name)
+            self._positions.vacate(topology, name)  # remembers its links before the removal deletes them
         if self._fault != "replace":
             inject = getattr(self._cluster.faults, self._fault)
             await inject(name)
@@ -120,7 +126,7 @@ class Churn(SyncTwins):
             return name
         elif cluster.process_state(name) is ProcessState.PAUSED:
             await cluster.faults.resume(name)
-        elif not cluster.process_state(name).alive:
+        elif not cluster.process_state(name).alive:  # otherwise somebody else has restarted it already
             await cluster.faults.restart(name)
         self._record(name, "join", 1)
         return name
@@ -153,6 +159,7 @@ class Churn(SyncTwins):
                 timer.cancel()
 
     def _wake(self, sleeper: asyncio.Future[None]) -> None:
+        """End one wait, whether its time is over or the churn stops."""
         self._sleepers.pop(sleeper, None)
         if not sleeper.done():
             sleeper.set_result(None)
@@ -164,6 +171,7 @@ class Churn(SyncTwins):
             self._wake(sleeper)
 
     def _cancel(self) -> None:
+        """End the churn at once, without bringing any node back, because the cluster stops."""
         for task in self._tasks:
             task.cancel()
 
@@ -172,7 +180,7 @@ def _check_fault(cluster: Cluster, fault: str) -> None:
     """Raise :class:`ConfigError` for an unknown way to leave, or :class:`NotSupported` if the cluster lacks it."""
     if fault not in FAULTS:
         raise ConfigError(f"fault = {fault!r:.60}: expected one of {', '.join(FAULTS)}")
-    if fault == "replace" and not hasattr(cluster, "protocol"):
+    if fault == "replace" and not hasattr(cluster, "protocol"):  # only a protocol cluster has this attribute
         raise NotSupported("churn replaces only the nodes of a protocol; use fault='lose_disk'")
     if fault == "power_cut" and cluster.backend != "simulation":
         raise NotSupported(f"churn with {fault} needs a simulation; use fault='kill'")

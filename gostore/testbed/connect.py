@@ -39,14 +39,14 @@ class Client(StoreClient):
 
     def __init__(self, target: Target) -> None:
         super().__init__(target)
-        self._attached: AttachedCluster | None = None
+        self._attached: AttachedCluster | None = None  # None until the first attach()
 
     async def close(self) -> None:
         """Close the connection. The cluster keeps running. Calling it again has no effect."""
         attached = self._attached
         self._attached = None
         if attached is not None:
-            await attached.stop()
+            await attached.stop()  # heals this client's faults, which needs the connection
         await super().close()
 
     async def attach(self) -> AttachedCluster:
@@ -61,7 +61,7 @@ class Client(StoreClient):
 
             self._attached = AttachedCluster(self._target.cluster, self._runner, connection)
             self._attached.fs.at = self._target.at
-        await self._attached.start()
+        await self._attached.start()  # does nothing if it has started already
         return self._attached
 
     attach_sync = sync_twin(attach)
@@ -241,8 +241,9 @@ def connect(
         ConfigError: An argument is invalid.
     """
     at = os.fspath(address) if isinstance(address, str | os.PathLike) else ",".join(address)
-    if secret is None:
+    if secret is None:  # it comes from the cluster's directory, or from the environment
         target = read_connection(at)
+        # The default of `cluster` must not override the name that was found there.
         return Client(target if cluster == "gostore" else replace(target, cluster=cluster))
     seeds = parse_seeds("address", at)
     if len(secret) < 16:

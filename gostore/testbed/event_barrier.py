@@ -33,9 +33,9 @@ class EventBarrier:
     def __init__(self, thread: ClientThread, connection: Connection, running: Callable[[], list[str]]) -> None:
         self._thread = thread
         self._connection = weakref.ref(connection)  # The journal holds this object, and may outlive the cluster.
-        self._running = weakref.WeakMethod(running)
+        self._running = weakref.WeakMethod(running)  # weak for the same reason
         self._flushed_at = (-1, -1)
-        """The numbers of finished calls and of received events at the last flush."""
+        """The numbers of finished calls and of received events at the last flush; -1 before the first."""
         self._overdue: dict[str, asyncio.Task[None]] = {}
         """The flushes that have outlasted :data:`WAIT_S`, by node."""
 
@@ -52,19 +52,22 @@ class EventBarrier:
         calls = self._thread.finished_calls
         flushing = asyncio.run_coroutine_threadsafe(self.flush(), self._thread.loop)
         try:
-            flushing.result(2 * WAIT_S)
+            flushing.result(2 * WAIT_S)  # flush() ends after WAIT_S, unless its thread is blocked
         except TimeoutError:  # A subscriber may be waiting for a lock that the caller holds.
             _log.warning("a subscriber blocks the delivery of events; the latest events may be missing")
         self._flushed_at = calls, position()
 
     async def flush(self, names: Container[str] | None = None) -> None:
-        """Wait for the buffered events of these nodes, by default of all that are running."""
+        """Wait for the buffered events of these nodes, by default of all that are running.
+
+        The wait ends after :data:`WAIT_S`. A node that has not answered by then is skipped until its flush has ended.
+        """
         connection = self._connection()
-        running = self._running()
-        if connection is None or running is None:
+        list_running_nodes = self._running()
+        if connection is None or list_running_nodes is None:  # the cluster has been garbage-collected
             return
         self._overdue = {name: task for name, task in self._overdue.items() if not task.done()}
-        wanted = [name for name in running() if name not in self._overdue]
+        wanted = [name for name in list_running_nodes() if name not in self._overdue]
         if names is not None:
             wanted = [name for name in wanted if name in names]
         tasks = {name: connection.env.tasks.start(_flush(connection, name), name=f"flush {name}") for name in wanted}

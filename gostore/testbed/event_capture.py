@@ -18,6 +18,7 @@ from gostore.core.events import Event, EventId, Events, current_cause
 from gostore.trace.journal import CAPTURE_PREFIX, Journal
 
 CAPTURED: Final = ("message", "db", "write")
+"""The categories of events that a capture collects."""
 
 NODE_TIMEOUT_S: Final = 2.0
 """Seconds that a real node has to accept a subscription, and later to deliver its events."""
@@ -30,7 +31,8 @@ class EventCapture:
     """An async context manager that collects events in :attr:`journal`. Use it on the client's event loop.
 
     ``nodes`` names the running nodes. ``buses`` maps them to their event buses if they are simulated, and is None
-    otherwise. ``receiver`` is the journal to which real nodes deliver their batches.
+    otherwise. ``receiver`` is the journal to which real nodes deliver their batches; it passes those of this capture on
+    to ``journal``.
     """
 
     def __init__(
@@ -46,10 +48,10 @@ class EventCapture:
         """Maps each running node whose events may be incomplete to the reason."""
         self._connection = connection
         self._receiver = receiver
-        self._buses = [connection.env.events, *(buses or {}).values()]
-        self._remote = list(nodes) if buses is None else []
-        self._name = f"{CAPTURE_PREFIX}{id(self)}"
-        self._cancellations: list[Callable[[], None]] = []
+        self._buses = [connection.env.events, *(buses or {}).values()]  # the client's own bus comes first
+        self._remote = list(nodes) if buses is None else []  # the nodes that must be asked for their events
+        self._name = f"{CAPTURE_PREFIX}{id(self)}"  # the unique name of the subscriptions
+        self._cancellations: list[Callable[[], None]] = []  # each ends the subscription to one bus
 
     async def __aenter__(self) -> Self:
         """Subscribe to the events of the client and of all nodes."""
@@ -58,7 +60,7 @@ class EventCapture:
         try:
             await asyncio.gather(*map(self._subscribe, self._remote))
         except BaseException:
-            await self.__aexit__()
+            await self.__aexit__()  # Python does not call it if __aenter__ raises
             raise
         return self
 
@@ -70,7 +72,10 @@ class EventCapture:
         await asyncio.gather(*map(self._unsubscribe, self._remote))
 
     async def flush(self) -> None:
-        """Wait until the journal has all events that the nodes have published so far."""
+        """Wait until the journal has all events that the nodes have published so far.
+
+        A node for which that fails, or that has lost events, is added to :attr:`unobserved`.
+        """
         await asyncio.gather(*(self._flush(node) for node in self._remote if node not in self.unobserved))
         for gap in self.journal.gaps:
             self.unobserved.setdefault(gap.node, "produced events faster than it could send them")
@@ -82,7 +87,7 @@ class EventCapture:
         """Subscribe to all captured events of a real node, or note in :attr:`unobserved` why that failed."""
         try:
             await self._ask(node, "subscribe", self._name, list(CAPTURED), _ALL_MESSAGES)
-        except BadRequest:
+        except BadRequest:  # it does not know one of the captured categories
             self.unobserved[node] = "runs an earlier release of GoStore"
         except GoStoreError:
             self.unobserved[node] = "did not answer"
@@ -95,7 +100,7 @@ class EventCapture:
         """Ping a node, and wait for the event of the ping's arrival: a node delivers its events in order."""
         # An invented cause marks the send events of this ping, which in turn are the cause of its arrival.
         marker: EventId = (f"flush of {node}", 0)
-        current_cause.set(marker)
+        current_cause.set(marker)  # affects only this call, which gather() runs as a task of its own
         since = self.journal.position
         try:
             await self._ask(node, "ping")

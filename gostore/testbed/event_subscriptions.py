@@ -62,7 +62,7 @@ async def renew_subscriptions(cluster: Cluster, node: str) -> None:
             return
         if node not in cluster.nodes or not cluster.process_state(node).alive:
             return
-        if await cluster._subscribe(node, *pending[0]):
+        if await cluster._subscribe(node, *pending[0]):  # (name, categories, messages_per_s)
             del pending[0]
         else:
             await asyncio.sleep(FOLLOW_PAUSE_S)
@@ -71,15 +71,19 @@ async def renew_subscriptions(cluster: Cluster, node: str) -> None:
 async def subscribe_remotely(
     cluster: Cluster, node: str, subscription: str, categories: Sequence[str], messages_per_s: float
 ) -> bool:
-    """Ask a real node to send its events of these categories to the journal. Return whether it has agreed."""
+    """Ask a real node to send its events of these categories to the journal. Return whether it has agreed.
+
+    ``subscription`` is the name under which the node will deliver them.
+    """
     connection = cluster._connection
     if connection is None:
         return False
     try:
         reply = await connection.call_node(node, "admin", "subscribe", subscription, list(categories), messages_per_s)
     except GoStoreError as error:
-        if cluster.process_state(node) is ProcessState.RUNNING:
+        if cluster.process_state(node) is ProcessState.RUNNING:  # a killed or paused node is expected to fail
             connection.env.log.warning("cannot subscribe to the events of %s: %s", node, error)
         return False
+    # The journal learns where this stream of events begins, so that it can detect gaps.
     cluster.events.begin(subscription, node, reply.value["incarnation"], reply.value["seq"])
     return True

@@ -30,8 +30,8 @@ class ConditionWait:
 
     def __init__(self, is_met: Callable[[], Awaitable[bool]]) -> None:
         self._is_met = is_met
-        self._noticed = asyncio.Event()
-        self._error: Exception | None = None
+        self._noticed = asyncio.Event()  # set when notice() has found the condition true, or it has raised
+        self._error: Exception | None = None  # what the condition has raised in notice()
 
     def notice(self, is_met: Callable[[Any], bool], nodes: Any) -> None:
         """Evaluate the condition after a step of a simulated node. An exception is kept for the waiting caller."""
@@ -47,10 +47,12 @@ class ConditionWait:
     async def run(self, within_s: float, poll_share: float = 0.0) -> float | None:
         """Return the seconds after which the condition was met, or None if that has not happened ``within_s``.
 
-        The interval between two polls is at least the share ``poll_share`` of the time waited so far.
+        The interval between two polls is at least the share ``poll_share`` of the time waited so far. An exception
+        of the condition propagates, also one that :meth:`notice` has caught.
         """
         loop = asyncio.get_running_loop()
         began_s = loop.time()
+        # Spread POLLS_MAX polls over the wait, but keep them between POLL_S and one second apart.
         poll_s = min(max(POLL_S, within_s / POLLS_MAX), 1.0)
         while not self._noticed.is_set():
             if await self._is_met():
@@ -59,7 +61,7 @@ class ConditionWait:
             if left_s <= 1e-9:  # allows for rounding errors
                 return None
             poll_s = max(poll_s, poll_share * (loop.time() - began_s))
-            with suppress(TimeoutError):
+            with suppress(TimeoutError):  # sleep until the next poll, unless notice() ends the wait first
                 async with asyncio.timeout(min(poll_s, left_s)):
                     await self._noticed.wait()
         if self._error is not None:

@@ -49,6 +49,7 @@ class FaultLog:
         if self.bus is None:
             return
         recorded = dict(arguments)
+        # `of` only serves to find the cause, and is not recorded. For anything but a heal, no cause is found.
         healed_arguments = recorded.pop("of", None)
         cause = self._event_of(recorded.get("fault"), healed_arguments)
         seq = self.bus.publish("fault", cause=cause, fault=kind, arguments=recorded)
@@ -80,6 +81,6 @@ def _links_to_examine(faults: Faults, topology: Topology | None) -> list[tuple[s
     if topology is None:
         listable = (fault.links for fault in faults.active if len(fault.links) <= LINKS_LISTED_MAX)
         return list(chain.from_iterable(listable))
-    if not faults.active:
+    if not faults.active:  # there is nothing to find, so listing the edges would be wasted
         return None
     return [(source, target) for source, targets in topology.successors.items() for target in targets]

@@ -1,6 +1,6 @@
 """The operations of a protocol cluster that concern its network: links, rounds, quiescence, and results as a graph.
 
-Every change of the graph takes the same way. A public method validates its arguments, and plans the change as a
+Every change of the graph follows one path. A public method validates its arguments, and plans the change as a
 :class:`~gostore.protocol.graph_change.GraphChange`, in which the user's labels have become the names of nodes. The
 backend then applies that in ``_change_graph``.
 """
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     import networkx as nx
 
 SETTLED_TIMEOUT_S: Final = 60.0
+"""Default timeout, in seconds, of the waits for quiescence and for rounds."""
 
 LINK_CHANGES: Final = ("fail_link", "restore_link", "add_link")
 """The names under which the journal records the changes of links, as events of the kind ``fault``."""
@@ -64,7 +65,9 @@ class GraphCluster(Cluster):
     first_topology: Topology | None = None
     """The graph on which the cluster has started."""
     _round_ended: asyncio.Event | None = None
+    """Set at the end of each round. The first wait for a round creates it."""
     _graph_of_round: Callable[[int], NetworkxGraph | None] | None = None
+    """The user's function that returns the graph of a round, if :meth:`set_graph` was given one."""
     _graph_lock: AbstractAsyncContextManager[Any] = nullcontext()
     """Held from planning a change until it is made, where making it takes time."""
 
@@ -97,7 +100,7 @@ class GraphCluster(Cluster):
             await cluster.set_graph(lambda round: nx.random_regular_graph(4, 100, seed=round))
         """
         self._checked_topology(SET_GRAPH)
-        if not is_graph(graph) and callable(graph):
+        if not is_graph(graph) and callable(graph):  # a function that returns the graph of each round
             if self.channels != SYNCHRONOUS:
                 raise NotSupported(f"set_graph: a function needs channels={SYNCHRONOUS!r}; otherwise pass each graph")
             self._note_graph(graph)
@@ -109,13 +112,13 @@ class GraphCluster(Cluster):
             self._note_graph(wanted)
             # A fixed graph replaces the function of an earlier call, but only if it is accepted.
             before = self.topology
-            graph_of_round = self._graph_of_round
+            previous_function = self._graph_of_round
             self._graph_of_round = None
             try:
                 await self._change_graph(change, self._announce(change))
             finally:
                 if self.topology is before:  # the graph was refused
-                    self._graph_of_round = graph_of_round
+                    self._graph_of_round = previous_function
 
     set_graph_sync = sync_twin(set_graph)
 
@@ -133,7 +136,11 @@ class GraphCluster(Cluster):
         return self._enter_graph_of(self.rounds + 2, take_turns)
 
     async def _enter_graph_of(self, number: int, take_turns: Callable[[Sequence[str]], Awaitable[None]]) -> None:
-        """Change to the graph that the user's function returns for the round ``number``, unless that is None."""
+        """Change to the graph that the user's function returns for the round ``number``, unless that is None.
+
+        ``take_turns`` lets the nodes that are about to leave end the present round. An error is not raised, but goes to
+        :meth:`_fail_run`.
+        """
         if self._graph_of_round is None:
             return
         try:
@@ -170,7 +177,7 @@ class GraphCluster(Cluster):
 
     def _names_of(self, topology: Topology, nodes: Sequence[GraphNode]) -> list[str]:
         """Return the name of each node: the one that it has or had, or else a new one. Raises :class:`BadRequest`."""
-        names: dict[Hashable, str] = {}
+        names: dict[Hashable, str] = {}  # by label
         new_nodes = []
         for node in nodes:
             name = topology.name_of(node.label)
@@ -181,7 +188,7 @@ class GraphCluster(Cluster):
             if role is not None and node.attributes.get("role", role) != role:
                 raise BadRequest(f"the node {node.label!r} cannot change its role, {role!r}; use a new label instead")
             names[node.label] = name
-        if len(set(names.values())) < len(names):
+        if len(set(names.values())) < len(names):  # two labels have led to the same name
             raise BadRequest("the graph has a node twice, under its label and under its name; relabel one of them")
         if new_nodes:
             names |= self._new_names(new_nodes)
@@ -269,7 +276,7 @@ class GraphCluster(Cluster):
 
     async def _join_graph(self, name: str | None, settings: Mapping[str, Any]) -> str:
         """Add a node to the graph, with the ``label``, ``attributes`` and ``links`` among ``settings``."""
-        settings = dict(settings)
+        settings = dict(settings)  # a copy, in which only the settings for the backend remain
         label = settings.pop("label", None)
         given_links = settings.pop("links", ())
         attributes = settings.pop("attributes", {})
@@ -277,6 +284,7 @@ class GraphCluster(Cluster):
             raise BadRequest(f"attributes = {attributes!r:.60}: expected a dictionary")
         async with self._graph_lock:
             name, node = self._joining_node(name, label, copy_attributes(attributes), settings)
+            # The user may give each neighbour by its label, but a link is a pair of names.
             links = {(name, self.nodes[peer].name): data for peer, data in _links_in(given_links).items()}
             warn_of_unsendable([node.attributes, *links.values()])
             await self._join_with(name, node, links, settings)
@@ -298,8 +306,9 @@ class GraphCluster(Cluster):
         self._name_to_add(None, settings_with_role)  # only to validate them: the name follows from the label
         node = GraphNode(plain_label(label), attributes)
         # The setting `role` also decides the name, but it does not become an attribute of the node.
-        role = {"role": settings["role"]} if "role" in settings else {}
-        [name] = self._names_of(topology, [node._replace(attributes={**attributes, **role})])
+        role_setting = {"role": settings["role"]} if "role" in settings else {}
+        node_with_role = node._replace(attributes={**attributes, **role_setting})
+        [name] = self._names_of(topology, [node_with_role])
         return name, node
 
     def _has_role(self, attributes: Attributes) -> bool:
@@ -314,11 +323,15 @@ class GraphCluster(Cluster):
     ) -> None:
         """Add a node and its links to the graph. Only a backend's override uses the ``settings`` of ``add_node``."""
         change = GraphChange({name: node}, working=links)
-        is_bare = node.label == name and not node.attributes and not links  # a replay learns of it from the nodes
+        # A node that brings nothing but its name needs no event, because a replay learns of it from the nodes' logs.
+        is_bare = node.label == name and not node.attributes and not links
         await self._change_graph(change, None if is_bare else self._announce(change))
 
     async def _succeed(self, name: str, positions: NodePositions, settings: Mapping[str, Any]) -> str:
-        """Add a new node in the position that the node ``name`` has left, and return its name."""
+        """Add a new node in the position that the node ``name`` has left, and return its name.
+
+        Churn calls this. ``positions`` has remembered the attributes and the links of the departed node.
+        """
         async with self._graph_lock:
             topology = self._checked_topology("churn")
             label = positions.next_label(topology)
@@ -333,6 +346,7 @@ class GraphCluster(Cluster):
         return {}
 
     async def _leave_graph(self, name: str) -> None:
+        """Remove a node and its links from the graph, without a ``fault`` event for the change."""
         async with self._graph_lock:
             await self._change_graph(GraphChange(left=(name,)), None)
 
@@ -345,7 +359,7 @@ class GraphCluster(Cluster):
 
     def _set_topology(self, topology: Topology | None) -> None:
         """Install the present graph, so that handles, faults and events accept its labels."""
-        self.first_topology = self.first_topology or topology
+        self.first_topology = self.first_topology or topology  # only the first graph is kept
         self.nodes.topology = topology
         if topology is not None:
             self.faults.name_of = self.events.name_of = topology.name_of
@@ -408,6 +422,7 @@ class GraphCluster(Cluster):
             raise NotSupported(f"wait_rounds: these channels are {self.channels!r}; pass channels={SYNCHRONOUS!r}")
         if type(count) is not int or count < 0:
             raise BadRequest(f"wait_rounds({count!r}): expected a number of rounds, 0 or more")
+        # A protocol that has settled ends no more rounds, so the two waits race. The second also enforces the timeout.
         rounds_ended = asyncio.ensure_future(self._wait_round(self.rounds + count))
         settled = asyncio.ensure_future(self.wait_settled(timeout_s))
         tasks = [rounds_ended, settled]
@@ -418,7 +433,7 @@ class GraphCluster(Cluster):
         finally:
             for task in tasks:
                 task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await asyncio.gather(*tasks, return_exceptions=True)  # waits until the cancellation has taken effect
 
     wait_rounds_sync = sync_twin(wait_rounds)
 
@@ -434,6 +449,7 @@ class GraphCluster(Cluster):
     def note_round(self, *, has_ended: bool) -> None:
         """Record that the nodes begin to take their turns of a round, or that all have taken them."""
         if self._fault_log.bus is not None:
+            # `rounds` counts the ended ones, so the present round is the next number.
             self._fault_log.bus.publish("round", number=self.rounds + 1, has_ended=has_ended)
         self.is_within_round = not has_ended
         if has_ended:
@@ -462,10 +478,12 @@ class GraphCluster(Cluster):
         """
         hidden = self.hidden_layers(hide)
         if self.topology is None and edges is None:
+            # Without a graph, the result is built from a snapshot, as for a cluster of the store.
             return self._add_state(self._snapshot_graph(hidden, plain=plain), hidden, plain=plain)
         topology = self.topology or self._unlinked_nodes()
         objects, sent = self._graph_state()
-        _warn_of_gaps(objects, {name: {"name": name, "alive": True} for name in objects}, "replaces")
+        own_keys = {name: {"name": name, "alive": True} for name in objects}  # what the graph adds to a running node
+        _warn_of_gaps(objects, own_keys, "replaces")
         if edges is not None:
             graph = pointer_graph(topology, objects, edges, hidden)
         else:
@@ -478,7 +496,10 @@ class GraphCluster(Cluster):
         return Topology.build([(name, name, {}) for name in self.nodes], (), is_directed=False)
 
     def _add_state(self, graph: Any, hidden: HiddenLayers, *, plain: bool) -> Any:
-        """Add the nodes' attributes to the graph of a snapshot, whose own keys keep their meaning."""
+        """Add the nodes' attributes to the graph of a snapshot, whose own keys keep their meaning.
+
+        If the nodes' objects cannot be read, the graph is returned as it is.
+        """
         try:
             objects, _ = self._graph_state()
         except NotSupported:  # hosts have no protocol objects
@@ -491,13 +512,14 @@ class GraphCluster(Cluster):
         if plain:
             with_state = plain_graph(with_state)
         for name, state in with_state.nodes(data=True):
-            graph.nodes[name].update(state | graph.nodes[name])
+            graph.nodes[name].update(state | graph.nodes[name])  # on a collision, the graph's own value wins
         return graph
 
     def _snapshot_graph(self, hidden: HiddenLayers, *, plain: bool) -> Any:
         """Return the graph of a snapshot, without the attributes and messages of the hidden layers."""
         if not hidden.classes:
             return super().graph(plain=plain)
+        # The snapshot's attributes include those of the hidden layers, so they are derived anew from the objects.
         snapshot = self.snapshot_sync()
         objects, _ = self._graph_state()
         nodes = [{**node, "attributes": attributes_of(objects.get(node["name"]), hidden)} for node in snapshot["nodes"]]
@@ -533,10 +555,11 @@ def _warn_of_gaps(objects: Mapping[str, Any], own_keys: Mapping[str, Mapping[str
         for key, value in own_keys[name].items():
             if key not in state:
                 continue
+            # Nothing is lost if both values are the same. The types must match, because 1 == True.
             is_same = type(state[key]) is type(value) and state[key] == value
             if not is_same:
                 gaps.append(f"the attribute {key} {relation} the graph's own key {key!r}; rename it to have both")
-    for gap in dict.fromkeys(gaps):
+    for gap in dict.fromkeys(gaps):  # each warning once, although many nodes may cause it
         warnings.warn(f"graph: {gap}", RuntimeWarning, stacklevel=3)
 
 
@@ -550,7 +573,10 @@ def _topology_of(graph: object) -> Topology:
 
 
 def _links_in(links: Any) -> dict[Hashable, Attributes]:
-    """Return the argument ``links`` of ``add_node`` as the attributes of the link to each neighbour."""
+    """Return the argument ``links`` of ``add_node`` as the attributes of the link to each neighbour.
+
+    It is either such a mapping already, or a collection of neighbours. Anything else raises :class:`BadRequest`.
+    """
     if isinstance(links, Mapping) and all(isinstance(data, Mapping) for data in links.values()):
         return {peer: copy_attributes(data) for peer, data in links.items()}
     if isinstance(links, str | Mapping) or not isinstance(links, Iterable):

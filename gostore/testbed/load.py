@@ -39,7 +39,9 @@ DRAWS_MAX: Final = 20
 """How many random nodes a client tries before it lists the running ones, which takes time for each node."""
 
 COLUMNS: Final = ("time_s", "client", "region", "node", "kind", "key", "outcome", "latency_ms", "result")
+"""The columns of the table that a load returns."""
 ARGUMENTS: Final = ("rng", "key", "number", "client", "region")
+"""The parameters that a user's functions for ``to`` and ``request`` may have."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,7 +62,7 @@ class LoadOptions:
 
     def __post_init__(self) -> None:
         attempt_timeout_of(self.retry)  # raises if it is invalid
-        if (self.rate is None) == (self.clients is None):
+        if (self.rate is None) == (self.clients is None):  # both are given, or neither
             raise ConfigError("load needs either rate= (open loop, per second) or clients= (closed loop)")
         if self.seconds is None and self.count is None:
             raise ConfigError("load needs an end: seconds= or count=")
@@ -104,20 +106,21 @@ class LoadGenerator:
         self._cluster = cluster
         self._options = options
         self._prefix = prefix
-        self._request = _as_function(request, "request")
+        self._request = _as_function(request, "request")  # maps the drawn values to the requests
         self._to = to
+        # `to` is either a function that chooses each node, or a selection of candidates from which one is drawn.
         self._choose_node = _as_function(to, "to") if callable(to) else None
         self._candidates = [] if callable(to) else cluster._select_nodes(to)
-        self._joins_seen = cluster._joins
+        self._joins_seen = cluster._joins  # the candidates are selected again when this count has grown
         self._regions = options.region if isinstance(options.region, list | tuple) else [options.region]
         self._think_s = waiting_time_of(0 if options.think_s is None else options.think_s, "think_s", "client")
         self._weights = _cumulative_zipf_weights(options.keys, options.skew)
         # With separate generators, two protocols get the same arrivals and requests from the same seed.
-        self._timing = cluster._new_rng("load")
-        self._content = cluster._new_rng("load")
-        self._routing = cluster._new_rng("load")
+        self._timing = cluster._new_rng("load")  # arrivals and think times
+        self._content = cluster._new_rng("load")  # keys, and the draws of the user's functions
+        self._routing = cluster._new_rng("load")  # the choice among the candidates
         self._rows: list[dict[str, Any]] = []
-        self._started = 0
+        self._started = 0  # the number of draws so far; a list of requests counts once
         # The clock of uvloop, which runs the clients of real processes, counts only whole milliseconds.
         self._clock = asyncio.get_running_loop().time if cluster.backend == "simulation" else time.perf_counter
         self._begin_s = self._clock()
@@ -128,13 +131,14 @@ class LoadGenerator:
         error = None
         try:
             async with asyncio.TaskGroup() as group:
+                # An open loop has none of these, and clients beyond `count` would have nothing to send.
                 closed_clients = min(options.clients or 0, options.count or OPERATIONS_MAX)
                 for index in range(closed_clients):
                     group.create_task(self._run_closed_client(index))
                 if options.rate is not None:
                     await self._run_arrivals(group, options.rate)
         except BaseExceptionGroup as errors:
-            error = errors.exceptions[0]
+            error = errors.exceptions[0]  # the first one has cancelled the other clients
         if error is not None:
             raise error  # outside the handler, because IPython displays an error badly if a group is its context
         return self._table()
@@ -146,15 +150,17 @@ class LoadGenerator:
     async def _wait_until(self, due_s: float) -> bool:
         """Wait until ``due_s`` or the end of the load, and return whether another request may start."""
         end_s = self._options.seconds or math.inf
-        if self._started != self._options.count:
+        if self._started != self._options.count:  # always true without a count, which is None
             await asyncio.sleep(max(0.0, min(due_s, end_s) - self._now()))
+        # Other clients may have reached the count during the sleep.
         return due_s < end_s and self._started != self._options.count
 
     async def _run_arrivals(self, group: asyncio.TaskGroup, rate: float) -> None:
         """Run the open loop: start a new client in ``group`` at each arrival of a Poisson process."""
         due_s = self._timing.expovariate(rate)
         while await self._wait_until(due_s):
-            group.create_task(self._send_all(self._draw(self._started), due_s))
+            drawn = self._draw(self._started)  # each arrival is a new client, so the count so far is its index
+            group.create_task(self._send_all(drawn, due_s))
             due_s += self._timing.expovariate(rate)
 
     async def _run_closed_client(self, index: int) -> None:
@@ -201,6 +207,7 @@ class LoadGenerator:
         def is_up(name: str) -> bool:
             return name in cluster.nodes and cluster.process_state(name).alive
 
+        # A few blind draws usually find a running node, and are faster than listing them in a large cluster.
         for _ in range(DRAWS_MAX):
             name = rng.choice(self._candidates)
             if is_up(name):
@@ -209,10 +216,14 @@ class LoadGenerator:
         return rng.choice(running or self._candidates)
 
     async def _send_all(self, drawn: dict[str, Any], due_s: float) -> str:
-        """Send a client's requests one after another until one fails, and return the last outcome."""
+        """Send a client's requests one after another until one fails, and return the last outcome.
+
+        ``drawn`` comes from :meth:`_draw`. Each request gets a row, and the first one's latency counts from ``due_s``.
+        """
         outcome = "ok"
         due_s = min(due_s, self._now())  # a real timer may expire a little early
         for request in drawn["requests"]:
+            # The row is added now, so that the rows are in the order of sending. The reply fills in the rest.
             row = {name: drawn.get(name) for name in COLUMNS} | {"time_s": due_s, "kind": request[0]}
             self._rows.append(row)
             outcome, result = await self._send(drawn, request)
@@ -228,7 +239,7 @@ class LoadGenerator:
         cluster = self._cluster
         node = drawn["node"]
         cluster._check_running()
-        if node not in cluster.nodes:
+        if node not in cluster.nodes:  # it was removed
             return "unavailable", None
         options = {"timeout_s": self._options.timeout_s, "client": drawn["client"], "region": drawn["region"]}
         try:
@@ -249,6 +260,7 @@ class LoadGenerator:
         table["result"] = self._pandas.Series([row["result"] for row in rows], dtype=object)  # keeps integers exact
         # Replies after the end do not count: draining a queue would make an overloaded system seem to keep up.
         # A failed request has the latency NaN, which fails both comparisons.
+        # Rounding to nanoseconds keeps floating-point errors from moving a reply across a boundary.
         reply_times = (round(row["time_s"] + row["latency_ms"] / 1000, 9) for row in self._rows)
         replies = sum(warmup_s <= time_s <= round(end_s, 9) for time_s in reply_times)
         table.attrs["throughput"] = replies / (end_s - warmup_s) if end_s > warmup_s else math.nan
@@ -256,7 +268,10 @@ class LoadGenerator:
 
 
 def _cumulative_zipf_weights(keys: int, skew: float) -> list[float]:
-    """Return the running sums of the keys' weights, or an empty list if all keys are equally likely."""
+    """Return the running sums of the keys' Zipf weights, or an empty list if all keys are equally likely.
+
+    The key of rank r, counted from 1, has the weight ``1 / r ** skew``.
+    """
     if not skew:
         return []
     return list(itertools.accumulate(rank ** -float(skew) for rank in range(1, keys + 1)))

@@ -10,7 +10,7 @@ from gostore.testbed.protocol_cluster import ProtocolCluster
 
 def reported_outlines(cluster: ProtocolCluster) -> dict[str, Outline]:
     """Return the outline in each node's latest status report, which a snapshot of the cluster renews."""
-    reports = dict(cluster._statuses)
+    reports = dict(cluster._statuses)  # a copy, because the client thread may update them meanwhile
     return {name: Outline.from_wire(report["outline"]) for name, report in reports.items() if "outline" in report}
 
 

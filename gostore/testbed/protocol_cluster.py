@@ -76,6 +76,7 @@ if TYPE_CHECKING:
     )
 
 ASK_TIMEOUT_S: Final = 10.0
+"""Default time, in seconds, that a client waits for the reply to a request."""
 
 PEEK_TIMEOUT_S: Final = 0.5
 """The time that :meth:`ProtocolCluster.eventually` waits for a node's reply to ``peek``."""
@@ -141,9 +142,9 @@ class Failure:
     event: Event
 
     def __str__(self) -> str:
-        run = "" if self.seed is None else f" [seed {self.seed!r}]"
-        where = line_below(f"line {self.line}" if self.line else "", self.text)
-        return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{run}: {self.error}{where}"
+        seed_suffix = "" if self.seed is None else f" [seed {self.seed!r}]"
+        source_line = line_below(f"line {self.line}" if self.line else "", self.text)
+        return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{seed_suffix}: {self.error}{source_line}"
 
 
 @hidden_members(
@@ -176,18 +177,18 @@ class ProtocolCluster(GraphCluster):
         """The nodes that have restarted, or that joined after the first request or delivery."""
         # Kept outside the journal, where other events would evict them: checks need every delivery.
         self._delivered: deque[Delivery] = deque(maxlen=DELIVERIES_KEPT_MAX)
-        self._delivered_total = 0
+        self._delivered_total = 0  # also counts those that were dropped
         self._unconfirmed: dict[int, int] = {}
         """For each request whose arrival no node has reported, by its id, the number of deliveries when it was sent."""
         self._handled: dict[int, int] = {}
         """For each request that has reached its node, by its id in the history, the number of deliveries before it."""
-        self._restarts: list[Restart] = []
-        self._loads = 0
+        self._restarts: list[Restart] = []  # each with the number of deliveries before it
+        self._loads = 0  # the number of calls of load() so far
         self.printed = 0
         """Number of the nodes' ``print`` outputs shown so far. Set it to :data:`PRINTED_MAX` to show no more."""
         self._recorder = RequestRecorder()
         self.request_ids = self._recorder.ids
-        self._seed: int | str | None = None
+        self._seed: int | str | None = None  # a simulation sets it, for the reports of failures
 
     def _new_name(self, name: str | None, settings: Mapping[str, Any], used: Collection[str]) -> str | None:
         """Validate the arguments of ``add_node``, and return the node's name, or None for the next of n1, n2, ...
@@ -200,7 +201,7 @@ class ProtocolCluster(GraphCluster):
             raise ConfigError(f"{unknown[0]}: a node of a protocol cluster has no settings")
         if self._roles is not None:
             return self._roles.new_node(name, settings.get("role"), used)
-        if settings:
+        if settings:  # only `role` can be left
             raise ConfigError("role is not allowed: this cluster was started without roles, so all nodes are alike")
         return name
 
@@ -210,12 +211,13 @@ class ProtocolCluster(GraphCluster):
             return super()._new_names(nodes)
         # Every engine derives a node's class from its name, so the name follows the role, not the label.
         names: dict[Hashable, str] = {}
-        highest: dict[str | None, str] = {}
+        highest: dict[str | None, str] = {}  # for each role, the name with the highest number so far
         for name in self._role_names_so_far():
             self._note_highest(name, highest)
         # A label such as "server4" is itself a name. These nodes come first, so that no generated name takes theirs.
         named_labels = {node.label for node in nodes if isinstance(node.label, str) and self._role_of(node.label)}
-        for label, attributes in sorted(nodes, key=lambda node: node.label not in named_labels):
+        named_first = sorted(nodes, key=lambda node: node.label not in named_labels)  # False sorts before True
+        for label, attributes in named_first:
             role = attributes.get("role")
             wanted_name = str(label) if label in named_labels else None
             if role is None and wanted_name is None and len(self._roles.roles) > 1:
@@ -288,7 +290,7 @@ class ProtocolCluster(GraphCluster):
         if not isinstance(kind, str):
             raise BadRequest(f"ask({node!r}, {kind!r}): the kind of a request is a string, such as 'enter'")
         check_number("timeout_s", timeout_s)
-        attempt_s = attempt_timeout_of(retry)
+        attempt_s = attempt_timeout_of(retry)  # None without retries
         self._check_running()
         send = self._ask if region is None else self._asker_in(region)
         operation = self._recorder.invoke(self.history, node, kind, args, client)
@@ -300,12 +302,12 @@ class ProtocolCluster(GraphCluster):
             if attempt_s is None:
                 result = await send(request, node, timeout_s)
             else:
-                # Each attempt sends a copy, because the caller may modify the arguments between two attempts.
+                # The attempts send a copy, because the caller may modify the arguments between two of them.
                 copied_args = tuple(copy_for_history(list(args)))
                 attempt = partial(send, request._replace(args=copied_args))
                 result = await ask_in_turn(attempt, node, self._next_to_ask, timeout_s=timeout_s, attempt_s=attempt_s)
         except BaseException as error:
-            self.history.raised(operation, error)
+            self.history.raised(operation, error)  # also for a cancellation, so that the operation is closed
             if isinstance(error, GoStoreError):
                 self._track_report(error, is_seen=not self._expects_errors())
             raise
@@ -321,6 +323,7 @@ class ProtocolCluster(GraphCluster):
 
         Byzantine nodes are skipped: the history names only the first node, so a check would trust their reply.
         """
+        # A class may assume that each client stays with one node.
         if self.origin is not None and assumptions_of(self.origin.protocol).sticky_clients:
             return node
         names = list(self.nodes)
@@ -418,6 +421,7 @@ class ProtocolCluster(GraphCluster):
         """Return the nodes' objects for the function of :meth:`sample`, or None if one is not available just now."""
         if (nodes := await self._node_objects()) is None:
             return None
+        # Each node has its own copy of the user's classes, so a comparison with the originals would never match.
         refuse_copied_names(function, nodes)
         return with_graph(nodes, self.nodes)
 
@@ -433,7 +437,8 @@ class ProtocolCluster(GraphCluster):
         """Return the error for a request that got no reply in time, with the likely cause if one is known."""
         message = f"{node} has not answered {kind} after {timeout_s:g} s"
         cause = self._trouble()
-        # The hint searches the journal, which is too slow for the many timeouts of an overload.
+        # A node of a healthy cluster that has never sent a message has probably forgotten to reply. Finding that out
+        # searches the journal, which is too slow for the many timeouts of a load.
         is_healthy = (
             not self._loads
             and not self.faults.active
@@ -452,7 +457,7 @@ class ProtocolCluster(GraphCluster):
     @property
     def failures(self) -> list[Failure]:
         """The exceptions that the protocol class raised, in order of arrival. Reading them marks them as seen."""
-        self._unseen_failures.take()
+        self._unseen_failures.take()  # only to mark them as seen
         return self._failures
 
     @property
@@ -463,7 +468,8 @@ class ProtocolCluster(GraphCluster):
         """
         self.events.catch_up()
         kept = self._delivered.copy()
-        return Deliveries(kept, self._delivered_total - len(kept), self)
+        forgotten = self._delivered_total - len(kept)
+        return Deliveries(kept, forgotten, self)
 
     def delivered(self, node: Hashable) -> list[UserValue]:
         """Return the values that the user's protocol on ``node`` has delivered to the application, in order.
@@ -610,17 +616,19 @@ class ProtocolCluster(GraphCluster):
     async def _wait_for_predicate(
         self, predicate: Callable[[Any], Any], within_s: float, peek: str | None
     ) -> float | None:
-        """Return the seconds after which the predicate of :meth:`eventually` was true, or None.
+        """Return the seconds after which the predicate of :meth:`eventually` was true, or None on a timeout.
 
         The predicate is polled. Without ``peek``, a simulation also evaluates it after the nodes' callbacks.
         """
-        stride = callbacks_between(len(self.nodes))
-        examined = 0  # the most nodes for which `satisfies` has examined the predicate itself
+        stride = callbacks_between(len(self.nodes))  # a large simulation evaluates it only every so many callbacks
+        # Unlike evaluate_predicate, satisfies first checks the predicate against the nodes' classes, which takes time.
+        # This is the largest number of nodes for which it has done so.
+        examined = 0
         needs_messages = reads_messages(predicate)
 
         def is_true(nodes: Mapping[str, Any] | None) -> bool:
             nonlocal examined
-            if not nodes:
+            if not nodes:  # no node runs, or their objects are not available just now
                 return False
             if needs_messages:
                 return satisfies("eventually", predicate, nodes, self.nodes, self.messages_in_flight())
@@ -675,6 +683,7 @@ class ProtocolCluster(GraphCluster):
         """Update the records of deliveries, requests, starts and failures, and show a node's output."""
         kind = event.kind
         if kind == "deliver":
+            # The deque is full, and has dropped nothing yet.
             is_first_overflow = len(self._delivered) == self._delivered_total == self._delivered.maxlen
             if is_first_overflow:
                 _log.warning("more than %s deliveries: the oldest are dropped", f"{self._delivered_total:,}")
@@ -723,7 +732,7 @@ class ProtocolCluster(GraphCluster):
     def _failure_reports(self) -> list[str]:
         """Describe each exception of which a node died, and each process that died without reporting one."""
         exits = self._unreported_failures().values()
-        for report in exits:
+        for report in exits:  # the caller sees them now, so stop() need not warn of them
             self._unseen_failures.receipt(report).is_read = True
         return [*map(str, self._failures), *exits, *super()._failure_reports()]
 
@@ -742,6 +751,7 @@ class ProtocolCluster(GraphCluster):
 
         That failure then counts as seen: at once with ``is_seen``, and otherwise when the caller reads the message.
         """
+        # The keys of the quoted failures in `_unseen_failures`. A reported exception comes before a silent exit.
         causes: list[Hashable] = []
         for failure in reversed(self._failures):
             if str(failure) in error.message:
@@ -786,13 +796,13 @@ def _cause_of(failure: Failure) -> tuple[int, str]:
 
 
 def unwrap_reply(node: str, kind: str, ok: bool, value: Any) -> Any:
-    """Return the value of a node's reply, or raise :class:`RequestFailed` if the node rejected the request.
+    """Return the ``value`` of a node's reply if it is ``ok``, or else raise it as :class:`RequestFailed`.
 
     An external program rejects a request with an error code, which tells whether the request certainly had no effect.
     """
     if ok:
         return value
-    if isinstance(value, dict):
+    if isinstance(value, dict):  # the error of an external program; a class gives a text
         raise RequestFailed(
             f"{node} refused {kind}: {value['text']}", node=node, reason=value, definite=value["definite"]
         )

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from gostore.testbed.protocol_cluster import ProtocolCluster
 
 _SHOWN_COUNTERS: Final = ("sent", "received", "saves", "delivered")
+"""The counters of a node's statistics that a snapshot includes."""
 
 
 def protocol_snapshot(cluster: ProtocolCluster, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
@@ -29,6 +30,7 @@ def protocol_snapshot(cluster: ProtocolCluster, fresh: Mapping[str, Mapping[str,
         "started_ms": started_ms,
         "running": cluster._running,
         "nodes": nodes,
+        # A protocol has neither a token ring nor Raft groups, but the schema is shared with the store's snapshots.
         "arcs": [],
         "groups": [],
         "links": cluster._links(),
@@ -39,15 +41,15 @@ def protocol_snapshot(cluster: ProtocolCluster, fresh: Mapping[str, Mapping[str,
 
 def _describe_node(cluster: ProtocolCluster, name: str, *, has_answered: bool) -> dict[str, Any]:
     """Return a node's entry in a snapshot. It is stale if the node could have answered, but has not."""
-    life = cluster.process_state(name)
-    status = cluster._statuses.get(name, {})
+    process = cluster.process_state(name)
+    status = cluster._statuses.get(name, {})  # empty if the node has never answered
     counters = status.get("figures", {})
     return {
         "name": name,
-        "state": "online" if life.alive else "offline",
-        "alive": life.alive,
-        "paused": life is ProcessState.PAUSED,
-        "stale": life.answers and not has_answered,
+        "state": "online" if process.alive else "offline",
+        "alive": process.alive,
+        "paused": process is ProcessState.PAUSED,
+        "stale": process.answers and not has_answered,
         "incarnation": status.get("life", 0),
         "pid": cluster.pid_of(name),
         "protocol": status.get("protocol", cluster.protocol),
@@ -76,7 +78,7 @@ def sum_statistics(figures: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
     for node_statistics in figures:
         _add_counters(total, node_statistics)
         bytes_max = max(bytes_max, node_statistics.get("bytes_max", 0))
-    return total | {"bytes_max": bytes_max}
+    return total | {"bytes_max": bytes_max}  # replaces the meaningless sum of the maxima
 
 
 def _add_counters(total: dict[str, Any], more: Mapping[str, Any]) -> None:

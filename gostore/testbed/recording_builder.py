@@ -22,6 +22,7 @@ HAPPENED: Final = ("fault", "altered", "drop", "round")
 """Kinds of external events, which a recording must store because they cannot be derived from the nodes' inputs."""
 
 NO_NOTES: Final = "it has left no input log: its GoStore version does not write one, or its disk was full"
+"""The reason that a recording gives for a node whose inputs it lacks."""
 
 
 def recording_of(
@@ -34,7 +35,7 @@ def recording_of(
     """Build a replayable recording of the nodes' inputs in a cluster's run, up to the time ``until_s``.
 
     ``notes`` are the nodes' input logs, which must reach at least that time. ``sources`` gives the user's protocol
-    class of each node, including nodes that were removed.
+    class of each node, including nodes that were removed. ``attributes`` has each node's final attributes as texts.
     """
     notes = tuple(notes)
     logged_nodes = {file.node for file in notes}
@@ -47,6 +48,7 @@ def recording_of(
     missing_logs = {name: NO_NOTES for name in names if name not in logged_nodes}
     final_attributes = {name: dict(values) for name, values in attributes.items()}
     versions = {"gostore": sys.modules["gostore"].__version__, "python": sys.version.split()[0]}
+    # The requests whose client chose a name that looks like an automatic one, such as "n1/2".
     named_requests = tuple(index for index, operation in enumerate(operations) if operation.argument.get("named"))
     return Recording(
         cluster.protocol, cluster.channels, names, source_texts, until_s, requests, external_events, ended,
@@ -55,10 +57,14 @@ def recording_of(
 
 
 _ENDED: Final = (ProcessState.STOPPED, ProcessState.KILLED, ProcessState.CRASHED)
+"""The states of a process for which a recording says how it has ended."""
 
 
 def _node_names(cluster: ProtocolCluster, logged_nodes: Iterable[str]) -> tuple[str, ...]:
-    """Return the present nodes and those that have left a log; on a graph, as the topology at the start."""
+    """Return the names of the present nodes and of those that have left a log.
+
+    On a graph, the result is the initial topology (a tuple of names), extended by the nodes that joined later.
+    """
     names = tuple(dict.fromkeys([*cluster.nodes, *sorted(logged_nodes)]))
     topology = cluster.first_topology  # the changes of its links are among the faults
     if topology is None:
@@ -70,6 +76,7 @@ def _external_events(cluster: ProtocolCluster, until_s: float) -> tuple[External
     """Return the events up to ``until_s`` that do not follow from the nodes' inputs, in order of time."""
     events = []
     for event in cluster.events.recent(len(cluster.events), kinds=HAPPENED):
+        # Of the faults, only the testbed's own record of each injection is kept.
         is_reported_by_node = event.kind == "fault" and event.node != TESTBED
         if event.time_s <= until_s and not is_reported_by_node:
             data = _plain({**event.data, **_cause(event)})
@@ -89,7 +96,7 @@ def _request(operation: Operation, until_s: float) -> RecordedRequest:
     )
     has_returned = operation.returned_s is not None and operation.returned_s <= until_s
     if not has_returned:
-        return RecordedRequest(*invocation, "info", _packed(None), "", None, None)
+        return RecordedRequest(*invocation, "info", _packed(None), "", None, None)  # no result, error or return
     result = _packed(operation.result)
     return RecordedRequest(
         *invocation, operation.outcome.value, result, operation.error, operation.returned, operation.returned_s

@@ -40,8 +40,8 @@ async def ask_in_turn(
     """
     clock = asyncio.get_running_loop().time
     deadline_s = clock() + timeout_s
-    shortest_wait_s = min(PAUSE_S, timeout_s)
-    indefinite: GoStoreError | None = None
+    shortest_wait_s = min(PAUSE_S, timeout_s)  # even the last attempt gets time for a reply
+    indefinite: GoStoreError | None = None  # the error of the last attempt that may have taken effect
     while True:  # Each pass takes at least PAUSE_S, so the deadline bounds their number.
         began_s = clock()
         wait_s = min(attempt_s, deadline_s - began_s)

@@ -33,13 +33,16 @@ class RequestRecorder:
     """Records requests in a history, and names the clients that gave no name: ``n1``, ``n1/2``, ..."""
 
     def __init__(self) -> None:
-        self._busy: dict[int | str, None] = {}
-        self.ids = RequestIds()
+        self._busy: dict[int | str, None] = {}  # an ordered set of the clients with a request outstanding
+        self.ids = RequestIds()  # gives each request its `request.id`
 
     def invoke(self, history: History, node: str, kind: str, args: Sequence[Any], client: str | None) -> Operation:
-        """Record the start of a request. Its client is busy until :meth:`release`."""
+        """Record the start of a request to ``node``. Its client is busy until :meth:`release`.
+
+        Without a ``client``, the request gets the first automatic name that is free.
+        """
         argument = {"node": node, "args": copy_for_history(list(args))}
-        if isinstance(client, str) and client.partition("/")[0] == node:
+        if isinstance(client, str) and client.partition("/")[0] == node:  # such as "n1" or "n1/2" at the node n1
             argument["named"] = True  # a check could take this name for an automatic one
         operation = history.invoke(client or self._free_client(node), kind, None, argument)
         self._busy[operation.process] = None
@@ -73,7 +76,11 @@ def copy_for_history(value: Any) -> Any:
 
 
 def show_note(note: Event, printed: int, origin_s: float = 0.0) -> int:
-    """Print a node's output with its name and time, given how many were ``printed``. Return the new number."""
+    """Print a node's output with its name and time, given how many were ``printed``. Return the new number.
+
+    Times are shown relative to ``origin_s``. Nothing is printed beyond :data:`PRINTED_MAX`, or while the protocols'
+    logger is disabled, which is how a grader silences its nodes.
+    """
     if _log.disabled or printed >= PRINTED_MAX:
         return printed
     # Escape the characters that standard output cannot encode, as in a redirected script on Windows.

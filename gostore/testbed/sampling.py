@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from gostore.testbed.base import Cluster
 
 SAMPLES_MAX: Final = 1_000_000
+"""The most rows that one table of samples may have."""
 
 
 def import_pandas() -> Any:
@@ -41,21 +42,22 @@ async def take_samples(
     """
     if not callable(function):
         raise ConfigError(f"sample({function!r:.60}): expected a function, such as lambda nodes: len(nodes)")
-    if not seconds / every_s < SAMPLES_MAX:
+    if not seconds / every_s < SAMPLES_MAX:  # also rejects NaN, the result of inf / inf
         raise BadRequest(f"a table holds at most {SAMPLES_MAX:,} samples; use a larger every_s or fewer seconds")
     pandas = import_pandas()
     loop = asyncio.get_running_loop()
     begin_s = loop.time()
     rows = []
     intervals = math.floor(round(seconds / every_s, 9))  # without rounding, 0.3 / 0.1 would give 2
-    for number in range(intervals + 1):
+    for number in range(intervals + 1):  # a sample at both ends
         # The nominal time is the same in every run, so that a plot can average runs.
         time_s = round(number * every_s, 9)
         await asyncio.sleep(max(0.0, begin_s + time_s - loop.time()))
+        # If the next sample is due already, this one stays empty, so that slow samples do not pile up.
         is_missed = loop.time() > begin_s + time_s + every_s
         result = None if is_missed else await _take_sample(cluster, function)
         rows.append({"time_s": time_s, **_columns_of(result)})
-    await asyncio.sleep(max(0.0, begin_s + seconds - loop.time()))
+    await asyncio.sleep(max(0.0, begin_s + seconds - loop.time()))  # the rest after the last whole interval
     return pandas.DataFrame(rows)
 
 
@@ -74,9 +76,9 @@ def _columns_of(result: Any) -> dict[Any, Any]:
     """Return the cells of a sample's row: the fields of a record or mapping, or else the one column ``value``."""
     if result is None:
         return {}
-    if dataclasses.is_dataclass(result) and not isinstance(result, type):
+    if dataclasses.is_dataclass(result) and not isinstance(result, type):  # an instance, not the class
         result = dataclasses.asdict(result)
-    elif hasattr(result, "_asdict"):
+    elif hasattr(result, "_asdict"):  # a named tuple
         result = result._asdict()
     columns = dict(result) if isinstance(result, Mapping) else {"value": result}
     if "time_s" in columns:

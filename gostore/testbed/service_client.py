@@ -31,6 +31,7 @@ OPERATION_BYTES: Final = 600
 """The estimated memory of one operation in the history, apart from its arguments and its result."""
 
 OFFLINE_POLL_S: Final = 0.25
+"""Seconds between two looks at the membership while a call waits for the owner of a key."""
 
 
 class ServiceClient:
@@ -44,7 +45,7 @@ class ServiceClient:
         self.history = History(MODEL, now=lambda: proxy._time()[0])
         self.history.seed = getattr(cluster, "seed", None)
         self._recorder = RequestRecorder()
-        self._history_bytes = 0
+        self._history_bytes = 0  # an estimate that never shrinks, so a full history stays full
 
     @cached_property
     def _programs(self) -> list[Program]:
@@ -61,6 +62,7 @@ class ServiceClient:
         """The enums and other classes that simulated nodes take from this program, by their unambiguous names."""
         pairs = [pair for program in self._programs for pair in program.shared_classes.items()]
         classes: dict[str, object] = dict(pairs)
+        # A name is ambiguous if two services use it for different classes.
         ambiguous = {name for name, cls in pairs if cls is not classes[name]}
         return {name: cls for name, cls in classes.items() if name not in ambiguous}
 
@@ -73,9 +75,13 @@ class ServiceClient:
     def request(
         self, service: str, function: str, args: Sequence[Any], keywords: Mapping[str, Any], client: str | None
     ) -> Callable[[str, float | None], Awaitable[Any]]:
-        """Return a function that makes this call, given a node and a timeout. Raises :class:`BadRequest`."""
+        """Return a function that makes this call, given a node and a timeout. Raises :class:`BadRequest`.
+
+        ``client`` names the caller in the history. It is also passed to a remote function with a parameter of that
+        name.
+        """
         keywords = remote_keywords(keywords)
-        method = getattr(self._given.get(service), function, None)
+        method = getattr(self._given.get(service), function, None)  # None if this program lacks the class
         if client is not None and method:
             unfilled = list(inspect.signature(method).parameters)[1 + len(args) :]  # those after self and args
             if "client" in unfilled:
@@ -122,6 +128,7 @@ class ServiceClient:
         finally:
             self._recorder.release(operation)
             self._history_bytes += OPERATION_BYTES + size_at_least(rpc, HISTORY_BYTES_MAX)
+            # From then on, `cluster.history` raises an error, so the operations would only take memory.
             if self.is_history_full:
                 self.history.operations.clear()
 

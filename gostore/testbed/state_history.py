@@ -41,6 +41,7 @@ CHARACTERS_MAX: Final = 50_000_000
 """The history ends when its changes and large messages have this many characters in total."""
 
 _HELD_BACK: Final[dict[str, Any]] = {kind.__name__: kind for kind in (Send, Reply, Deliver, Write)}
+"""The classes of the actions that can wait for a save, by the name under which a checkpoint stores them."""
 
 Splice = tuple[str, int, int, str | None]
 """A change of an attribute's text: (name, characters kept at the start, characters kept at the end, text between).
@@ -96,9 +97,9 @@ class StateHistory:
         self._is_faithful = is_faithful
         self._sources = sources or {}
         self._texts: dict[str, dict[str, str]] = {}  # node -> attribute -> its present text
-        self._nodes: dict[str, _NodeReplay] = {}
+        self._nodes: dict[str, _NodeReplay] = {}  # the replay of the latest incarnation of each node
         self._loaded: dict[int, Runnable] = {}  # the fresh copy of each program, by the original's id
-        self._characters = 0
+        self._characters = 0  # the size of the changes so far; see CHARACTERS_MAX
 
     @property
     def is_complete(self) -> bool:
@@ -106,10 +107,13 @@ class StateHistory:
         return self.replayed >= len(self.inputs)
 
     def advance(self, count: int) -> None:
-        """Compute the changes of the next ``count`` inputs."""
+        """Compute the changes of the next ``count`` inputs.
+
+        A node whose input cannot be repeated gets an entry in :attr:`gaps`, and its later inputs are skipped.
+        """
         if self.is_complete:
             return
-        with ResourceLimits(len(self.programs)).applied():
+        with ResourceLimits(len(self.programs)).applied():  # the user's code runs again
             for index in range(self.replayed, min(self.replayed + count, len(self.inputs))):
                 if self._characters > CHARACTERS_MAX:
                     self.end(f"the states of this run exceed {CHARACTERS_MAX:,} characters")
@@ -124,7 +128,7 @@ class StateHistory:
     def end(self, reason: str) -> None:
         """Give up the inputs that have not been replayed yet. ``reason`` tells the user why."""
         for step in self.inputs[self.replayed :]:
-            if self._is_known(step):
+            if self._is_known(step):  # true only for a node's first step here, which begins its gap
                 self.gaps[step.node] = step.time_s, reason
         self.replayed = len(self.inputs)
 
@@ -141,7 +145,8 @@ class StateHistory:
     ) -> None:  # fmt: skip
         """Append the change that ``observation`` describes. ``actions`` are those of the same callback.
 
-        After a start, a node has only the observed attributes.
+        ``index`` is the step's position in :attr:`inputs`, or -1 if it is unknown. After a start, a node has only the
+        observed attributes.
         """
         texts = self._texts.setdefault(node, {})
         changed = observation.changed
@@ -158,6 +163,7 @@ class StateHistory:
                 _, _, _, inserted = splice
                 self._characters += len(inserted or "")
                 texts[name] = text
+        # The journal cannot hold a large message, so the history keeps it.
         large = [action.data for action in actions if type(action) is Send and len(action.data) > LARGE_BYTES]
         self._characters += sum(map(len, large))
         _, removed, lines, timer = observation
@@ -165,7 +171,7 @@ class StateHistory:
 
     def with_inputs(self, logged: Callable[[], StateHistory]) -> StateHistory:
         """Return this history, whose changes were added as they happened, with the inputs of ``logged()``."""
-        self.inputs = logged().inputs
+        self.inputs = logged().inputs  # they are only listed, and never replayed
         self.replayed = len(self.inputs)
         return self
 
@@ -173,7 +179,8 @@ class StateHistory:
         """Repeat one input. Return the reason why the node's state is unknown from here on, or ""."""
         is_start = step.kind in (recorder.BEGUN, recorder.COPY)
         if step.kind == recorder.ENDED:
-            return f"its input log ends here: {step.what[0]}"
+            reason = step.what[0]
+            return f"its input log ends here: {reason}"
         try:
             if is_start:
                 program = self._program_of(step)
@@ -181,15 +188,15 @@ class StateHistory:
                     return "it runs an external program or a part of the grader, not a protocol class"
                 self._nodes[step.node] = _NodeReplay(program, step)
             node = self._nodes[step.node]
-            if node.core.failed:
+            if node.core.failed:  # it has raised an exception, and its state no longer changes
                 return ""
             actions = node.take(step)
-            if actions is None:
+            if actions is None:  # no callback has run
                 return ""
             observation = node.latest()
         except Exception as error:  # loading the user's source may raise anything, and a sandbox may have ended
             return f"its class could not be run again: {error}"
-        # A checksum of 0 also stands for a callback during which the process was killed.
+        # The checksum is 0 if the callback did nothing, or if the process was killed during it, so 0 always passes.
         recorded_checksum = step.did[0]
         if self._is_faithful and recorded_checksum not in (0, recorder.checksum_actions(actions, node.core)):
             return "its class is not deterministic: it diverges when the same inputs are replayed"
@@ -199,7 +206,7 @@ class StateHistory:
     def _program_of(self, start: RecordedStep) -> Runnable | None:
         """Return the code that repeats a node's callbacks, or None if the node cannot be observed."""
         program = self.programs[start.node]
-        if not isinstance(program, Program):
+        if not isinstance(program, Program):  # such as an external program, or a class in a sandbox
             return program if getattr(program, "is_observable", False) else None
         if id(program) not in self._loaded:
             fresh: Runnable = Program(program.source)  # it shares no imported module with a cluster that still runs
@@ -217,9 +224,10 @@ class _NodeReplay:
     def __init__(self, program: Runnable, start: RecordedStep) -> None:
         # `checkpoint` is empty unless the log begins with a copy of a node that was already running.
         life, peers, saved, rng_state, facts, *checkpoint = start.what
+        # The time of the present step, which a clock returns when no recorded reading is left.
         self._time_s = start.time_s
         self._reads = RecordedReads(lambda: self._time_s)
-        self._reads.left.extend(start.did[1])
+        self._reads.left.extend(start.did[1])  # the values that the start has read from clocks
         self.core = program.core(
             start.node, peers_from_wire(peers), life=life,
             rng=random.Random(0) if rng_state is None else restored_state(rng_state),
@@ -229,22 +237,26 @@ class _NodeReplay:
         self._timers: dict[str | bytes, Hashable] = {}  # the name of each timer, by its key in the log
         if checkpoint:  # starting this core restores the copy, instead of running on_start
             vars(self.core)["start"] = partial(self._resume, *checkpoint)
+        # Calling this returns what the latest callback did.
         self.latest = observe(self.core, program)
 
     def _resume(self, app: Any, is_writing: bool, waiting: Any, timers: Any, *_: Any) -> list[Action]:
         """Restore a running node from a checkpoint, and return the actions that set its timers again.
 
-        ``app`` is its copied object, and ``waiting`` holds the actions that wait for a save to reach the disk.
+        ``app`` is its copied object. ``is_writing`` says whether a save is in progress, and ``waiting`` holds the
+        actions that wait for it. ``timers`` has the key and the remaining seconds of each timer.
         """
         core = self.core
         held = [_HELD_BACK[kind](*parts) for kind, *parts in waiting]
+        # `int` maps each recorded request number to itself.
         core.resume(lambda cls: restore_app(app, core, ModuleVariables(cls), int), is_writing, held)
         return [SetTimer(recorder.timer_of(key, core.classes), left_s) for key, left_s in timers]
 
     def take(self, step: RecordedStep) -> list[Action] | None:
         """Pass a recorded input to the node, and return its actions; None if the input runs no callback."""
         core = self.core
-        what = step.what
+        what = step.what  # the fields that the table in gostore.recordings.recorder lists, after the time
+        # Provide this step's time and clock readings. For a start, the constructor has done so.
         if step.kind not in (recorder.BEGUN, recorder.COPY):
             self._time_s = step.time_s
             self._reads.left.clear()
@@ -256,7 +268,8 @@ class _NodeReplay:
                 sender, _, data = what[:3]
                 actions = core.message(sender, data)
             case recorder.TIMER:
-                actions = core.timer(self._timers[what[0]])
+                timer_key = what[0]
+                actions = core.timer(self._timers[timer_key])
             case recorder.REQUEST:
                 number, _, kind, packed_args = what[:4]
                 actions = core.request(number, kind, tuple(unpack_foreign(packed_args)))
@@ -267,9 +280,11 @@ class _NodeReplay:
                 actions = core.meet(peers)
                 if on_graph(peers) is None:  # only a change of links runs a callback
                     return None
-            case _:
-                core.refuse(what[0])
+            case _:  # REFUSED: the node was flooding its cluster
+                reason = what[0]
+                core.refuse(reason)
                 return None
+        # A later TIMER step has only a key, under which the timer's name must be found again.
         for action in actions:
             if type(action) is SetTimer:
                 self._timers |= dict.fromkeys(recorder.keys_of_timer(action.name), action.name)
@@ -295,6 +310,7 @@ def history_of_logs(logs: Sequence[InputLog], until_s: float = math.inf, reason:
     steps_by_node: dict[str, list[RecordedStep]] = {}
     for node, log, _ in logs:
         steps_by_node.setdefault(node, []).extend(_steps_in(node, log))
+    # The sort is stable, so steps at the same time stay in the order of their nodes and logs.
     inputs = sorted(chain.from_iterable(steps_by_node.values()), key=attrgetter("time_s"))
     history = StateHistory(inputs, {node: program for node, _, program in logs})
     if reason:
@@ -312,6 +328,7 @@ def _steps_in(node: str, log: MemoryInputLog) -> list[RecordedStep]:
         if kind == recorder.DID:
             continue
         time_s = entry[1]
+        # (checksum, reads). A callback that did and read nothing has no DID entry.
         did = following[1:3] if following[0] == recorder.DID else (0, ())
         # This is faster than calling the class, which matters for a long log.
         steps.append(tuple.__new__(RecordedStep, (time_s, node, kind, entry[2:], did, ())))
@@ -319,7 +336,10 @@ def _steps_in(node: str, log: MemoryInputLog) -> list[RecordedStep]:
 
 
 def _with_request_id(step: RecordedStep, ids: Mapping[int, RequestId]) -> RecordedStep:
-    """Add the identity to a request's step. A recording does not store it, because its history determines it."""
+    """Add the identity to a request's step. A recording does not store it, because its history determines it.
+
+    ``ids`` has the identities by operation, which is the second field of such a step. Other steps are returned as is.
+    """
     if step.kind != recorder.REQUEST or step.what[1] not in ids:
         return step
     number, operation, *kind_and_args = step.what
@@ -337,18 +357,18 @@ def history_of_recording(recording: Recording, programs: Mapping[str, Runnable])
 
 def apply_splices(texts: dict[str, str], splices: Iterable[Splice]) -> None:
     """Change the attribute texts of a node, in place, as one step has changed them."""
-    for name, start, end, middle in splices:
+    for name, prefix_length, suffix_length, middle in splices:
         old = texts.get(name, "")
-        if middle is None:
+        if middle is None:  # the attribute was deleted
             texts.pop(name, None)
         else:
-            texts[name] = f"{old[:start]}{middle}{old[len(old) - end :]}"
+            texts[name] = f"{old[:prefix_length]}{middle}{old[len(old) - suffix_length :]}"
 
 
 def _splice(name: str, old: str, new: str) -> Splice:
-    """Return the change from ``old`` to ``new``, which keeps their common prefix and suffix unless one is short."""
+    """Return the change from ``old`` to ``new``, which keeps their common prefix and suffix."""
     shorter = min(len(old), len(new))
-    if shorter < 32:
+    if shorter < 32:  # so few characters could be kept that the text is replaced as a whole
         return name, 0, 0, new
 
     def agree_from_start(low: int, high: int) -> bool:
@@ -370,7 +390,7 @@ def _longest(most: int, agree: Callable[[int, int], bool]) -> int:
     low = 0
     high = most
     while low < high:
-        middle = (low + high + 1) // 2
+        middle = (low + high + 1) // 2  # rounds up, so that `low = middle` makes progress
         if agree(low, middle):  # the first `low` characters are known to agree
             low = middle
         else:

@@ -23,6 +23,7 @@ WAIT_STATUS_TIMEOUT_S: Final = 1.0
 much. It doubles while some nodes do not respond.
 """
 WAIT_STATUS_TIMEOUT_S_MAX: Final = 4.0
+"""The limit of that doubling, in seconds."""
 
 POLL_S: Final = (0.05, 0.4)
 """Initial and maximum polling interval, in seconds, of a ``wait_*`` method when no event wakes it. The interval grows
@@ -53,15 +54,16 @@ async def poll_until(cluster: Cluster, condition: Condition, what: str, timeout_
             missing = condition(statuses)
             if not missing:
                 return
-            if silent(statuses):  # on a busy machine, some node would always time out and the wait would never end
+            # With a fixed timeout, some node of a busy machine would always be too slow, and the wait would never end.
+            if silent(statuses):
                 status_timeout_s = min(2 * status_timeout_s, WAIT_STATUS_TIMEOUT_S_MAX)
             if loop.time() >= deadline_s:
                 raise Timeout(f"{what} after {timeout_s:g} s: {_explain(cluster, missing)}")
-            with suppress(TimeoutError):
+            with suppress(TimeoutError):  # pause until the next poll, or until an event arrives
                 async with asyncio.timeout_at(min(deadline_s, loop.time() + poll_s)):
                     await has_news.wait()
             poll_s = min(1.5 * poll_s, poll_s_max)
-            if cluster._look_gap_s:
+            if cluster._look_gap_s:  # keeps a burst of events from causing a burst of polls
                 await asyncio.sleep(cluster._look_gap_s)
     finally:
         unsubscribe()

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from gostore.testbed.service_client import ServiceClient
 
 SETTLED_TIMEOUT_S: Final = 120.0
+"""Default timeout, in seconds, of :meth:`Testbed.wait_settled`."""
 
 STATES: Final = ("joining", "connecting", "online", "disconnecting", "offline", "leaving", "left")
 """The membership states of a node. They repeat :class:`gostore.cluster.member_state.NodeState`, which a client does
@@ -69,7 +70,7 @@ class Testbed(Cluster):
         super().__init__(name, runner)
         self.fs = FsHandle(runner, self._connected)
         self.db = DbHandle(runner, self._connected)
-        self._opinions = MemberReports()
+        self._opinions = MemberReports()  # each node's membership state, as the nodes have reported it
         self._policy_failures: dict[str, tuple[str, str]] = {}
         """Maps each node whose policy raised an exception to (policy, error), until another policy is installed there.
         """
@@ -84,7 +85,7 @@ class Testbed(Cluster):
         """The epoch and the placement policy for which ``_arcs`` was fetched."""
         self._cut_off: Sequence[str] = ()
         """Nodes that the others have declared offline, but that still respond to this program."""
-        self._service_classes: dict[str, type] = {}
+        self._service_classes: dict[str, type] = {}  # the user's services by name, as far as they are known here
         self.printed = 0
         """Number of the services' outputs shown so far. Set it to ``PRINTED_MAX`` to show no more."""
 
@@ -118,10 +119,10 @@ class Testbed(Cluster):
         Args:
             name: The name of the node.
         """
-        life = self.process_state(name)
-        if life.answers:
+        process = self.process_state(name)
+        if process.answers:
             return self._opinions.state_of(name)
-        return str(life)
+        return str(process)
 
     def _trouble(self) -> str:
         """Describe the exception in a policy class (such as placement) that blocks progress; "" if there is none."""
@@ -134,6 +135,7 @@ class Testbed(Cluster):
     # nodes
 
     async def _remove_node(self, name: str) -> None:
+        """Let a node hand over its data and leave the cluster, and then clean up after it."""
         await retire(self._connected(), name)
         await self._forget_node(name)
 
@@ -148,17 +150,17 @@ class Testbed(Cluster):
     async def _wait_added(self, name: str) -> None:
         """Wait until the new node is online for all nodes that no active fault separates from it."""
         blocked = [link for link, effect in self.faults.links().items() if name in link and effect.drop >= 1.0]
-        cut_off = {other for link in blocked for other in link} - {name}
+        cut_off = {other for link in blocked for other in link} - {name}  # the other ends of these links
         if not cut_off:
             await self.wait_state(name, "online")
             return
-        not_seen = wait_conditions.not_seen_as(name, "online")
+        not_seen_online = wait_conditions.not_seen_as(name, "online")
 
         def missing(statuses: Statuses) -> Missing:
             reachable = {other: status for other, status in statuses.items() if other not in cut_off}
-            if len(reachable) <= 1:
+            if len(reachable) <= 1:  # only the new node itself
                 return [(name, "cannot reach any node; heal the network")]
-            return not_seen(reachable)
+            return not_seen_online(reachable)
 
         await self.wait_until(missing, f"not every node sees {name} as online", READY_TIMEOUT_S)
 
@@ -239,6 +241,7 @@ class Testbed(Cluster):
     @property
     def services(self) -> tuple[str, ...]:
         """The names of the user's services on the nodes."""
+        # The statuses are copied first, because the client thread may update them meanwhile.
         reported = (name for status in list(self._statuses.values()) for name in status.get("services", ()))
         return tuple(dict.fromkeys([*self._service_classes, *reported]))
 
@@ -326,7 +329,7 @@ class Testbed(Cluster):
         """
         if self._service_client.is_history_full:
             raise TooLarge("the history of calls was discarded when it reached 128 MiB; check a shorter run")
-        self._service_client.history.run = self
+        self._service_client.history.run = self  # lets a check reach the cluster
         return self._service_client.history
 
     def explain(
@@ -352,6 +355,7 @@ class Testbed(Cluster):
             The diagram. A notebook displays it, and ``save("run.svg")`` writes it, also as ``.pdf`` or ``.png``.
         """
         facts = tuple(about)
+        # The diagram of calls takes no options, so any option selects the space-time diagram.
         if facts and not options and all(isinstance(fact, Operation) for fact in facts):
             return load_view("HistoryDiagram", "explain")(sentence, facts, ())
         return super().explain(sentence, time_s, facts, **options)
@@ -382,6 +386,7 @@ class Testbed(Cluster):
             service: The name of the service. It may be left out if the cluster runs only one.
         """
         name = self._chosen_service(service)
+        # Each node replies with the packed attributes of all its services, by the name of the service.
         replies = successful_statuses(await self._ask_all("service_objects", STATUS_TIMEOUT_S))
         return {node: self._service_client.copy_of(name, sent[name]) for node, sent in replies.items() if name in sent}
 
@@ -405,13 +410,13 @@ class Testbed(Cluster):
             _log.error("%s", report)
 
     def _failure_reports(self) -> list[str]:
-        self.events.catch_up()
+        self.events.catch_up()  # a real node may not have sent the event of its failure yet
         return super()._failure_reports()
 
     async def stop(self) -> None:
         """Stop all nodes, and warn of node failures that nobody has inspected. Calling it again has no effect."""
         if self._running and self.services:
-            await self.flush_events()
+            await self.flush_events()  # so that the warning includes the services' latest failures
         await super().stop()
 
     # other operations
@@ -429,6 +434,7 @@ class Testbed(Cluster):
         """
         wire = None if policy is None else policy_source(policy).to_wire()
         reply = await self._connected().call("admin", "install", slot, wire, timeout_s=timeout_s)
+        # The policy spreads with the membership view, whose new epoch the reply names.
         await self.wait_epoch(reply.value["epoch"], timeout_s)
 
     install_sync = sync_twin(install)
@@ -474,6 +480,7 @@ class Testbed(Cluster):
             await self.call(node, "fs", "write", path, data=CONTENT, timeout_s=timeout_s)
         except GoStoreError as error:
             is_node_up = node in self.nodes and self.process_state(node).answers
+            # Only a running node that cannot complete the write is an outcome of the experiment.
             if not is_node_up or not isinstance(error, Unavailable | Timeout):
                 raise
             return describe_failed_write(node, error, await self.snapshot())
@@ -548,6 +555,7 @@ class Testbed(Cluster):
     # snapshots
 
     async def _look_closely(self) -> dict[str, Any]:
+        """Return a snapshot that includes the present state of the nodes' Raft groups."""
         # Raft groups are queried only for display. The final snapshot at shutdown uses the last known ones.
         replies = successful_statuses(await self._ask_all("groups", STATUS_TIMEOUT_S))
         self._groups.update(replies)
@@ -567,8 +575,9 @@ class Testbed(Cluster):
         facts = [self._facts_of(name, is_stale=name not in fresh) for name in self.nodes]
         time_s, started_ms = self._time()
         alive = [name for name in self.nodes if self.process_state(name).answers]
-        fresh_reporters = [name for name in self._groups_fresh if name in alive]
+        fresh_reporters = [name for name in self._groups_fresh if name in alive]  # some may have died since
         groups = merged_groups(self._groups, fresh=fresh_reporters, alive=alive)
+        # The replication policy is taken from any one report, and is None before the first.
         replication = next((report["replication"] for report in self._groups.values()), None)
         return snapshot(
             facts, name=self.name, world=self.backend, time_s=time_s, started_ms=started_ms, running=self._running,
@@ -577,9 +586,9 @@ class Testbed(Cluster):
 
     def _facts_of(self, name: str, *, is_stale: bool) -> NodeFacts:
         """Return what this program knows of a node: its process, its addresses and its latest status."""
-        life = self.process_state(name)
-        is_alive = life.alive or name in self._cut_off
-        is_paused = life is ProcessState.PAUSED
+        process = self.process_state(name)
+        is_alive = process.alive or name in self._cut_off  # a node that is cut off only seems to be down
+        is_paused = process is ProcessState.PAUSED
         address = self._connection.address(name) if self._connection else None
         address_text = f"{address.host}:{address.tcp_port}" if address else None
         status = self._statuses.get(name, {})
@@ -593,7 +602,7 @@ class Testbed(Cluster):
         They are fetched from the node with the newest membership view, when its epoch or placement policy is new.
         """
         name = newest_reporter(statuses)
-        if name is None:
+        if name is None:  # no node has answered
             return
         version = (statuses[name]["epoch"], statuses[name]["placement"])
         if version == self._arcs_version:

@@ -29,10 +29,14 @@ def find_submissions(
 def _submissions_among(
     operations: Sequence[Operation], positions: Mapping[int, int], ignored_kinds: Container[str], *, is_confirmed: bool
 ) -> list[Submission]:
-    """Return a submission for each request in ``positions`` that has arguments, and has not certainly failed."""
+    """Return a submission for each request in ``positions`` that has arguments, and has not certainly failed.
+
+    ``positions`` maps the id of an operation to the number of deliveries before it. ``is_confirmed`` says that the
+    nodes have reported the arrival of these requests.
+    """
     submissions = []
     for number, deliveries_before in list(positions.items()):  # a copy, as real nodes' events arrive on another thread
-        if number >= len(operations):
+        if number >= len(operations):  # a node has reported an operation that this history lacks
             continue
         operation = operations[number]
         args = operation.argument["args"]
@@ -46,6 +50,7 @@ def _submissions_among(
 
 def _latest_position(submission: Submission, ordered: Sequence[Submission]) -> int:
     """Return the index for a request whose arrival is unknown: before the first that was invoked after its reply."""
+    # Without a reply, the request may have arrived at any later time, so it goes last.
     returned = submission.operation.returned if submission.acknowledged else math.inf
     for index, other in enumerate(ordered):
         if other.operation.invoked > returned:

@@ -12,6 +12,7 @@ from gostore.faults import NO_FAULT, Faults, Link, LinkFault
 from gostore.testbed.base import Cluster
 
 LINK_TIMEOUT_S: Final = 5.0
+"""Seconds that a node has to apply the fault setting of a link."""
 
 
 class _LinkSetting(NamedTuple):
@@ -27,6 +28,7 @@ class TransportFaults(Faults):
     """Injects link faults into real nodes. Subclasses define which process faults are available."""
 
     def __init__(self, cluster: Cluster, answers: Callable[[str], bool]) -> None:
+        """``answers`` tells whether the node with a given name can answer a request."""
         super().__init__(cluster._runner, lambda: list(cluster.nodes), cluster._publish_fault)
         self._connected = cluster._connected
         self._answers = answers
@@ -49,13 +51,14 @@ async def send_link_faults(
     down are contacted too, because the others may have declared a node offline that is merely partitioned from them.
 
     The sender drops, delays and duplicates messages. A blocked link is also configured at the receiver, which may be
-    easier to reach.
+    easier to reach. All nodes are tried before the first error is raised. ``answers`` tells whether a node is up; the
+    errors of one that is not are ignored.
     """
     settings: list[_LinkSetting] = []
     for (source, target), effect in links.items():
-        cut = LinkFault(drop=1.0) if effect.drop >= 1.0 else NO_FAULT
+        at_receiver = LinkFault(drop=1.0) if effect.drop >= 1.0 else NO_FAULT  # NO_FAULT lifts an earlier block
         settings.append(_LinkSetting(source, target, "out", effect))
-        settings.append(_LinkSetting(target, source, "in", cut))
+        settings.append(_LinkSetting(target, source, "in", at_receiver))
     if only is not None:
         settings = [setting for setting in settings if setting.node == only]
     if not all_tried:

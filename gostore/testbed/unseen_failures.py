@@ -24,12 +24,12 @@ class UnseenFailures:
     """The reports of a cluster's node failures that nobody has read yet."""
 
     def __init__(self) -> None:
-        self._reports: dict[str, ReadReceipt] = {}
-        self._receipts: dict[Hashable, ReadReceipt] = {}
+        self._reports: dict[str, ReadReceipt] = {}  # each report, with the receipt that says whether it was read
+        self._receipts: dict[Hashable, ReadReceipt] = {}  # the present receipt of each cause, which its reports share
 
     def add(self, report: str, cause: Hashable = None) -> None:
         """Record a failure, unless a sweep or a grader collects it. Failures of one bug have the same ``cause``."""
-        if note_failure(report):
+        if note_failure(report):  # true if a sweep or a grader has taken it
             return
         if self.receipt(cause).is_read:
             del self._receipts[cause]  # having seen the earlier failures with this cause does not cover the new one
@@ -67,4 +67,5 @@ class UnseenFailures:
             # The filter comes last, so the test's own filters take precedence. pytest removes it after the test.
             warnings.filterwarnings("error", category=NodeFailureWarning, append=True)
         remedy = "If you expect this, call cluster.node_failures() before the cluster stops."
+        # The warning names the cluster as its location, because no line of the caller's code has caused it.
         warnings.warn_explicit(f"{listing}\n{remedy}", NodeFailureWarning, f"<cluster {cluster_name}>", 1)

@@ -37,12 +37,12 @@ def checked_policy(slot: str, cls: type) -> PolicySource:
     ``slot`` names the part of the store that the class replaces, such as ``replication``. Raises a :class:`PolicyError`
     that names the faulty line.
     """
-    if slot.startswith("service:"):
+    if slot.startswith("service:"):  # all services, whatever their name, share one slot
         slot = "service"
     # Importing a module declares its slot. For any other name, all slots are declared, so that an error can list them.
     owners = [SLOT_OWNERS[slot]] if slot in SLOT_OWNERS else list(SLOT_OWNERS.values())
     for owner in owners:
         importlib.import_module(owner)
     source = policy_source(cls)
-    load_policy(slot, source)
+    load_policy(slot, source)  # only to raise its errors here, instead of on a node
     return source

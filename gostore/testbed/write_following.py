@@ -77,7 +77,7 @@ async def follow_write(
         plan = await _plan_key(cluster, target, value, container, via, timeout_s)
     running = [name for name in cluster.nodes if cluster.process_state(name).answers]
     capture = EventCapture(connection, cluster.events, Journal(cluster._runner), running, cluster._event_buses())
-    origin: EventId = ("followed write", id(capture))
+    origin: EventId = ("followed write", id(capture))  # an invented cause that marks the events of this write
     loop = asyncio.get_running_loop()
     async with capture:
         begun_s = loop.time()
@@ -88,6 +88,7 @@ async def follow_write(
         if error is None:
             await _wait_for_lagging(capture.journal, origin, running)
     events = WriteEvents(capture.journal, origin)
+    # An error without any request is raised, unless it only says that the cluster could not be reached.
     if error is not None and not events.requests and not isinstance(error, Timeout | Unavailable | Unreachable):
         raise error  # the client has refused the arguments, so there is nothing to follow
     notes = [plan.note] if plan.note else []
@@ -95,8 +96,8 @@ async def follow_write(
         notes += await _delete_copy(cluster, plan.temporary, error)
     notes += [f"Steps at {node} may be missing: it {why}." for node, why in capture.unobserved.items()]
     down = [name for name in cluster.nodes if not cluster.process_state(name).answers]
-    states = {name: str(cluster.process_state(name)) for name in down}
-    hops = hops_of(events, plan.subject, error, duration_s, states, shared_clock=cluster.shares_clock)
+    down_states = {name: str(cluster.process_state(name)) for name in down}
+    hops = hops_of(events, plan.subject, error, duration_s, down_states, shared_clock=cluster.shares_clock)
     return FollowedWrite(plan.subject, hops, error, tuple(notes))
 
 
@@ -123,10 +124,10 @@ async def _plan_file(cluster: Testbed, path: str, content: Any, via: str | None)
     sample = _sample_content(path)
     try:
         header = await _briefly(fs.header(path))
-    except BadRequest:
+    except BadRequest:  # the path itself is invalid
         raise
     except GoStoreError as error:
-        # The condition protects a file that could not be looked up, or that somebody creates meanwhile.
+        # if_none_match="*" protects a file that could not be looked up, or that somebody creates meanwhile.
         note = f"{path} could not be looked up; the write has sample content and cannot replace an existing file."
         if isinstance(error, NotFound):
             note = f"{path} did not exist, so the write has sample content."
@@ -150,11 +151,11 @@ async def _plan_copy(cluster: Testbed, path: str, size: int, sample: bytes, via:
     copy = f"{directory}/followed-{cluster._connected().env.rng.getrandbits(32):08x}"
     try:
         data = await _briefly(fs.read(path, 0, COPY_SIZE_BYTES_MAX))
-        what = "a temporary copy of " + ("it" if len(data) == size else f"its first {len(data):,} bytes")
+        written = "a temporary copy of " + ("it" if len(data) == size else f"its first {len(data):,} bytes")
     except GoStoreError:
         data = sample
-        what = "a temporary sample file beside it, because the original could not be read"
-    note = f"{path} is unchanged: the steps show the write of {what}."
+        written = "a temporary sample file beside it, because the original could not be read"
+    note = f"{path} is unchanged: the steps show the write of {written}."
     return _Plan(f"a copy of {path}", lambda: fs.write(copy, data, via=via, if_none_match="*"), note, copy)
 
 
@@ -196,13 +197,16 @@ async def _perform(plan: _Plan, origin: EventId, timeout_s: float) -> GoStoreErr
 
 
 async def _wait_for_lagging(journal: Journal, origin: EventId, running: list[str]) -> None:
-    """Wait briefly until every running voter has synced the write's last log entry."""
+    """Wait briefly until every running voter has synced the write's last log entry.
+
+    The write was acknowledged once a majority had it, so the steps of the other replicas may still be missing.
+    """
     proposals = WriteEvents(journal, origin).of_kind("entry_proposed")
-    if not proposals:
+    if not proposals:  # no Raft group has logged this write
         return
     proposal = proposals[-1]
     running_voters = [node for node in proposal.data["voters"] if node in running]
-    with contextlib.suppress(Timeout):
+    with contextlib.suppress(Timeout):  # the first slow replica ends the wait
         for node in running_voters:
             await journal.wait_for(
                 "entries_synced", node=node, where=WriteEvents.covers(proposal), since=0, timeout_s=LAGGING_TIMEOUT_S

@@ -9,6 +9,7 @@ from typing import Any, Final
 from gostore.core.errors import GoStoreError
 
 CONTENT: Final = b"written alone"
+"""The content of the file that ``try_write`` writes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +37,8 @@ def describe_failed_write(node: str, error: GoStoreError, seen: Mapping[str, Any
     snapshot of the cluster's status.
     """
     voters = len(seen["nodes"])
-    reached = voters - sum(link["blocked"] for link in seen["links"] if link["from"] == node)
+    blocked = sum(link["blocked"] for link in seen["links"] if link["from"] == node)
+    reached = voters - blocked
     refusal = f"{node} refuses the write: it reaches {reached} of {voters} voters, itself included."
     if error.definite:
         return WriteOutcome(False, f"{refusal} Nothing was written.")
