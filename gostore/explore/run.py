@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Final, NamedTuple, cast
+from typing import Any, cast
 
 from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_keywords
@@ -31,22 +31,11 @@ from gostore.explore.search_config import Setup, setup_for
 from gostore.system.gc_tuning import fewer_collections
 
 
-class SearchMethod(NamedTuple):
-    """The arguments of :func:`gostore.explore` that choose how to search, before they are validated."""
-
-    mode: str = "exhaustive"
-    seed: int | str | None = None
-    reductions: bool = True
-    simulations: int = 0
-
-
-_EXHAUSTIVE: Final = SearchMethod()
-
-
 @renamed_keywords(worlds_max="max_states")
 def search(
     protocol: Any, nodes: Any = 3, *, start: Any, limit_s: float, max_states: int,
-    max_memory: float | str | None = None, method: SearchMethod = _EXHAUSTIVE, interrupts: Interrupts | None = None,
+    max_memory: float | str | None = None, mode: str = "exhaustive", seed: int | str | None = None,
+    reductions: bool = True, simulations: int = 0, interrupts: Interrupts | None = None,
     **fields: Any,
 ) -> Exploration:  # fmt: skip
     """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments.
@@ -56,11 +45,11 @@ def search(
     spec = protocol if isinstance(protocol, Specification) else Specification(protocol, nodes, **fields)
     limit_s = from_numpy_scalar(limit_s)
     max_states = from_numpy_scalar(max_states)
-    seed = from_numpy_scalar(method.seed)
+    seed = from_numpy_scalar(seed)
     _validate_limits(limit_s, max_states)
     start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
-    options = SearchOptions(start, method.mode, seed, method.reductions, from_numpy_scalar(method.simulations))
-    if method.reductions is False:
+    options = SearchOptions(start, mode, seed, reductions, from_numpy_scalar(simulations))
+    if reductions is False:
         spec = spec.replace(symmetric=None)
     options.validate(spec)
     memory = MemoryLimit(parse_max_memory(from_numpy_scalar(max_memory)), len(spec.names))

@@ -31,7 +31,7 @@ from gostore.explore.memory_limit import MachineIsFull
 from gostore.explore.model.approximations import Approximation, Approximations, Cause
 from gostore.explore.model.copying import frame_state
 from gostore.explore.result import Exploration
-from gostore.explore.run import SearchMethod, search
+from gostore.explore.run import search
 from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
 from gostore.lab.errors import NO_GRADE, GraderError
@@ -83,8 +83,7 @@ def model_check(
     try:
         with_class = spec.replace(protocol=subject.program())
         with subject.on_one_cpu():
-            method = SearchMethod(**options)
-            run = partial(search, with_class, start=start, limit_s=UNLIMITED_S, max_memory=SEARCH_BYTES, method=method)
+            run = partial(search, with_class, start=start, limit_s=UNLIMITED_S, max_memory=SEARCH_BYTES, **options)
             result = None if frame_state.is_readable() else run(max_states=min(max_states, UNMERGED_STATES_MAX))
             if result is None or not result.unidentified:
                 result = run(max_states=max_states)
