@@ -35,6 +35,7 @@ _KINDS: Final = {
     "failed": FailureKind.EXCEPTION,
     "eventually": FailureKind.LIVENESS,
 }
+"""Maps :attr:`Failure.kind` to the kind that the user sees. For ``waits``, that depends on the property."""
 
 
 def confirm(config: Setup, findings: Findings) -> Findings:
@@ -62,7 +63,11 @@ def confirm(config: Setup, findings: Findings) -> Findings:
 
 
 def confirm_witness(config: Setup, findings: Findings, rules: Rules, failure: Failure) -> Findings:
-    """Return ``findings`` with the steps of ``failure`` as the witness of ``sometimes``, if they replay."""
+    """Return ``findings`` with the steps of ``failure`` as the witness of ``sometimes``, if they replay.
+
+    The search has found the witness as a violation of the predicate's negation. If the steps do not replay, the
+    findings get an approximation instead. With ``start``, they are not replayed.
+    """
     assert callable(config.spec.sometimes), "the configuration has one predicate"
     failure = Failure("", "sometimes", failure.steps)
     if needs_stopped_clocks(config, rules, failure):
@@ -76,6 +81,7 @@ def confirm_witness(config: Setup, findings: Findings, rules: Rules, failure: Fa
 
 
 def _kind_of(rules: Rules, failure: Failure) -> FailureKind:
+    """Return the kind of violation that the user sees for ``failure``."""
     if failure.kind in _KINDS:
         return _KINDS[failure.kind]
     # The execution has ended while a request or a broadcast value was still outstanding.
@@ -89,6 +95,7 @@ def _trace_of(config: Setup, rules: Rules, failure: Failure) -> Trace:
     first_draws = describe_first_draws(rules, failure.steps)
     if config.start is None:
         return Trace(token, config, steps, first_draws)
+    # No simulation replays these steps, so their events are appended to the journal of `start`.
     continued = JournalContinuation(config.start, rules, failure, config.invariants, config.peek)
     return Trace(token, config, steps, first_draws, continued)
 
@@ -105,7 +112,7 @@ def _is_replayed(trace: Trace) -> bool:
     """Return whether a simulation can reproduce the steps of ``trace``."""
     try:
         return trace.replayed.reproduced
-    except BadRequest:
+    except BadRequest:  # the class took other steps than in the search
         return False
 
 
@@ -114,13 +121,14 @@ def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
     config = trace.setup
 
     def is_repeated() -> bool:
+        """Take the steps on new rules, and return whether they end in a violation again."""
         walk = Walk(config.rules(rules.network, rules.budget, trace.token.answers))
         try:
             for step in trace.token.steps:
                 walk.take(walk.step_of(step))
         except ViolationFound:
             return True
-        except BadRequest:
+        except BadRequest:  # a step is not possible this time
             return False
         if failure.kind == "always":
             return bool(violation_in(walk.rules, config.invariants, walk.state))
@@ -129,6 +137,7 @@ def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
 
     if failure.steps and not config.settled(is_repeated):
         return ""
+    # The check of the complete history, with the operations before `start`, gives the better description.
     if failure.kind == "check" and rules.clients.monitor.checks_requests and config.start is not None:
         history = history_after(config.start, rules, failure.steps)
         return check_history(history, config.spec.check, **config.spec.check_options).violation or failure.what

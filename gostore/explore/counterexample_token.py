@@ -57,11 +57,14 @@ class Token:
     channels: str
     network: str
     answers: str
+    """The kind of the nodes' random generator; see :mod:`gostore.explore.model.fixed_random`."""
     asks: tuple[tuple[PlannedRequest, ...], ...]
     check: str | None
+    """The name of a built-in check, or None if the search had none or one of the user's own."""
     steps: tuple[TokenStep, ...]
     what: str
     kind: str
+    """The kind of the violation, as in :class:`Failure`; ``sometimes`` for a witness."""
     classes: dict[str, str]
     """Maps each node name to the hash of its class, in the order of the nodes."""
     properties: TokenProperties = field(default_factory=TokenProperties)
@@ -73,6 +76,7 @@ class Token:
         ``what`` and ``kind`` describe its violation, or are "".
         """
         classes = {name: hash_of(program) for name, program in zip(config.names, config.programs, strict=True)}
+        # The random mode only samples a callback's branches. A replay must be able to take any of them.
         answers = BRANCHING if rules.nodes.answers.kind == SAMPLING else rules.nodes.answers.kind
         return cls(
             nodes=len(config.names),
@@ -113,6 +117,8 @@ class Token:
         one. Raises :class:`BadRequest`, with the name of what is missing, if ``given`` lacks the violated property.
         """
         names = self.names
+        # Rebuild the argument `ask`, which maps each client's name to its requests. Empty clients only reserve request
+        # numbers.
         ask = {
             requests[0].client: [
                 request_entry(request.client, names[request.node], request.kind, request.args, names)
@@ -128,6 +134,7 @@ class Token:
             missing.setdefault("always", "an invariant")
         elif self.kind in ("check", "waits") and spec.check is None:
             missing.setdefault("check", "a user-defined model or check of deliveries")
+        # A replay can do without the other properties, but not without the initial value and the violated one.
         required = {"initial", *_ARGUMENTS_OF.get(self.kind, ())}
         if missing.keys() & required:
             raise BadRequest(f"this token contains no code, and its search had {describe_missing(missing)}")
@@ -142,7 +149,7 @@ class Token:
             self.nodes, self.channels, self.network, self.answers, asks, self.check, self.steps, self.what, self.kind,
             self.classes,
         ]  # fmt: skip
-        if properties := self.properties.to_wire():
+        if properties := self.properties.to_wire():  # an optional last field
             wire.append(properties)
         return replay_token.text_of(msgpack.packb(wire), PREFIX)
 
@@ -153,12 +160,13 @@ class Token:
         if len(text) > TOKEN_SIZE_BYTES_MAX:
             raise BadRequest(f"a token has at most {TOKEN_SIZE_BYTES_MAX:,} characters; this one has {len(text):,}")
         try:
+            # The text is compressed, so the size of the decompressed data needs a limit of its own.
             data = replay_token.data_of(text, PREFIX, 16 * TOKEN_SIZE_BYTES_MAX)
             wire = msgpack.unpackb(data, ext_hook=msgpack.ExtType, strict_map_key=False)
             nodes, channels, network, answers, asks, check, steps, what, kind, classes, *optional = wire
             requests = tuple(_parse_requests(client) for client in asks)
             parsed_steps = _parse_steps(steps)
-            properties = TokenProperties.from_wire(dict(*optional))
+            properties = TokenProperties.from_wire(dict(*optional))  # empty if the token lacks that field
             if properties.graph is not None and Topology.from_wire(properties.graph) != tuple(classes):
                 raise ValueError("its graph has other nodes")
             if not all(0 <= ask.node < len(classes) for client in requests for ask in client):

@@ -52,6 +52,9 @@ class EndChecks:
         """Run a short first part of the search for deadlocks.
 
         A short deadlock is then found even if the search with crashes is too large to finish.
+
+        ``safety`` is one of the searches for safety. :meth:`known_deadlock` has the result. A repeated call does
+        nothing.
         """
         rules = safety.rules
         if self.exact is None and can_pack(rules) and rules.checks_end:
@@ -70,12 +73,16 @@ class EndChecks:
         return rules.again(rules.network.counted, Budget(self._budget.timers)).with_steering(has_lossy_queues=False)
 
     def find_deadlock(self, ended: AnySearch, searched: int) -> tuple[AnySearch, Failure] | None:
-        """Look for a request that waits for ever, after the search ``ended`` has found no safety violation."""
+        """Look for a request that waits for ever, after the search ``ended`` has found no safety violation.
+
+        Return the counterexample with the search that has found it, or None. If the question stays open,
+        :attr:`unfinished` says why.
+        """
         search = self._exhaustive(ended, searched)
         if search is not None and (failure := search.failure or find_livelock(search)) is not None:
             return search, failure
         if (undecided := ended.rules.rescue.undecided) and not self.unfinished:
-            self._limits.check_resources()
+            self._limits.check_resources()  # If the time has run out, that limit is the reason to report.
             self.unfinished = (
                 f"a suspected deadlock could not be confirmed, because the nodes' states keep changing ({undecided})"
             )
@@ -87,7 +94,7 @@ class EndChecks:
         Return None if the protocol needs no such search, or if it is too large.
         """
         if isinstance(ended, ReferenceSearch) and not ended.has_losses:
-            return ended
+            return ended  # it has visited every state in which a deadlock is possible
         rules = self._without_faults(ended.rules)
         new_checker = ended.checker.without_invariant
         if isinstance(ended, ReferenceSearch):
@@ -95,11 +102,11 @@ class EndChecks:
             return lossless if self._finish(lossless, self._states_max(searched, visited=0)) else None
         search = self.exact or ExactlyOnceSearch(rules, checker=new_checker())
         search.stop_at_deadlock()
-        is_open = search.failure is None and not search.complete
-        if is_open and always_retries(ended):
+        is_undecided = search.failure is None and not search.complete
+        if is_undecided and always_retries(ended):
             return None
         states_max = self._states_max(searched, visited=search.states)
-        if is_open and not cyclic_deliveries(rules.nodes):
+        if is_undecided and not cyclic_deliveries(rules.nodes):
             reduced = LiveMessageSearch(rules, new_checker())
             # This smaller search can exclude a deadlock, but only the exact one below gives the steps to one.
             if not self._finish(reduced, states_max) or reduced.failure is None:
@@ -123,7 +130,10 @@ class EndChecks:
         return max(visited + unused, guaranteed)
 
     def _finish(self, search: AnySearch, states_max: int, check: str = "the deadlock check") -> bool:
-        """Advance a search for the ends of executions, and return whether it has ended within ``states_max``."""
+        """Advance a search for the ends of executions, and return whether it has ended within ``states_max``.
+
+        If it has not, :attr:`unfinished` says so, and calls the search by the name ``check``.
+        """
         self._limits.advance(search, states_max)
         if search.failure is None and not search.complete:
             self.unfinished = f"{check} reached its limit of {states_max:,} states; raise max_states"
@@ -131,7 +141,10 @@ class EndChecks:
         return True
 
     def find_missing_delivery(self, rules: Rules) -> Counterexample | None:
-        """With crashes, look for a value that a node lacks because others have stopped."""
+        """With crashes, look for a value that a node lacks because others have stopped.
+
+        Return None if there is none, if the property does not ask for it, or if the check is :attr:`unfinished`.
+        """
         # With rounds, the search itself has left the crashed nodes down.
         if rules.rounds or not (self._budget.crashes and rules.clients.monitor.checks_crash_stop):
             return None
@@ -140,13 +153,16 @@ class EndChecks:
             calm = calm.again(calm.network, self._budget)
         search = ExactlyOnceSearch(calm) if can_pack(calm) else unpacked_search(calm)
         while self._finish(search, self._limits.max_states, "the check of agreement under crashes"):
+            # Search again while a node ignores a message that it would need later; see early_messages.
             if isinstance(search, ExactlyOnceSearch) and (early := early_messages(search)):
                 search = ExactlyOnceSearch(calm, consumed=search.consumed | early)
                 continue
             failure, undecided = find_lost_broadcast(search, self._budget.crashes, self._limits.end_s)
             if undecided:
                 self.unfinished = f"the nodes' states keep changing after a crash ({undecided})"
-            return None if failure is None else (calm.again(calm.network, self._budget), failure)
+            if failure is None:
+                return None
+            return calm.again(calm.network, self._budget), failure  # its steps include the crashes
         return None
 
     def record_skipped(self, ended: AnySearch, searched: int) -> None:
@@ -160,6 +176,7 @@ class EndChecks:
         if isinstance(ended, Search) and always_retries(ended):
             return
         states_max = self._states_max(searched, visited=0)
+        # There is one item for each state: the description of a request that may wait there for ever, or "".
         for visited, waiting in enumerate(waiting_requests(self._without_faults(rules)), 1):
             if waiting:
                 doubt = f"deadlock freedom was not decided, because {cause}, and in some execution {waiting}"
@@ -169,5 +186,5 @@ class EndChecks:
             if visited == states_max:
                 self.unfinished = f"the deadlock check reached its limit of {states_max:,} states; raise max_states"
                 return
-            if not visited % LOOK_STATES:
+            if visited % LOOK_STATES == 0:
                 self._limits.check_resources()

@@ -42,6 +42,7 @@ _NETWORKS: Final = {
 }
 
 _DUPLICATES: Final = {Network.GROWING: "unlimited", Network.ONCE: DOUBLES, Network.RELIABLE: 0, Network.FIFO: 0}
+"""The number of duplicated messages that each network model covers."""
 
 
 def build_result(
@@ -58,11 +59,13 @@ def build_result(
     of the call, no remedy can be validated, and none is named.
     """
     violation = parts[-1].violation
+    # A violation is certain, whatever the searches have left out.
     record = Approximations(() if violation else (entry for part in parts for entry in part.approximations))
-    searches = [part for part in parts if part.witness is None]
+    searches = [part for part in parts if part.witness is None]  # a search that finds its witness ends early
     remedies: tuple[Remedy, ...] = ()
     if options and record.text():
         remedies = tuple(valid_remedies(spec, options, _suggested_remedies(parts)))
+    # A remedy that changes the mode gets a sentence of its own; see _Report._advice.
     reason = "; ".join([record.text(), *(str(remedy) for remedy in remedies if "mode" not in remedy.changes)])
     report = _Report(spec, budget, parts, record)
     caveats = [_describe_ignored_attributes(spec), describe_broken(spec.broken_assumptions)]
@@ -130,17 +133,23 @@ class _Report:
         self._network = Network.ONCE if Network.ONCE in covered else next(iter(covered), None)
 
     def summary(self, reason: str, remedies: Sequence[Remedy]) -> str:
-        """Return the verdict in one line, followed by the remarks of the searches."""
+        """Return the verdict in one line, followed by the remarks of the searches.
+
+        ``reason`` says why the result is inconclusive, or is "".
+        """
         if (violation := self._parts[-1].violation) is not None:
             return f"{self._violated(violation)} {violation.hint}".rstrip()
         sentences = [self._verdict(reason, f" ({self._scope()})")]
         if reason:
             sentences.append(f"Bounds: {self._scope()}.")
         sentences += [*self._evidence(), *self._remarks(), *self._advice(remedies)]
-        return " ".join(dict.fromkeys(sentences))
+        return " ".join(dict.fromkeys(sentences))  # several searches may make the same remark
 
     def display(self, remedies: Sequence[Remedy], caveats: Sequence[str]) -> str:
-        """Return the three lines of a verdict without a violation."""
+        """Return the three lines of a verdict without a violation.
+
+        They give the verdict with its evidence, the assumptions, and the advice.
+        """
         gaps = self._record.text()
         changes = [f"Pass {remedy.arguments} {remedy.purpose}." for remedy in remedies if "mode" not in remedy.changes]
         advice = [*changes, *self._advice(remedies)]
@@ -150,7 +159,10 @@ class _Report:
         return displayed_verdict([self._verdict(gaps), *self._evidence()], assumptions, advice)
 
     def _verdict(self, reason: str, scope: str = "") -> str:
-        """Return the first line without a violation: inconclusive if there is a ``reason``, and otherwise "holds"."""
+        """Return the first line without a violation: inconclusive if there is a ``reason``, and otherwise "holds".
+
+        ``scope`` is the text on the bounds that follows "holds". A reachable state needs none, as it has a witness.
+        """
         universal = _universal_subjects(self._spec)
         reachable = describe_properties(self._spec, "sometimes")
         if reason:
@@ -162,7 +174,8 @@ class _Report:
     def _evidence(self) -> list[str]:
         """Return the sentences on the witnesses, and on the size of a search that has run to its end."""
         sentences = [part.witness.sentence for part in self._parts if part.witness is not None]
-        if all(part.covered is not None or part.witness is not None for part in self._parts) and self._network:
+        have_all_ended = all(part.covered is not None or part.witness is not None for part in self._parts)
+        if have_all_ended and self._network:  # the network is known only if some search has visited all its states
             sentences.append(self._size(is_exhaustive=not self._record.text()))
         return sentences
 
@@ -178,7 +191,9 @@ class _Report:
 
     def _violated(self, violation: Violation) -> str:
         """Return the first line of a verdict with a violation."""
-        kind, name, text = violation[:3]
+        kind = violation.kind
+        name = violation.name
+        text = violation.text
         if kind is FailureKind.UNREACHABLE:
             subject = describe_property("sometimes", name)
             return verdict_line(VIOLATED, subject, f"{text} ({self._scope()})")
@@ -189,7 +204,7 @@ class _Report:
             FailureKind.DEADLOCK: DEADLOCK_FREEDOM,
         }
         if kind is FailureKind.DEADLOCK:
-            text = text[0].upper() + text[1:]
+            text = text[0].upper() + text[1:]  # str.capitalize would put the rest in lower case
         return verdict_line(VIOLATED, subjects.get(kind) or describe_check(self._spec), text)
 
     def _size(self, *, is_exhaustive: bool) -> str:
@@ -236,7 +251,8 @@ def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -
     if requests := _requests_in(spec):
         bounds.append(plural(requests, "request"))
     if uses_timers and budget.timers:
-        by_node = ", ".join(f"{most} at {name}" for name, most in (spec.timers_by_node or {}).items() if most)
+        timers_by_node = spec.timers_by_node or {}
+        by_node = ", ".join(f"{allowed} at {name}" for name, allowed in timers_by_node.items() if allowed)
         bounds.append(plural(budget.timers, "timeout") + (f" ({by_node})" if by_node else ""))
     if budget.crashes:
         bounds.append(f"{budget.crashes} crashes" if budget.crashes > 1 else "1 crash")
@@ -244,7 +260,8 @@ def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -
         bounds.append("no restarts")
     bounds += [f"the Byzantine node {node} ({how})" for node, how in spec.byzantine_behaviours.items()]
     if spec.sides:
-        bounds.append(f"the partition {' | '.join(map(' '.join, spec.sides))}")
+        sides = " | ".join(" ".join(side) for side in spec.sides)
+        bounds.append(f"the partition {sides}")
     if spec.prune is not None:
         bounds.append(f"states are not expanded once {subject_of('prune', spec.prune)} is true")
     if spec.max_delay_s is not None:

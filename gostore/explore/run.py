@@ -96,15 +96,17 @@ class _Run:
         if stopped:
             self._record_stop(stopped)
         result = build_result(spec, config, budget, self._parts, time.monotonic() - started_s, options)
+        # The caller must learn of an interrupt even if the result has a violation, which names no limit.
         return replace(result, stopped=INTERRUPTED) if stopped == INTERRUPTED else result
 
     def _first_budget(self) -> Budget:
+        """Return the fault budget at the start. The random mode has its own default for the timers."""
         if self.options.mode == "random" and self.spec.has_default_timers:
             return Budget(RANDOM_TIMERS, self.spec.crashes)
         return Budget(self.spec.timer_budget, self.spec.crashes)
 
     def _search(self, config: Setup, budget: Budget, end_s: float) -> None:
-        """Run the searches of the chosen mode, and collect their findings."""
+        """Run the searches of the chosen mode until the monotonic time ``end_s``, and collect their findings."""
         seed = self.options.seed
         new_limits = partial(self._limits_until, end_s)
         if self.options.mode == "random":
@@ -113,6 +115,7 @@ class _Run:
             self._parts = list(simulate_properties(config, cast(int, seed), new_limits))
         else:
             check = partial(check_properties, search=search_safety, end_s=end_s, limits_until=self._limits_until)
+            # Each part is stored as soon as its search ends, so that an interrupt loses none.
             for part in check(config):
                 self._parts.append(part)
                 self._latest = None
@@ -137,11 +140,12 @@ def _budget_reached(budget: Budget, parts: list[Findings]) -> Budget:
     searched = [part for part in parts if part.witness is None]
     if parts and parts[-1].violation:
         searched = parts[-1:]
-    levels = [part.timers or budget.timers for part in searched]
+    levels = [part.timers or budget.timers for part in searched]  # `part.timers` is set only if it was raised
     return budget._replace(timers=min(levels, default=budget.timers))
 
 
 def _validate_limits(limit_s: object, max_states: object) -> None:
+    """Raise :class:`ConfigError` unless both limits are positive numbers. A bool or NaN is not accepted."""
     if isinstance(limit_s, bool) or not isinstance(limit_s, int | float) or not limit_s > 0:
         raise ConfigError(f"limit_s = {limit_s!r}: expected seconds, more than 0")
     if type(max_states) is not int or max_states < 1:

@@ -61,7 +61,10 @@ CALL_LOOKS: Final = (30, 100, 500, 2_000, 8_000, 32_000, 128_000)
 
 
 def search_safety(config: Setup, limits: SearchLimits) -> Findings:
-    """Search for a violation of safety. With time, a default budget of timers is raised."""
+    """Search for a violation of safety. With time, a default budget of timers is raised.
+
+    The findings are then compared with a few simulations; see :mod:`gostore.explore.second_opinion`.
+    """
 
     def search_level(higher: Setup, allowance: int) -> Findings:
         session = _SearchSession(higher, limits.with_allowance(allowance), is_first_level=False)
@@ -105,6 +108,7 @@ class _SearchSession:
         self._end_checks = EndChecks(self.config, self.limits)
         with self.limits.applied():
             rules = self.config.search_rules(self._safety_budget)
+            # Merging treats several node states as one; see gostore.explore.merging.
             may_merge = (
                 self.config.reductions
                 and rules.timing is None
@@ -116,7 +120,7 @@ class _SearchSession:
             self.searches = self._begin(rules)
             with self._bounded_callbacks(), closing(self._merging):
                 found = self._search_while_merging(rules)
-        if not self.searches:
+        if not self.searches:  # a limit was reached before they were created
             return Findings().cut_off(self.limits.stopped)
         if found is None:
             found = self._end_checks.known_deadlock()  # one may have been met before a limit stopped the search
@@ -124,14 +128,18 @@ class _SearchSession:
             is_cut_off = self.limits.stopped or self._end_checks.unfinished
             return self._cut_off() if is_cut_off else self._complete()
         origin, failure = found
-        if isinstance(origin, Rules):
+        if isinstance(origin, Rules):  # such a counterexample needs no shortening; see _search
             counterexample = self._unmerged(origin), failure
         else:
             counterexample = self._shortest(origin, failure)
         return replace(self._findings(), counterexample=counterexample)
 
     def _search_while_merging(self, rules: Rules) -> tuple[AnySearch | Rules, Failure] | None:
-        """Run :meth:`_search`, and begin again whenever other node states are merged. That happens a few times."""
+        """Run :meth:`_search`, and begin again whenever other node states are merged. That happens a few times.
+
+        The merging schedule asks for a new beginning by raising :class:`TransitionsReplaced`. The result is that of
+        :meth:`_search`.
+        """
         is_first = True
         while True:
             with suppress(TransitionsReplaced), self._merging.applied():
@@ -140,7 +148,7 @@ class _SearchSession:
                     self._end_checks = EndChecks(self.config, self.limits)
                     self._duplicates_matter = True
                     searches = self._begin(rules.over(self._merging.nodes, rules.clients))
-                    self._finished_states = self._searched()
+                    self._finished_states = self._searched()  # includes the searches that are now replaced
                     self.searches = searches
                 return self._search()
             is_first = False
@@ -150,7 +158,10 @@ class _SearchSession:
         return rules if self._merging.nodes is self._merging.exact else rules.over(self._merging.exact, rules.clients)
 
     def _search(self) -> tuple[AnySearch | Rules, Failure] | None:
-        """Return a violation with the search that has found it, or with its rules if it needs no shortening."""
+        """Return a violation with the search that has found it, or with its rules if it needs no shortening.
+
+        Return None if there is no violation. Raises :class:`AssumptionRevised` if the session must begin again.
+        """
         if (sampled := self._sample_timed_runs()) is not None:
             return sampled
         ended = self._ended = self._advance()
@@ -170,7 +181,11 @@ class _SearchSession:
         return deadlock or self._end_checks.find_missing_delivery(rules)
 
     def _sample_timed_runs(self) -> Counterexample | None:
-        """Try random runs before a search over zones that turns out to be large, since zones are slow."""
+        """Try random runs before a search over zones that turns out to be large, since zones are slow.
+
+        A zone is the set of clock values that one state stands for. Return the counterexample of a run, or None if no
+        run has one or none was needed.
+        """
         search = self.searches[0]
         if not (isinstance(search.rules.timing, ContinuousTime) and self.is_first_level and self.config.simulations):
             return None
@@ -181,7 +196,10 @@ class _SearchSession:
 
     @contextmanager
     def _bounded_callbacks(self) -> Iterator[None]:
-        """Apply the limits inside the transitions, where one state may take any number of callbacks."""
+        """Apply the limits inside the transitions, where one state may take any number of callbacks.
+
+        They are lifted after the block, because explaining the result runs further callbacks.
+        """
         nodes = self.searches[0].rules.nodes
         symmetry = self.searches[0].checker.symmetry
         nodes.callbacks_max = self.limits.callbacks_max
@@ -210,7 +228,7 @@ class _SearchSession:
 
     @property
     def _reductions(self) -> dict[str, Any]:
-        """The options of a search for safety."""
+        """The keyword arguments that turn on the reductions of a large :class:`Search`."""
         return {"may_reduce": True, "is_large": self._is_large}
 
     @property
@@ -228,6 +246,7 @@ class _SearchSession:
             rules = symmetry.rules
         checker = StateChecker(rules, config.invariants, symmetry)
         rules.rescue.end_s = self.limits.end_s
+        # The packed searches add and omit messages, which an invariant that reads them would notice.
         if checker.of_messages or not can_pack(rules):
             return [*unpacked_searches(rules, checker)]
         # Without crashes, one search without subsumption finds both safety violations and deadlocks.
@@ -242,7 +261,10 @@ class _SearchSession:
         return [growing, once] if may_resend else [once, growing]
 
     def _advance(self) -> AnySearch:
-        """Advance the searches in turn, and return the first to finish."""
+        """Advance the searches in turn, and return the first that finds a violation or is complete and conclusive.
+
+        A limit, or a new merging of states, ends the loop with an exception.
+        """
         max_states = self.limits.max_states
         for index, turn_states in turns(self.searches, max_states, is_large=self._is_large):
             search = self.searches[index]
@@ -256,7 +278,10 @@ class _SearchSession:
         raise AssertionError("the turns never end")
 
     def _take_turn(self, search: AnySearch, end: int) -> None:
-        """Advance ``search`` to ``end`` states. At each of :data:`CALL_LOOKS`, see whether its calls recur."""
+        """Advance ``search`` to ``end`` states. At each of :data:`CALL_LOOKS`, see whether its calls recur.
+
+        If they recur, the session begins again with renumbered calls; see :func:`watch_calls_along`.
+        """
         rules = self._unmerged(search.rules)
         if can_renumber(rules) and search.checker.symmetry is None:
             for look in CALL_LOOKS:
@@ -292,7 +317,7 @@ class _SearchSession:
     # findings
 
     def _findings(self) -> Findings:
-        """Return what the searches have covered so far."""
+        """Return what the searches have covered so far. This ends the verification of the symmetry."""
         first = self.searches[0]
         if first.checker.symmetry is not None:
             first.checker.symmetry.is_verifying = False
@@ -341,7 +366,7 @@ class _SearchSession:
 
     def _with_untested(self, findings: Findings, coverage: SearchCoverage, rules: Rules) -> Findings:
         """Add an approximation for each part of the properties that no execution has put to the test."""
-        if vacuity := coverage.vacuity():
+        if vacuity := coverage.vacuity():  # this makes the more specific gaps below irrelevant
             return findings.with_approximation(Cause.VACUOUS, vacuity)
         findings = findings.with_approximation(Cause.UNEVALUATED, coverage.unused_operation())
         if not self.config.seeks_witness:
@@ -369,14 +394,14 @@ class _SearchSession:
         """Return the findings of a search that a limit has stopped."""
         rules = self.searches[0].rules
         stopped = self.limits.stopped
+        # A search has finished all executions that use less of the budget than its present level.
         level = max(search.level for search in self.searches)
         findings = self._findings()
         if stopped:
             findings = findings.cut_off(stopped)
-        else:
-            findings = replace(findings, stopped=self._end_checks.unfinished).with_approximation(
-                Cause.LIMIT, self._end_checks.unfinished
-            )
+        else:  # The search for safety is complete, but the checks of the ends are not.
+            unfinished = self._end_checks.unfinished
+            findings = replace(findings, stopped=unfinished).with_approximation(Cause.LIMIT, unfinished)
         vacuity = SearchCoverage(self.config, rules).vacuity()
         if vacuity and self.config.spec.has_property:
             vacuity = f"in the searched states, {vacuity}"
@@ -393,6 +418,8 @@ class _SearchSession:
         if findings.unidentified:
             findings = findings.with_remark(f"Equal states were searched repeatedly, because {findings.unidentified}.")
         findings = findings.with_remark(self._reduction_remark())
+        # The diagnosis takes time, and needs the nodes' own objects with plain numbers in them. Of a further level that
+        # is cut off, no remark is shown.
         if stopped == INTERRUPTED or self.config.peek is not None or rules.is_symbolic or not self.is_first_level:
             return findings
         return self._with_diagnosis(findings, rules)
@@ -418,13 +445,16 @@ class _SearchSession:
         if not failure.steps:
             return exact, failure
         failure = shrink_counterexample(exact, failure, self.config.invariants)
+        # For each kind of fault, take what the steps use, but no more than the search allowed.
         used_budget = Budget(*map(min, budget_of(failure.steps), exact.budget))
         rules = exact.again(exact.network, used_budget)
+        # A checker caches its verdicts by state numbers, which differ between merged and exact states.
         checker = self.searches[0].checker if exact is search.rules else StateChecker(exact, self.config.invariants)
         shorter_search = safety_search(rules, below=len(failure.steps), checker=checker)
         saved = states_saved(self.searches, search, self.limits.max_states)
+        states_max = SHORTER_MAX * (max(search.states, saved) + GLANCE_STATES)
         with self.limits.applied():
-            self.limits.advance(shorter_search, SHORTER_MAX * (max(search.states, saved) + GLANCE_STATES))
+            self.limits.advance(shorter_search, states_max)
         better = shorter_search.failure
         if better is not None and len(better.steps) < len(failure.steps):
             return rules, better

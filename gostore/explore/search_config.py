@@ -67,7 +67,9 @@ class Setup:
     spec: Specification
     """The specification from which this configuration was compiled."""
     start: SimProtocolCluster | None = None
+    """The simulation at whose present state the search begins, or None to begin with the nodes' first start."""
     parts: TrackedStateParts = field(default_factory=TrackedStateParts)
+    """The optional parts of a node's state that are tracked. :meth:`settled` adds to them."""
     observed: Observations = field(default_factory=Observations)
     reductions: bool = True
     simulations: int = 0
@@ -78,8 +80,10 @@ class Setup:
     """The user's classes of typed values, in which the properties see requests, replies and deliveries."""
     _id_uses: PropertyIdUses = field(init=False, compare=False)
     _invariants: dict[bool, Invariants] = field(init=False, compare=False, default_factory=dict)
+    """Caches :attr:`invariants`, by whether the protocol is known to draw unique IDs."""
 
     def __post_init__(self) -> None:
+        """Compute the derived fields, and replace the requests' arguments by copies that use ``classes``."""
         classes = table_of(self.programs)
 
         def with_copied_arguments(ask: PlannedRequest) -> PlannedRequest:
@@ -102,7 +106,7 @@ class Setup:
     @property
     def invariants(self) -> Invariants:
         """The evaluator of the specification's invariants. It records each state that it skips as an approximation."""
-        has_ids = NAMES in self.parts.shared
+        has_ids = NAMES in self.parts.shared  # this part is tracked once the protocol has drawn a unique ID
         if has_ids not in self._invariants:
             approximations = self.observed.approximations
 
@@ -164,6 +168,7 @@ class Setup:
         raise :class:`HiddenStateFound`, so use them within :meth:`settled`. With ``all_times``, clock readings are
         symbolic if time is continuous.
         """
+        # The number of a request encodes its client, and its position among that client's requests.
         numbered = {
             client * REQUESTS_MAX + position: ask
             for client, asks in enumerate(self.asks)
@@ -171,7 +176,7 @@ class Setup:
         }
         names = list(self.names)
         ids = RequestIds()
-        if self.start is not None:
+        if self.start is not None:  # continue after the IDs that the simulation has used
             ids = RequestIds([operation.process for operation in self.start.history], self.start.request_ids.base)
         requests = {
             number: (RequestNumber(number, ids.next_of(ask.client)), ask.kind, ask.args)
@@ -181,10 +186,11 @@ class Setup:
             monitor = self._monitor(numbered)
             initial_history = InitialHistory(monitor.first)
         else:
+            # The requests that the simulation has already made get the numbers after those of all clients.
             first_earlier_number = len(self.asks) * REQUESTS_MAX
             monitor = self._monitor(numbered | earlier_requests(self.start, names, first_earlier_number, self.spec))
             initial_history = summarize_initial_history(monitor, self.start, names, first_earlier_number)
-        if self.peek is not None:
+        if self.peek is not None:  # the request that reads a node's state has no client and no arguments
             requests[PEEK] = RequestNumber(PEEK, ("", 0)), self.peek, ()
         transitions_class = SymbolicTransitions if all_times and self._can_be_symbolic else NodeTransitions
         nodes = transitions_class(
@@ -213,7 +219,10 @@ class Setup:
         return rules.with_steering(renumbers_calls=True) if self.observed.calls_recur else rules
 
     def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
-        """Create the monitor of the property ``check`` for the requests ``asks``, which are keyed by number."""
+        """Create the monitor of the property ``check`` for the requests ``asks``, which are keyed by number.
+
+        Raises :class:`ConfigError` if the property cannot be checked for these requests.
+        """
         spec = self.spec
         names = list(self.names)
         check = self._watched_check()
@@ -240,6 +249,7 @@ class Setup:
         kinds = self.spec.kinds or {}
         for ask in asks.values():
             node = self.names[ask.node]
+            # A kind that is mapped to None is excluded from the check.
             if node in monitor.byzantine and kinds.get(ask.kind, ask.kind) is not None:
                 raise ConfigError(
                     f"ask: {node} is Byzantine, so its reply to {ask.kind!r} cannot be checked; send the "
@@ -255,7 +265,7 @@ class Setup:
         for _ in range(PARTS_MAX):
             try:
                 return work()
-            except AssumptionRevised:
+            except AssumptionRevised:  # `observed` has been updated already, so there is no part to add
                 continue
             except HiddenStateFound as error:
                 self.parts.add(error)
@@ -273,7 +283,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
         raise ConfigError(
             f"nodes must be between 1 and {NODES_MAX}, got {len(names)}; the number of states grows quickly"
         )
-    program, overrides, _ = spec.prepare(names, spec.channels)
+    program, overrides, _ = spec.prepare(names, spec.channels)  # `overrides` has the nodes with another class
     requests = parse_client_requests(spec.ask, names)
     validate_combination(spec, start)
     if start is not None:
@@ -283,7 +293,7 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
     if unknown := [node for node in overrides if node not in names]:
         raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(names)}")
     classes = tuple(overrides.get(name, program) for name in names)
-    if any(isinstance(one, Program) for one in classes):
+    if any(isinstance(node_class, Program) for node_class in classes):
         raise ConfigError(
             "an external program cannot be model-checked, because its state cannot be copied; simulate it with many "
             "seeds instead: gs.simulate(gs.program(...)), or `gostore test`"
@@ -327,8 +337,11 @@ def validate_combination(spec: Specification, start: SimProtocolCluster | None) 
 
 
 def _on_graph_of(start: SimProtocolCluster | None, spec: Specification) -> Specification:
-    """Return ``spec`` with the present graph of ``start``, whose links may have changed since it began."""
-    if start is None or not hasattr(start, "topology"):
+    """Return ``spec`` with the present graph of ``start``, whose links may have changed since it began.
+
+    Raises :class:`ConfigError` if ``spec`` has a graph that is neither the first nor the present one of ``start``.
+    """
+    if start is None or not hasattr(start, "topology"):  # check_start rejects an object that is no simulation
         return spec
     given = topology_in(spec.names)
     if given is not None and given not in (start.topology, start.first_topology):
@@ -351,7 +364,7 @@ def check_start(start: SimProtocolCluster, names: tuple[str, ...], used: Mapping
         )
     if any(fault.kind == "alter" for fault in start.faults.active):
         raise ConfigError("start: faults.alter is active, but a search never alters messages; heal that fault first")
-    for node, kind in start.unhandled_requests():
+    for node, kind in start.unhandled_requests():  # the first one, if there is any
         raise ConfigError(
             f"start: {node} has not handled the request {kind} yet, which a search cannot inherit; let the simulation "
             f"run until it has, with {node} resumed, or start earlier and put that request into ask="

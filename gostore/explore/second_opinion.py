@@ -46,6 +46,7 @@ from gostore.explore.timing.running_clocks import needs_stopped_clocks
 from gostore.explore.walk import Walk
 
 SHORTENING_STEPS: Final = 3_000
+"""The limit on the work of shortening the counterexample of one run, in steps."""
 
 LARGE_STATES: Final = 10_000
 """A search that a limit has stopped after so many states gets the simulations too, which may reach deeper."""
@@ -61,7 +62,7 @@ SAMPLING_STEPS: Final = 3_000
 """The steps of the runs before a large search over zones. They take about as long as a thousand zones."""
 
 DRAWING_RUNS: Final = 20
-"""The same for a draw. Unlike the scale of times, its distribution is known, so few runs are enough."""
+"""Like :data:`FALLBACK_RUNS`, for a draw. Unlike the scale of times, its distribution is known, so few runs suffice."""
 
 _UNDEFINED: Final = (PolicyError, LookupError, ArithmeticError, AttributeError, TypeError, ValueError)
 """The errors of a property that is not defined in some state, or of a state that cannot be copied."""
@@ -90,6 +91,7 @@ def with_second_opinion(
     is_large = findings.stopped and findings.states >= LARGE_STATES
     if not runs or findings.counterexample or limits.is_aborted:
         return findings
+    # An inconclusive search gets simulations only if they may reach something that it has missed.
     if findings.approximations and not (further_runs or is_large):
         return findings
     limits.end_s = max(limits.end_s, time.monotonic() + GRACE_S)
@@ -103,6 +105,7 @@ def with_second_opinion(
         if failed_run is not None and simulations.is_within_bounds(failed_run.timeouts):
             further_runs = FALLBACK_RUNS  # to find the same failure in the model, where it has steps
         may_run_for_ever = goal is not None and findings.uses_timers
+        # Only the model gives steps to a failure, and only it can find a cycle that misses the goal.
         if failed_run is not None or not uses_simulator or may_run_for_ever:
             simulations.run_model(runs, further_runs)
     findings = replace(findings, seen={**findings.seen, "simulations": simulations.count})
@@ -148,6 +151,7 @@ def repeat_simulation(config: Setup, goal: Predicate | None, seed: int, limits: 
         if simulations.failed_cluster is None:
             simulations.run_model(seed + 1, 0)
     findings = Findings(bounds={"mode": "simulation", "seed": seed})
+    # A failure in the simulator has no steps, so it is reported at once; one in the model is replayed first.
     if (run := simulations.failed_cluster) is not None and run.finding is not None:
         violation = run.finding._replace(hint="result.simulation is the cluster of this run.")
         return replace(findings, violation=violation, simulation=run.cluster)
@@ -159,6 +163,7 @@ def repeat_simulation(config: Setup, goal: Predicate | None, seed: int, limits: 
 
 
 def _describe_seed(seed: object) -> str:
+    """Return the words that tell the user how to repeat the simulation ``seed``."""
     return f'(seed {seed}; mode="simulation", seed={seed} repeats it)'
 
 
@@ -184,6 +189,7 @@ def _with_failure(findings: Findings, simulations: _Simulations, *, has_default_
         claim = failed.failure.what
     else:
         return findings
+    # All failures are beyond the bounds. Name the smallest budget that includes one of them.
     timers_needed = min(attempt.timeouts.total() for attempt in (failed, run) if attempt is not None)
     text = f"{subject} fails beyond the bounds ({claim.splitlines()[0]})"
     findings = replace(findings, seen={**findings.seen, "timeouts_of_failed_simulation": timers_needed})
@@ -211,6 +217,7 @@ class _Simulations:
         )
         self._first_seed = first_seed
         self.count = 0
+        """The number of seeds that the latest series of runs has used."""
         self.steps_max = math.inf
         """The steps after which no further run of the model with unlimited timeouts begins."""
         self.unevaluated = ""
@@ -231,7 +238,7 @@ class _Simulations:
 
     def run_clusters(self, runs: int) -> None:
         """Run the seeds below ``runs`` in the simulator, until one of them fails within the bounds."""
-        durations_s: set[float] = set()
+        durations_s: set[float] = set()  # each run adds its timers' durations, to which later runs adapt their delays
         for seed in range(runs):
             run = ClusterRun(self._unbounded, self._goal, seed, durations_s)
             run.perform(self._limits.check_time)
@@ -244,7 +251,7 @@ class _Simulations:
                 self.failed_cluster = run
                 return
             elif run.finding is not None:
-                self.failed_cluster = self.failed_cluster or run
+                self.failed_cluster = self.failed_cluster or run  # keep the first, and look on for a better one
 
     def _excuse(self, error: Exception, timeouts: Counter[str]) -> None:
         """Raise the ``error`` of a run within the bounds; only note that of a run with more ``timeouts``.
@@ -260,8 +267,9 @@ class _Simulations:
         self._unbounded.settled(lambda: self._run_model(runs, further_runs))
 
     def _run_model(self, runs: int, further_runs: int) -> None:
+        """Make one attempt at :meth:`run_model`. It ends early at a failure within the bounds, or at a step limit."""
         network = Network.of(self._unbounded.channels)
-        bounded = self._budget._replace(doubles=DOUBLES * network.is_lossy)
+        bounded = self._budget._replace(doubles=DOUBLES if network.is_lossy else 0)
         rules = self._unbounded.rules(network, bounded, EXACT)
         # An unreachable state is a claim about the bounds alone.
         longer = rules if self._searched.seeks_witness else rules.again(network, bounded._replace(timers=TIMERS_MAX))
@@ -287,7 +295,8 @@ class _Simulations:
     def _endless_failure(self, rules: Rules, run: SimulatedRun) -> Counterexample | None:
         """Let faults stop at the end of a run that could go on, and return a continuation that misses the goal.
 
-        A run alone would prove little, because it keeps its faults, and a long timeout may still lie ahead.
+        A run alone would prove little, because it keeps its faults, and a long timeout may still lie ahead. Return None
+        if no such continuation is found. It is not sought once a run of the model has failed or had an error.
         """
         if self._goal is None or run.is_idle or self.unevaluated or self.failed is not None:
             return None
@@ -308,7 +317,10 @@ class _Simulations:
         return None if stall is None else (rules, Failure(stall.describe(name), "eventually", run.steps))
 
     def _failure_of(self, rules: Rules, run: SimulatedRun) -> Failure | None:
-        """Perform ``run``, and return its first violation, if it has one."""
+        """Perform ``run``, and return its first violation, if it has one.
+
+        Return None too if the run ends beyond the bounds with an error of a property; see :meth:`_excuse`.
+        """
         steps_max = 2 * CALLBACKS_MAX if self._unbounded.spec.is_timed else CALLBACKS_MAX  # waits are steps too
         try:
             for state in islice(run.states(), steps_max):
@@ -323,9 +335,10 @@ class _Simulations:
         return None
 
     def _failure_at_end(self, rules: Rules, run: SimulatedRun) -> Failure | None:
-        """Return the failure of a run that has become idle without its goal, or in a deadlock."""
+        """Return the failure of a run that has become idle without its goal, or in a deadlock; otherwise None."""
         if self._goal is not None and FairModel(rules, self._goal).stays_false(run.state.nodes):
-            text = Stall(len(run.steps), 0).describe(subject_of(argument_of(self._goal), self._goal))
+            stall = Stall(length=len(run.steps), cycle=0)  # the execution is stuck, so no steps repeat
+            text = stall.describe(subject_of(argument_of(self._goal), self._goal))
             return Failure(text, "eventually", run.steps)
         if run.is_calm and rules.checks_end and rules.is_stuck(run.state):
             return Failure(rules.clients.at_end(run.state.clients), "waits", run.steps)
@@ -333,12 +346,14 @@ class _Simulations:
 
     def _keep(self, seed: int, rules: Rules, failure: Failure) -> bool:
         """Record a failure if it is the most useful so far, and return whether it is within the bounds."""
+        # Of the failures beyond the bounds, only the first is kept.
         if self.failed is not None and not self.is_within_bounds(_timeouts_in(rules, failure.steps)):
             return False
         if failure.kind != "eventually":
             failure = shrink_counterexample(rules, failure, self._unbounded.invariants, SHORTENING_STEPS)
         timeouts = _timeouts_in(rules, failure.steps)
         is_within = self.is_within_bounds(timeouts)
+        # Discard an execution that is impossible with running clocks, and a witness that exceeds the bounds.
         if needs_stopped_clocks(self._unbounded, rules, failure) or (self._searched.seeks_witness and not is_within):
             return False
         self.failed = _FailedRun(seed, rules, failure, timeouts)
@@ -350,6 +365,8 @@ def _timeouts_in(rules: Rules, steps: Sequence[Step]) -> Counter[str]:
     walk = Walk(rules)
     timeouts = Counter[str]()
     for step in islice(walk.along(steps), len(steps)):
-        if step.kind == StepKind.TIMER and not rules.nodes.states[walk.state.nodes[step.node]].is_instant(step.what):
-            timeouts[rules.nodes.names[step.node]] += 1
+        if step.kind == StepKind.TIMER:
+            node_state = rules.nodes.states[walk.state.nodes[step.node]]  # before the step
+            if not node_state.is_instant(step.what):  # a timer of 0 s needs no budget
+                timeouts[rules.nodes.names[step.node]] += 1
     return timeouts

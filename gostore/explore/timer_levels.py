@@ -30,7 +30,11 @@ LevelSearch = Callable[[Setup, int], Findings]
 
 
 def with_more_timers(config: Setup, first: Findings, search: LevelSearch) -> tuple[Setup, Findings]:
-    """Return the highest level that ``search`` completes, with its findings. ``first`` are those of ``config``."""
+    """Return the highest level that ``search`` completes, with its findings. ``first`` are those of ``config``.
+
+    A level that finds a violation, or suspects one, is returned although it is not complete. No further level is
+    searched if the user has chosen the budget, if no timer is used, or if ``first`` is not complete.
+    """
     if not config.spec.has_default_timers or not first.uses_timers or not first.size:
         return config, first
     allowance = TIMED_ALLOWANCE_STATES if config.spec.is_timed else ALLOWANCE_STATES
@@ -45,7 +49,7 @@ def with_more_timers(config: Setup, first: Findings, search: LevelSearch) -> tup
             if _has_suspicion(found):
                 return higher, replace(found, timers=timers)
             break
-        if found.size == findings.size:
+        if found.size == findings.size:  # the further timeouts have added no state
             return config, findings.with_remark(f"A budget of {timers} timeouts reaches no further state.")
         config = higher
         findings = replace(found, timers=timers)

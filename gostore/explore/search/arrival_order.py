@@ -25,10 +25,11 @@ def order_recording_attribute(nodes: NodeTransitions) -> str:
     numbers = sorted({outcome.state for _, _, outcome in nodes.callbacks_run() if nodes.states[outcome.state].is_up})
     if nodes.local_callbacks is None:  # the objects are in another process
         return ""
-    # For each node state, the keys of its attributes: as they are, and without their order.
+    # For each node state, the keys of its attributes: as they are, and without their order. The entry "" holds the
+    # rest of the state, such as its timers and its disk.
     exact = []
     unordered = []
-    kinds = {}
+    kinds = {}  # the type of each attribute
     for number in numbers[:STATES_MAX]:
         attributes = getattr(nodes.view(number), "__dict__", {})
         exact.append({"": nodes.surroundings(number), **{name: key_of(value) for name, value in attributes.items()}})
@@ -44,7 +45,7 @@ def order_recording_attribute(nodes: NodeTransitions) -> str:
         return len(distinct)
 
     counts = {name: count(name) for name in sorted(kinds)}
-    name = min(counts, key=counts.__getitem__, default="")
+    name = min(counts, key=counts.__getitem__, default="")  # the attribute whose order accounts for the most states
     if not name or counts[name] > KEPT_SHARE_MAX * count(""):
         return ""
     remedy = "create all keys of its dictionaries in advance, or keep them sorted"
@@ -57,13 +58,17 @@ def order_recording_attribute(nodes: NodeTransitions) -> str:
 
 
 def _without_order(value: Any, depth: int) -> Hashable:
-    """Return a key of ``value`` without the order of its dictionaries and lists, and without empty default entries."""
+    """Return a key of ``value`` without the order of its dictionaries and lists, and without empty default entries.
+
+    ``depth`` is the number of levels that may still be entered. Below them, the key is exact.
+    """
     if depth and isinstance(value, dict):
         has_defaults = isinstance(value, defaultdict)
         items = ((key, item) for key, item in value.items() if not (has_defaults and _is_empty(item)))
         return frozenset((key_of(key), _without_order(item, depth - 1)) for key, item in items)
     if depth and isinstance(value, list | deque):
-        return frozenset(Counter(map(key_of, value)).items())
+        return frozenset(Counter(map(key_of, value)).items())  # a multiset
+    # An instance of one of the user's own classes is treated as the dictionary of its attributes.
     if depth and is_node_module(type(value).__module__) and (attributes := getattr(value, "__dict__", None)):
         return _without_order(attributes, depth - 1)
     return key_of(value)  # type: ignore[no-any-return]

@@ -37,20 +37,21 @@ def find_lost_broadcast(
     undecided = ""
     messages = rules.nodes.messages
     for crashed in _sets_of_nodes(rules.count, crashes):
+        # With this monitor, the property demands deliveries only from the survivors.
         clients = rules.clients.with_monitor(rules.clients.monitor.after_crash_stop(crashed))
         rescue = RescueSearch(rules.over(rules.nodes, clients), stopped=crashed)
         rescue.end_s = end_s
         for state in search.visited():
             if not clients.at_end(state.clients) or rules.prunes(state):
-                continue
+                continue  # no survivor lacks a value, or the user has excluded the state
             if rules.nodes.has_watches and _down_in(rules, state) != crashed:
-                continue
+                continue  # with the oracle, exactly these nodes must have crashed already
             # The worst case: all messages of the crashed nodes that are still in flight are lost.
             surviving = [number for number in rules.in_flight(state) if messages[number].sender not in crashed]
             if rescue.is_hopeless(state.nodes, state.clients, surviving):
                 steps, state = _crash_and_drain(rules, search.path_to(state), state, crashed)
                 return Failure(clients.at_end(state.clients), "waits", steps), ""
-            if rescue.undecided:
+            if rescue.undecided:  # it makes no further search after that
                 break
         undecided = undecided or rescue.undecided
     return None, undecided
@@ -70,7 +71,11 @@ def _down_in(rules: Rules, state: GlobalState) -> tuple[int, ...]:
 def _crash_and_drain(
     rules: Rules, steps: list[Step], state: GlobalState, crashed: Iterable[int]
 ) -> tuple[list[Step], GlobalState]:
-    """Extend the execution ``steps``, which ends in ``state``, by the crashes and by the survivors' messages."""
+    """Extend the execution ``steps``, which ends in ``state``, by the crashes and by the survivors' messages.
+
+    Return all steps and the last state. The state does not show the added crashes, so the deliveries are chosen to
+    avoid the ``crashed`` nodes.
+    """
     down = set(crashed)
     still_running = sorted(down.difference(_down_in(rules, state)))
     steps = steps + [Step(StepKind.CRASH, node) for node in still_running]

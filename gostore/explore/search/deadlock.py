@@ -62,7 +62,7 @@ def early_messages(search: ExactlyOnceSearch) -> frozenset[Delivery]:
     if not ignored:
         return frozenset()
     effective = messages_ahead(search.rules.nodes, lambda state, outcome: not outcome.is_idle_in(state))
-    return frozenset((state, message) for state, message in ignored if effective.get(state, 0) >> message & 1)
+    return frozenset((state, message) for state, message in ignored if (effective.get(state, 0) >> message) & 1)
 
 
 def messages_ahead(nodes: NodeTransitions, matters: Callable[[int, Outcome], bool]) -> dict[int, int]:
@@ -73,13 +73,14 @@ def messages_ahead(nodes: NodeTransitions, matters: Callable[[int, Outcome], boo
     effective: dict[int, int] = defaultdict(int)
     predecessors: dict[int, set[int]] = defaultdict(set)
     for state, event, outcome in nodes.callbacks_run():
+        # A start follows a crash, and a peek is no step of an execution.
         if event.kind == "start" or (event.kind == "request" and event.what == PEEK):
             continue
         predecessors[outcome.state].add(state)
         if event.kind == "message" and matters(state, outcome):
             effective[state] |= 1 << event.what
     # Pass the messages of each state back to its predecessors, until nothing changes.
-    changed = dict.fromkeys(sorted(effective))
+    changed = dict.fromkeys(sorted(effective))  # a stack without duplicates
     while changed:
         state, _ = changed.popitem()  # latest state first: most of its successors are done by then
         for earlier in predecessors[state]:
@@ -94,6 +95,7 @@ def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
 
     In such a cycle, a delivery of the same cycle produces each node state and each message.
     """
+    # A reply advances a client for good, so a delivery that causes one is in no cycle.
     cyclic = {
         (state, event.what, event.draws): outcome
         for state, event, outcome in nodes.callbacks_run()
@@ -110,6 +112,7 @@ def cyclic_deliveries(nodes: NodeTransitions) -> set[Delivery]:
             for (state, message, draws), outcome in cyclic.items()
             if state in states and message in sent
         }
+    # A delivery that sends nothing cannot keep messages in circulation.
     return {(state, message) for (state, message, _), outcome in cyclic.items() if outcome.sent}
 
 
@@ -124,10 +127,10 @@ def waiting_requests(rules: Rules) -> Iterator[str]:
         return rules.travelling(outcome.sent) != outcome.sent
 
     if any(map(loses_message, rules.first_starts())):
-        return
+        return  # every execution has lost a message from the start
     queue = [rules.first()]
     seen = set(queue)
-    for state in queue:
+    for state in queue:  # breadth-first: the loop appends to the list that it reads
         is_quiet = rules.is_at_rest(state) and (may_circulate or not rules.in_flight(state))
         waiting = rules.clients.unmet(state.clients) if is_quiet and not rules.prunes(state) else ""
         if waiting and rules.rescue.retries(state.nodes, state.clients):
@@ -143,7 +146,11 @@ def waiting_requests(rules: Rules) -> Iterator[str]:
 
 
 def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None:
-    """Look among the states of a completed search for one in which a request waits while messages circulate."""
+    """Look among the states of a completed search for one in which a request waits while messages circulate.
+
+    Return its counterexample, or None. A suspicion that cannot be decided also ends the scan with None: it is recorded
+    as an approximation, or in ``rules.rescue.undecided``.
+    """
     rules = search.rules
     cyclic = cyclic_deliveries(rules.nodes)
     # Rounds may go on for ever without any message, and a cycle of renumbered calls is none of the transitions.
@@ -159,7 +166,7 @@ def find_livelock(search: ExactlyOnceSearch | ReferenceSearch) -> Failure | None
             continue
         in_flight = rules.in_flight(state)
         if may_hide_cycles:
-            circulates = not rules.is_transient(state.nodes)
+            circulates = not rules.is_transient(state.nodes)  # assume so in every state that a property can see
         else:
             deliveries = ((state.nodes[messages[number].to], number) for number in in_flight)
             circulates = not cyclic.isdisjoint(deliveries)

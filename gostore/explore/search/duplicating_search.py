@@ -86,6 +86,7 @@ class DuplicatingSearch(Search):
                 touched, visits = touched_by.get((last_node, difference)) or self._touched_by(last_node, difference)
                 for node, shift in touched:
                     state = states.get(key >> shift & NODE_MASK)
+                    # `a | b != b` tests whether `a` has a bit that `b` lacks.
                     if state is None or mask & inbox[node] | state.known != state.known:
                         break  # The effect of a message is not classified yet.
                     if (echoing := mask & state.echoing) and mask | state.echoes.get(echoing, -1) != mask:
@@ -95,7 +96,7 @@ class DuplicatingSearch(Search):
             if not has_all_responses:
                 mask, responded = self._with_responses(key, mask)
                 if responded and not self._grow(key, mask, index):
-                    continue
+                    continue  # with its responses, it is subsumed by a known state
             if sets_aside and seen[key].__class__ is not int and self._put_aside(key, mask, index):
                 continue
             may_spend = self._has_free_moves or mask & self._spendable
@@ -120,9 +121,9 @@ class DuplicatingSearch(Search):
                             if change is None:
                                 change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
-                                    break
+                                    break  # a violation has been recorded
                             next_key += change
-                        if enqueue(next_key, next_mask, index):
+                        if enqueue(next_key, next_mask, index):  # true if the invariant is violated
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)
@@ -153,7 +154,10 @@ class DuplicatingSearch(Search):
         return visits
 
     def _with_responses(self, key: int, mask: int) -> tuple[int, int]:
-        """Return ``mask`` with all eager responses, and the bit set of the nodes that have added one."""
+        """Return ``mask`` with all eager responses, and the bit set of the nodes that have added one.
+
+        This also prepares the node states in ``key`` and classifies their messages, on which the caller relies.
+        """
         states = self._states
         inbox = self._inbox
         node_states = [
@@ -177,7 +181,7 @@ class DuplicatingSearch(Search):
         return mask, responded
 
     def _is_real(self, key: int, mask: int) -> bool:
-        # A set keeps the masks that eager responses have replaced.
+        """Return whether ``mask`` lacks no eager response. A set in ``_seen`` also keeps the replaced masks."""
         return not self._with_responses(key, mask)[1]
 
     def _is_quiet(self, key: int, mask: int) -> bool:
@@ -198,7 +202,7 @@ class DuplicatingSearch(Search):
             bit = 1 << position
             branches = self._branches(state.number, Event("message", position - self._head))
             if len(branches) == 1 and branches[0].is_idle_in(state.number) and not branches[0].cuts:
-                continue
+                continue  # the node ignores the message
             if any(map(is_externally_visible, branches)):
                 state.moving |= bit
                 state.visible |= bit
@@ -217,7 +221,7 @@ class DuplicatingSearch(Search):
         remaining = echoing
         echoes = state.echoes
         while remaining:
-            bit = remaining & -remaining
+            bit = remaining & -remaining  # the lowest set bit
             remaining ^= bit
             sent |= echoes[bit]
         echoes[echoing] = sent
@@ -235,6 +239,7 @@ class DuplicatingSearch(Search):
                 return False
             known_masks.add(mask)
         else:
+            # `_seen` holds one mask as an int and several as a list. A single one is the state's own.
             others = [other for other in known_masks if other != old_mask] if isinstance(known_masks, list) else []
             if any(mask | other == other for other in others):
                 self._seen[key] = others if len(others) > 1 else others[0]
@@ -256,6 +261,7 @@ class DuplicatingSearch(Search):
         steps: list[Step] = []
         key, mask = self._found_as(index)
         wanted = self._masks[index]
+        # Repeat the responses until they have rebuilt the stored mask. One may need a message of an earlier pass.
         while mask != wanted:
             for node in range(self.rules.count):
                 state = self._states[key >> node * NODE_BITS & NODE_MASK]

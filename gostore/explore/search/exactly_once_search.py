@@ -43,6 +43,7 @@ class ExactlyOnceSearch(Search):
         self._found: list[int] = []
         """The states by index, each as one integer: the mask above the key."""
         self._known: set[int] = set()
+        """The same states as a set."""
         self._distinct: set[int] = set()
         self._counted = 0
         """The number of states whose keys are in ``_distinct``."""
@@ -93,7 +94,10 @@ class ExactlyOnceSearch(Search):
         return state & ((1 << width) - 1), state >> width
 
     def _enqueue(self, key: int, mask: int, index: int) -> bool:
-        """Queue a successor of the state ``index`` unless it is known. Return whether it violates the invariant."""
+        """Queue a successor of the state ``index`` unless it is known. Return whether it violates the invariant.
+
+        ``index`` is -1 for an initial state, which is not reduced.
+        """
         if self._reduce is not None and index >= 0:
             key, mask, _ = self._reduce(key, mask)
         state = (mask << (self._top + CLIENT_BITS)) | key
@@ -127,7 +131,7 @@ class ExactlyOnceSearch(Search):
         commutes = self._commutes
         prunes = self._prunes
         width = top + CLIENT_BITS
-        has_faults = self._crashes | self._doubles
+        has_faults = self._crashes | self._doubles  # nonzero if a delivery has variants that use the budget
         key_bits = (1 << width) - 1
         kept_bits = self._kept_bits
         while position < len(waiting) and len(parents) < end and self.failure is None:
@@ -165,9 +169,8 @@ class ExactlyOnceSearch(Search):
                 if deliverable:
                     fast_moves = quick[number].get(deliverable)
                     if fast_moves is None:
-                        fast_moves = quick[number][deliverable] = self._fast_moves(
-                            self._moves(number, state, deliverable)[0]
-                        )
+                        free_moves, _ = self._moves(number, state, deliverable)
+                        fast_moves = quick[number][deliverable] = self._fast_moves(free_moves)
                     for delta, added, sent, outcomes, gone in fast_moves:
                         is_quiet = False
                         if mask & sent or gone & self._copied:  # With copies of a message, ``delta`` may be wrong.
@@ -181,9 +184,9 @@ class ExactlyOnceSearch(Search):
                             if change is None:
                                 change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
-                                    break
+                                    break  # a violation has been recorded
                             successor += change
-                        if kept_bits is not None:
+                        if kept_bits is not None:  # a faster form of `reduce`
                             successor &= kept_bits(successor & nodes_only)
                         elif reduce is not None:
                             successor, next_mask, _ = reduce(successor & key_bits, successor >> width)
@@ -201,7 +204,8 @@ class ExactlyOnceSearch(Search):
                         ):
                             break
                     if has_faults:
-                        self._apply_budgeted(key, mask, index, node, state.moves[deliverable][1])
+                        _, costly = state.moves[deliverable]
+                        self._apply_budgeted(key, mask, index, node, costly)
                 if state.others and (state.has_free_move or mask & self._spendable):
                     self._apply_budgeted(key, mask, index, node, state.others)
             asking = asks.get(key >> top)

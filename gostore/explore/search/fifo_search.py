@@ -38,6 +38,7 @@ class FifoSearch(ReferenceSearch):
         """Maps a node state, and then a message, to its delivery."""
         super().__init__(*args, **options)
         self._is_general = self._representatives is not None or self.rules.steering.prune is not None
+        """Whether every state takes the general path, because of symmetry or pruning."""
 
     def _expand(self, current: GlobalState) -> None:  # noqa: PLR0912 - calls are slow
         """Queue the successors of ``current``, or record its violation. This is a measured hot path.
@@ -52,6 +53,7 @@ class FifoSearch(ReferenceSearch):
         count = rules.count
         known = self._from
         came_from = self._from[current]
+        # The predecessor, and the node of the step from there. With node 0, the reduction skips nothing.
         before = current
         last_node = 0
         if came_from is not None:
@@ -60,7 +62,7 @@ class FifoSearch(ReferenceSearch):
         is_quiet = True
         for node, number in enumerate(nodes):
             deliveries = self._deliveries[number]
-            for channel in range(node, count * count, count):
+            for channel in range(node, count * count, count):  # the channels to `node`
                 if not (queue := queues[channel]):
                     continue
                 is_quiet = False
@@ -74,7 +76,7 @@ class FifoSearch(ReferenceSearch):
                     next_nodes[node] = next_state
                     for target, messages in sent:
                         in_flight[target] += messages
-                    fields = tuple(next_nodes), clients, tuple(in_flight), left, node_timers, None
+                    fields = tuple(next_nodes), clients, tuple(in_flight), left, node_timers, None  # no time
                     successor = _new_state(GlobalState, fields)
                     if successor not in known:
                         self._enqueue(successor, (current, step))

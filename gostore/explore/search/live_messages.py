@@ -44,6 +44,7 @@ class LiveMessageSearch(ExactlyOnceSearch):
                 for sent in outcome.sent:
                     self._responses[event.what] |= 1 << sent
         self._kept = cache(self._live_bits)
+        """:meth:`_live_bits` with a cache."""
         self._copies: list[tuple[int, int]] = []
         """The number of each further copy of a message, and that of its original."""
         super().__init__(rules, checker=checker)
@@ -67,11 +68,12 @@ class LiveMessageSearch(ExactlyOnceSearch):
         for state in self._nodes_in(key):
             live |= self._moving.get(state, 0)
             effective |= self._effective.get(state, 0)
-        echoing = list(bits(effective & ~live))
+        echoing = list(bits(effective & ~live))  # the messages that do nothing but cause others
         before = -1
         while live != before:  # A message that can cause a live one is live too.
             before = live
             live |= sum(1 << message for message in echoing if self._responses[message] & live)
+        # A copy is live if its original is.
         live |= sum(1 << copy for copy, original in self._copies if live >> original & 1)
         # The key and the budget lie below the messages, and are always kept.
         offset = self._head + self._top + CLIENT_BITS
@@ -87,7 +89,8 @@ class LiveMessageSearch(ExactlyOnceSearch):
         super()._number_messages()
 
     def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
-        return False  # a live message that arrives too early is gone
+        """Return False: every delivery is a step, because a live message that arrives too early is gone."""
+        return False
 
     def _deadlock(self, index: int) -> Failure | None:
         """Return a failure without steps if a request waits for ever in the state ``index``."""

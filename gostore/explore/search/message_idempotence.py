@@ -34,7 +34,7 @@ def is_duplicate_independent(rules: Rules) -> bool:
     nodes = rules.nodes
     for state, by_message in _certainly_sent(rules).items():
         if not nodes.states[state].is_up:
-            continue
+            continue  # a node that is down handles no message
         for bit, already_sent in by_message.items():
             if bit == _NO_MESSAGE:
                 continue
@@ -42,8 +42,9 @@ def is_duplicate_independent(rules: Rules) -> bool:
             for _, outcome in nodes.branches(state, Event("message", message)):
                 if outcome.state != state or is_externally_visible(outcome):
                     return False
-                if _bits_of(outcome.sent) & ~already_sent:
+                if _bits_of(outcome.sent) & ~already_sent:  # the duplicate may cause a new message
                     return False
+                # A crash between two saves of the callback would leave another value on the disk.
                 if rules.budget.crashes and nodes.has_passing_save(outcome):
                     return False
     return True
@@ -58,16 +59,18 @@ def may_act_twice(rules: Rules) -> bool:
     changes = _state_changes(rules)
     acted: dict[int, int] = defaultdict(int)
     """Maps a node state to the bit set of the messages that have changed a state on some way to it."""
+    # A state waits, in a heap, until its set has been passed on to its successors.
     waiting = sorted(changes)
     is_waiting = set(changes)
     while waiting:
         state = heapq.heappop(waiting)  # earliest state first: most of its predecessors are done by then
         is_waiting.remove(state)
-        for following, message in changes.get(state, ()):
-            if acted[state] & message:
+        for following, message_bit in changes.get(state, ()):
+            if acted[state] & message_bit:
                 return True
-            if (acted[state] | message) & ~acted[following]:
-                acted[following] |= acted[state] | message
+            acted_by_then = acted[state] | message_bit
+            if acted_by_then & ~acted[following]:
+                acted[following] |= acted_by_then
                 if following not in is_waiting:
                     heapq.heappush(waiting, following)
                     is_waiting.add(following)
@@ -111,6 +114,7 @@ def _certainly_sent(rules: Rules) -> dict[int, dict[int, int]]:
     """
     transitions = _transitions_by_state(rules)
     first = rules.first()
+    # The node states after a first start that crashes or takes another branch are initial states too.
     cut_starts = [rules.after(first, step).nodes[step.node] for step in rules.start_cuts(())]
     sent: dict[int, dict[int, int]] = {state: {_NO_MESSAGE: 0} for state in (*first.nodes, *cut_starts)}
     waiting = sorted(sent)
@@ -122,6 +126,7 @@ def _certainly_sent(rules: Rules) -> dict[int, dict[int, int]]:
         for following, arrived, sends in transitions[state]:
             by_message = sent.setdefault(following, {})
             has_changed = False
+            # The messages that may have arrived earlier carry over, and the one that arrives now joins them.
             for message, known in [*before.items(), (arrived, before[_NO_MESSAGE])]:
                 certain = by_message.get(message, _ALL) & (known | sends)
                 if by_message.get(message) != certain:

@@ -101,12 +101,14 @@ class ObsoleteMessages:
         self._states = states
         self._head = head
         self._kinds = timer | crash
+        """The bits of a mask that select its layer."""
         self._stays_in_flight = rules.network is Network.GROWING
         self._shifts = range(0, rules.count * NODE_BITS, NODE_BITS)
         self._layers = {kinds: _Layer(bool(kinds & crash)) for kinds in (0, timer, crash, timer | crash)}
         self._claims: list[tuple[int, int]] = []
         """Each claim as (message, witness), at the position of its bit."""
         self._claim_bits: dict[tuple[int, int], int] = {}
+        """Maps each claim to its bit."""
         self._replies: dict[int, int] = defaultdict(int)
         """Maps a message to its replies in all node states in which it is claimed to cause nothing else."""
 
@@ -135,9 +137,10 @@ class ObsoleteMessages:
         budget_bits = (1 << head) - 1
         needed = mask & (((live | given_up) << head) | budget_bits)
         for other in others:
+            # `a | b == b` tests whether `b` has all bits of `a`.
             if needed | other == other and other != mask and (is_eligible is None or is_eligible(key, other)):
                 missing = ((mask & ~other) >> head) & ~ignored
-                lasting = other >> head if self._stays_in_flight else 0
+                lasting = other >> head if self._stays_in_flight else 0  # the messages that it has for ever
                 if not missing or self._assume_obsolete(nodes, missing, lasting, live):
                     return True
         return False
@@ -149,13 +152,13 @@ class ObsoleteMessages:
         node's state, and ``live`` is the union of their live messages.
         """
         transitions = self._rules.nodes
-        needed = []
+        needed = []  # the claims, which are assumed only once every message has its own
         while missing:
-            message = missing.bit_length() - 1
+            message = missing.bit_length() - 1  # the highest set bit
             missing ^= 1 << message
             node = nodes[transitions.messages[message].to]
             if node.witnesses.get(message, 0) & lasting:
-                continue
+                continue  # a witness that is assumed already stays in flight
             claims = self._claims_for(nodes, node, transitions.original(message), lasting, live)
             if not claims:
                 node.given_up |= 1 << message
@@ -185,12 +188,14 @@ class ObsoleteMessages:
             for witness in bits(lasting & self._causes_of(node, sent)):
                 if not self._is_refuted(node, message, witness):
                     return [(node, message, witness)]
+        # Each reply that the other state does not have for ever must be ignored by its receiver.
         replies = (self._replies[message] | sent) & ~lasting
         if replies & live:
             return []
         claims = [(node, message, _ONLY_REPLIES)]
         for reply in bits(replies):
             receiver = nodes[self._rules.nodes.messages[reply].to]
+            # Only 0 means that the reply is ignored; None means that it has an effect.
             if self._replies_in(receiver, reply) != 0 or self._is_refuted(receiver, reply, _IGNORED):
                 return []
             claims.append((receiver, reply, _IGNORED))
@@ -199,7 +204,7 @@ class ObsoleteMessages:
     def _causes_of(self, node: _Knowledge, sent: int) -> int:
         """Return the messages that the search has seen to cause exactly the replies ``sent`` in a node state."""
         echoing = self._states[node.number].echoing >> self._head
-        for message in bits(echoing ^ node.classified):
+        for message in bits(echoing ^ node.classified):  # those that are new since the last call
             self._replies_in(node, message)  # enters the message into ``causes``
         node.classified = echoing
         return node.causes[sent]
@@ -211,17 +216,20 @@ class ObsoleteMessages:
     def _holds(self, node: _Knowledge, message: int, witness: int) -> bool:
         """Return whether a claim holds in one node state, whatever happens later."""
         sent = self._replies_in(node, message)
-        if sent is None:
+        if sent is None:  # the message does more than cause replies
             return False
-        if not sent or witness == _ONLY_REPLIES:
+        if not sent or witness == _ONLY_REPLIES:  # an ignored message satisfies every claim
             return True
         if witness == _IGNORED:
             return False
         sent_by_witness = self._replies_in(node, witness) or 0
-        return not sent & ~sent_by_witness
+        return not sent & ~sent_by_witness  # the witness causes all these replies too
 
     def _replies_in(self, node: _Knowledge, message: int) -> int | None:
-        """Return the messages that ``message`` causes in a node state, or None if it has any other effect there."""
+        """Return the messages that ``message`` causes in a node state, or None if it has any other effect there.
+
+        The result is a bit set, so 0 means that the message is ignored. It is cached, and entered into ``causes``.
+        """
         if message not in node.replies:
             sent = node.replies[message] = self._only_replies(node, message)
             if sent:
@@ -232,7 +240,7 @@ class ObsoleteMessages:
         """Compute the result of :meth:`_replies_in` from all branches of the callback."""
         transitions = self._rules.nodes
         if not transitions.states[node.number].is_up:
-            return 0
+            return 0  # a node that is down ignores every message
         sent = 0
         for _, outcome in transitions.branches(node.number, Event("message", message)):
             if outcome.state != node.number or is_externally_visible(outcome) or (outcome.cuts and node.may_crash):
@@ -256,9 +264,10 @@ class ObsoleteMessages:
         doubted: set[int] = set()
         replies_before = dict(self._replies)
         for kinds, layer in self._layers.items():
-            changed = self._add_transitions(layer, kinds) if layer else []
+            changed = self._add_transitions(layer, kinds) if layer else []  # no state has used an empty layer
             _pass_on_assumptions(layer.values())
             for node in layer.values():
+                # A node state that the search has not expanded yet is tested in a later review.
                 if node.assumed & ~node.tested and node.number in self._states:
                     changed += self._test(node)
             doubted.update(node.number for node in _pass_back_refutations(changed))
@@ -283,6 +292,7 @@ class ObsoleteMessages:
                 continue
             node.events = events
             for bit, moves in state.each.items():
+                # A message is live if its plain delivery changes the node's state or is visible to clients.
                 if any(move.added or move.outcomes for move in moves if not move.cost):
                     node.live |= bit >> self._head
             changed.append(node)
@@ -296,7 +306,7 @@ class ObsoleteMessages:
         return changed
 
     def _test(self, node: _Knowledge) -> list[_Knowledge]:
-        """Test the new claims of a node state; return that state if one of them fails."""
+        """Test the new claims of a node state. Return a list of that state if one of them fails, or an empty list."""
         before = node.refuted
         for position in bits(node.assumed & ~node.tested & ~node.refuted):
             message, witness = self._claims[position]
@@ -313,7 +323,7 @@ class ObsoleteMessages:
 
 def _pass_on_assumptions(nodes: Iterable[_Knowledge]) -> None:
     """Add the unrefuted claims that are assumed in a node state to those of all its later states."""
-    waiting = [node for node in nodes if node.assumed][::-1]
+    waiting = [node for node in nodes if node.assumed][::-1]  # a stack, with the first node on top
     while waiting:
         node = waiting.pop()
         claims = node.assumed & ~node.refuted
@@ -325,11 +335,11 @@ def _pass_on_assumptions(nodes: Iterable[_Knowledge]) -> None:
 
 def _pass_back_refutations(changed: list[_Knowledge]) -> Iterator[_Knowledge]:
     """Pass what is known of the states ``changed`` to their earlier states; yield those with a claim that now fails."""
-    waiting = dict.fromkeys(changed)
+    waiting = dict.fromkeys(changed)  # a stack without duplicates
     while waiting:
         node, _ = waiting.popitem()
         failed_claims = node.assumed & node.refuted
-        if failed_claims != node.withdrawn:
+        if failed_claims != node.withdrawn:  # some have not been reported yet
             node.withdrawn = failed_claims
             # These two caches may rest on a claim that has failed.
             node.ignored = 0

@@ -1,7 +1,7 @@
 """Finds the representative of a global state that is encoded as a key and a mask.
 
 Both the colours of a state and its renaming are sums over its parts, so they are looked up in tables: one entry for
-each node state, and one for each byte of the mask.
+each node state, and one for each byte of the mask. :mod:`gostore.explore.symmetry.representatives` explains colours.
 """
 
 from __future__ import annotations
@@ -29,9 +29,10 @@ class _SumOverBits:
 
     def of(self, mask: int) -> int:
         """Return the sum of the terms of the bits that are set in ``mask``."""
-        size_bytes = (mask.bit_length() + 7) >> 3
+        size_bytes = (mask.bit_length() + 7) >> 3  # divided by 8, rounded up
         while len(self._tables) < size_bytes:
             self._tables.append(self._table(8 * len(self._tables)))
+        # Look up each byte in the table for its position.
         return sum(map(getitem, self._tables, mask.to_bytes(size_bytes, "little")))
 
     def _table(self, offset: int) -> Table[int]:
@@ -54,7 +55,7 @@ class _Renamer:
         shifts = self.shifts
         states = self.states
         node_fields = [states[key >> shift & NODE_MASK] for shift in shifts]
-        client_field = self.client_states[key >> shifts.stop]
+        client_field = self.client_states[key >> shifts.stop]  # the client state lies above the last node
         return sum(node_fields, client_field), self.masks.of(mask)
 
 
@@ -77,7 +78,9 @@ class PackedRepresentatives:
         self._top = symmetry.rules.count * NODE_BITS
         self._shifts = range(0, self._top, NODE_BITS)
         self._timer_bits = [list(bits(field)) for field in node_timers]
+        """For each node, the positions in a mask of its own budget of timers."""
         self._timer_owners = {bit: node for node, field in enumerate(self._timer_bits) for bit in field}
+        """Maps each of these positions to its node."""
         self._sorter: NodeSorter[Packed, _Renamer] = NodeSorter(symmetry, self._renamer)
         colours = self._sorter.colours
         self._state_colours: Table[int] = Table(lambda number: colours["state", number])
@@ -89,7 +92,7 @@ class PackedRepresentatives:
         colours, sorting = self._keys.get(key) or self._analyse(key)
         if sorting is not None:  # The key alone decides the renaming.
             renaming, key, masks = sorting
-            return key, masks.of(mask) if renaming else mask, renaming
+            return key, masks.of(mask) if renaming else mask, renaming  # an empty renaming changes nothing
         (key, mask), renaming = self._sorter.representative((key, mask), colours + self._mask_colours.of(mask))
         return key, mask, renaming
 
@@ -102,7 +105,7 @@ class PackedRepresentatives:
         found = self._sorter.sorting_without_ties(colours)
         if found is not None:
             renaming, rename = found
-            renamed_key, _ = rename((key, 0))
+            renamed_key, _ = rename((key, 0))  # the mask does not matter for the key
             sorting = renaming, renamed_key, rename.masks
         if len(self._keys) >= CACHED_MAX:
             self._keys.clear()
@@ -121,10 +124,12 @@ class PackedRepresentatives:
         """Return the tables that apply ``renaming``. Each entry is computed on its first use."""
 
         def state_field(number: int) -> int:
+            """Return the renamed node state, shifted to the field of its new node in a key."""
             image = renamed_part(("state", number), renaming)
             return image << (self._nodes.states[image].node * NODE_BITS)
 
         def mask_bit(bit: int) -> int:
+            """Return the mask whose only set bit is the image of the position ``bit``."""
             if bit >= self._head:
                 bit = renamed_part(("message", bit - self._head), renaming) + self._head
                 self._on_new_message()

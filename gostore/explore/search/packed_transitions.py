@@ -74,7 +74,9 @@ class NodeMoves:
     """Maps the bit of a single message to its moves."""
     others: list[SearchMove] = field(default_factory=list)
     asked: dict[int, list[SearchMove]] = field(default_factory=dict)
+    """Maps the number of a request to its moves."""
     number: int = -1
+    """The number of this node state."""
     is_down: bool = False
     has_free_move: bool = False
     """Whether one of ``others`` needs no budget: the restart of a node that is down, or a timer of 0 s."""
@@ -110,6 +112,7 @@ class PackedTransitions:
         self._head = sum(self._sizes)
         """The number of budget bits at the low end of a mask. The message bits follow them."""
         ends = accumulate(self._sizes)
+        # For each budget field, a mask with all of its bits set.
         parts = [((1 << size) - 1) << (end - size) for size, end in zip(self._sizes, ends, strict=True)]
         self._timers, self._crashes, self._doubles, *self._node_timers = parts
         self._budget_bits = self._timers | self._crashes | self._doubles
@@ -191,7 +194,10 @@ class PackedTransitions:
         return outcome, *outcome.others
 
     def _event_moves(self, number: int, node: int, event: Event, cost: int = 0) -> list[SearchMove]:
-        """Return the moves of a timer, request or restart: for each branch, the plain one and its crash variants."""
+        """Return the moves of a timer, request or restart: for each branch, the plain one and its crash variants.
+
+        ``number`` is the state of ``node``, and ``cost`` has the bits of the budget that the event itself uses.
+        """
         moves: list[SearchMove] = []
         for outcome in self._branches(number, event):
             moves.append(self._move(number, node, outcome, 0, cost))
@@ -239,6 +245,7 @@ class PackedTransitions:
         """Add the moves of the timers that can expire next in a node state. Only those of 0 s are free."""
         node_state = self.rules.nodes.states[state.number]
         state.has_deferred_timers = False
+        # The budget field that limits this node's timers. It is 0 if the node may have none.
         own_timers = self._node_timers[state.node] if self._node_timers else self._timers
         due_names = [node_state.timers[index][0] for index in node_state.due()]
         for name in due_names:
@@ -267,7 +274,7 @@ class PackedTransitions:
                 if move.cost:
                     costly.append(move)
                 else:
-                    moves.append(move[:4])
+                    moves.append(move[:4])  # as a FreeMove
         state.moves[deliverable] = moves, costly
         return moves, costly
 
@@ -287,7 +294,7 @@ class PackedTransitions:
         for outcome in branches:
             moves.append(self._move(number, state.node, outcome, bit, 0))
             moves += self._cuts(number, state.node, outcome, 0 if self._again else bit)
-        if self._doubles:
+        if self._doubles:  # each move gets a variant that uses a duplicate
             with_duplicates: list[SearchMove] = []
             for move in moves:
                 duplicate = move._replace(gone=0, cost=move.cost | self._doubles)  # the message stays in flight
@@ -296,7 +303,11 @@ class PackedTransitions:
         return moves
 
     def _is_useless(self, number: int, message: int, outcome: Outcome) -> bool:
-        """Return whether the delivery of a message in the node state ``number`` needs no step."""
+        """Return whether the delivery of a message in the node state ``number`` needs no step.
+
+        It needs none if it has no effect, unless a crash between two of its saves could leave another value on the
+        disk.
+        """
         return outcome.is_idle_in(number) and not (self._crashes and self.rules.nodes.has_passing_save(outcome))
 
     def _move(self, number: int, node: int, outcome: Outcome, gone: int, cost: int) -> SearchMove:
@@ -319,6 +330,7 @@ class PackedTransitions:
             then = self._outcome(cut.state, Event("start")) if restarts else Outcome(cut.state, ())
             added = (then.state - number) << (node * NODE_BITS)
             sent = self._sent(Outcome(then.state, cut.sent + then.sent))
+            # Staying down matters only if the restart has branches, or if a second crash can interrupt it.
             needs = 0 if restarts or self.rules.has_random_restart(cut.state) else self._second_crash
             moves.append(SearchMove(added, sent, (cut, then), gone, self._crashes | cost, True, needs))
         return moves
@@ -329,7 +341,7 @@ class PackedTransitions:
         asks = self._asks[client_state] = []
         for client in clients.can_ask(client_state):
             request = clients.request(client_state, client)
-            node = clients.asks[client][request % REQUESTS_MAX].node
+            node = clients.asks[client][request % REQUESTS_MAX].node  # the remainder is the request's position
             key_change = (clients.asked(client_state, client) - client_state) << self._top
             asks.append((node, request, key_change))
         return asks
@@ -345,7 +357,7 @@ class PackedTransitions:
         sent = 0
         for message in self.rules.travelling(outcome.sent):
             bit = 1 << (message + self._head)
-            if self._again:
+            if self._again:  # a message that is never consumed needs no second copy
                 sent |= bit
             else:
                 sent = self._put(sent, bit)
@@ -359,7 +371,7 @@ class PackedTransitions:
         while sent:
             bit = sent & -sent
             sent ^= bit
-            while mask & bit:
+            while mask & bit:  # move on to the first copy that is not in flight
                 message = bit.bit_length() - 1 - self._head
                 bit = 1 << (self.rules.nodes.another(message) + self._head)
                 self._number_messages()
@@ -369,7 +381,7 @@ class PackedTransitions:
     def _last_copy(self, mask: int, bit: int) -> int:
         """Return the bit that stands for the last copy of a message in the bit set of in-flight messages.
 
-        Delivering that copy first makes states with the same messages compare equal.
+        ``bit`` is that of the original. Delivering the last copy first makes equal sets of messages compare equal.
         """
         while True:
             message = bit.bit_length() - 1 - self._head

@@ -30,7 +30,9 @@ class ProgressOrder:
         self._shifts = range(0, count * NODE_BITS, NODE_BITS)
         self.arrivals = array("i")
         self._buckets: dict[int, list[int]] = defaultdict(list)
+        """Maps a sum of ranks to the queued states that have it."""
         self._ranks: dict[int, int] = {}
+        """Maps a node state to its rank, which is at least 1."""
 
     def __len__(self) -> int:
         return len(self.arrivals) + sum(map(len, self._buckets.values()))
@@ -41,6 +43,7 @@ class ProgressOrder:
         ranks = self._ranks
         buckets = self._buckets
         shifts = self._shifts
+        # First sort the new arrivals into the buckets.
         for index in self.arrivals:
             key = keys[index]
             total = 0
@@ -73,6 +76,7 @@ class ProgressOrder:
                 if successor not in done:  # otherwise the transition closes a cycle
                     ranks[successor] = max(ranks.get(successor, 0), rank + 1)
         self._ranks = ranks
+        # The next call of pop_earliest sorts all queued states by the new ranks.
         self.arrivals.extend(chain.from_iterable(self._buckets.values()))
         self._buckets.clear()
 
@@ -91,6 +95,7 @@ def _postorder(successors: Mapping[int, Iterable[int]]) -> list[int]:
     stack = [(-1, iter(successors))]  # an artificial root, whose children are all vertices
     while stack:
         current, children = stack[-1]
+        # `children` is an iterator, so this continues where the last visit of `current` has stopped.
         vertex = next((child for child in children if child not in seen), None)
         if vertex is None:
             stack.pop()

@@ -58,6 +58,7 @@ class ReferenceSearch:
         self._loses_any = _needs_loss_steps(rules, is_demanded=has_losses or bool(self.checker.of_messages))
         """Whether each message in flight has a step that loses it."""
         self.has_losses = self._loses_any or rules.steering.has_lossy_queues
+        """Whether any step loses a message, including those of the rules themselves."""
         self._loses_when_pruned = has_losses and rules.steering.prune is not None
         """Whether pruned states lose messages too, because the search for cycles continues from them."""
         symmetry = self.checker.symmetry
@@ -68,7 +69,10 @@ class ReferenceSearch:
         self._found: list[GlobalState] = []
         self._levels: list[list[GlobalState]] = [[] for _ in range(sum(rules.budget) + 1)]
         """One queue for each total of timers, crashes and duplicates that the states in it have used."""
-        self.level = self._position = 0
+        self.level = 0
+        """The index of the queue that is being expanded."""
+        self._position = 0
+        """The position of the next state in that queue."""
         self._openings = rules.openings()
         self._opening: tuple[Step, ...] = ()
         """The next sequence of cut starts, whose state is still to be queued."""
@@ -87,7 +91,7 @@ class ReferenceSearch:
     @property
     def distinct_states(self) -> int:
         """The number of distinct combinations of node states and client state that the search has reached."""
-        return len({state[:2] for state in self._from})
+        return len({state[:2] for state in self._from})  # (nodes, clients)
 
     @property
     def queued(self) -> int:
@@ -99,6 +103,7 @@ class ReferenceSearch:
         end = self.states + count
         while self.failure is None and not self.complete and self.states < end:
             waiting = self._levels[self.level]
+            # Another initial state is due once the level allows its crashes, or at once if there is only one queue.
             if self._opening and (self._below is not None or cuts_in(self._opening) <= self.level):
                 self._open()
             elif self._position < len(waiting):
@@ -127,6 +132,7 @@ class ReferenceSearch:
         steps = self._opening
         self._opening = next(self._openings, ())
         try:
+            # The last step lists the earlier ones, so it alone leads there from the first state.
             state = self.rules.after(next(self.visited()), steps[-1])
         except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, list(steps))
@@ -142,7 +148,7 @@ class ReferenceSearch:
 
     def _expand(self, state: GlobalState) -> None:
         """Queue the successors of ``state``. Record a violation in one of its steps, or a deadlock in it."""
-        is_quiet = True
+        is_quiet = True  # no delivery changes the state
         for step in self._steps(state):
             try:
                 after = self.rules.after(state, step)
@@ -176,17 +182,22 @@ class ReferenceSearch:
             return
         self._from[state] = came_from
         self._found.append(state)
+        # A search for the shortest counterexample uses one queue, so that it is strictly breadth-first.
         used = 0 if self._below is not None else sum(self.rules.budget) - sum(state.left)
         self._levels[used].append(state)
         if self.checker.of_states and (violation := violation_in(self.rules, self.checker.of_states, state)):
             self.failure = Failure(violation, "always", self.path_to(state))
         elif self.checker.is_needed:
+            # The checker caches its verdicts by the node states, packed into one integer.
             key = sum(number << node * NODE_BITS for node, number in enumerate(state.nodes))
             if key not in self.checker.passed and (violation := self.checker.violation(key)):
                 self.failure = Failure(violation, "always", self.path_to(state))
 
     def _trail(self, state: GlobalState) -> tuple[tuple[Step, ...], list[Origin]]:
-        """Return the cut starts, and then the states and their steps, that lead to the known state ``state``."""
+        """Return the cut starts, and then the states and their steps, that lead to the known state ``state``.
+
+        A *cut start* is a node's first start that crashes or takes another branch than in the initial state.
+        """
         trail = []
         while (came_from := self._from[state]) is not None:
             trail.append(came_from)
@@ -196,7 +207,7 @@ class ReferenceSearch:
     def _depth_of(self, state: GlobalState) -> int:
         """Return the number of steps on the path to the known state ``state``."""
         opening, trail = self._trail(state)
-        return len(opening) + sum(len(origin) - 1 for origin in trail)
+        return len(opening) + sum(len(origin) - 1 for origin in trail)  # an origin is a state, then its steps
 
     def path_to(self, state: GlobalState) -> list[Step]:
         """Return the steps from the initial state to a state that the search has found."""
@@ -205,6 +216,7 @@ class ReferenceSearch:
         for before, *taken in trail:
             steps += taken
             if self._representatives is not None:  # which rounds do not have
+                # The search has gone on from a renamed state, so the path so far is renamed too.
                 after = self.rules.after(before, taken[0])
                 _, renaming = self._representatives.of(after)
                 steps = renamed_steps(self.rules, steps, renaming)

@@ -36,6 +36,7 @@ class RoundSearch(ReferenceSearch):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         self._turns: dict[tuple[int, tuple[int, ...], bool], list[TurnResult]] = {}
+        """Caches :meth:`_turn_results` by (node state, inbox, whether the node may crash)."""
         super().__init__(*args, **options)
 
     def _steps(self, state: GlobalState) -> Iterator[Step]:
@@ -53,7 +54,7 @@ class RoundSearch(ReferenceSearch):
             return
         turns = []
         for node, number in enumerate(state.nodes):
-            incoming_queues = state.messages[node :: rules.count]
+            incoming_queues = state.messages[node :: rules.count]  # one from each sender
             inbox = tuple(chain(*incoming_queues))
             turns.append(self._turn_results(number, inbox, may_crash=state.left.crashes > 0))
         for results in product(*turns):
@@ -75,7 +76,7 @@ class RoundSearch(ReferenceSearch):
         queues = tuple(chain.from_iterable(result.queues for result in results))
         left = Budget(before.left.timers, crashes_left)
         after = GlobalState(nodes, clients, queues, left, before.node_timers)
-        self._enqueue(after, (before, steps[0], *steps[1:]))
+        self._enqueue(after, (before, steps[0], *steps[1:]))  # the type Origin demands at least one step
 
     def _clients_after(self, clients: int, results: tuple[TurnResult, ...]) -> int | None:
         """Return the clients' state after the turns, or None if one of these causes a violation."""
@@ -106,7 +107,7 @@ class RoundSearch(ReferenceSearch):
         """Return and cache all results of a turn in which a node in ``state`` handles ``inbox`` and ends the round."""
         key = state, inbox, may_crash
         if key not in self._turns:
-            results = [TurnResult(state, ((),) * self.rules.count)]
+            results = [TurnResult(state, ((),) * self.rules.count)]  # nothing has been sent yet
             for message in (*inbox, None):  # None stands for the end of the round
                 # Results that differ only in their steps have the same future, so the first stands for all.
                 distinct: dict[TurnResult, TurnResult] = {}
@@ -122,14 +123,15 @@ class RoundSearch(ReferenceSearch):
         state = self.rules.nodes.states[turn.state]
         has_failed = any(outcome.failed is not None for outcome in turn.visible)
         if has_failed or (message is None and state.round_timer_s is None):
-            yield turn
-        elif not state.is_up:
+            yield turn  # an exception has ended the turn, or the node has no round to end
+        elif not state.is_up:  # a message to a crashed node is lost
             yield turn._replace(steps=(*turn.steps, Step(StepKind.LOSE, state.node, message)))
         else:
             step = Step(StepKind.ROUND if message is None else StepKind.MESSAGE, state.node, message)
             for draws, outcome in self.rules.nodes.branches(turn.state, Event(step.kind, message)):
                 yield self._extended(turn, step._replace(draws=draws), outcome)
                 for cut in self.rules.cuts(outcome, int(may_crash)):  # the crashes during a save
+                    # `abs(cut)` counts the outcome's cuts from 1; see Step.
                     yield self._extended(turn, step._replace(draws=draws, cut=cut), outcome.cuts[abs(cut) - 1])
 
     def _extended(self, turn: TurnResult, step: Step, outcome: Outcome) -> TurnResult:

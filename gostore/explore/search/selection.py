@@ -30,7 +30,10 @@ def _is_plain(rules: Rules) -> bool:
 
 
 def unpacked_search(rules: Rules, **options: Any) -> ReferenceSearch:
-    """Return a search that takes every step of ``rules``, and so knows exactly which messages are in flight."""
+    """Return a search that takes every step of ``rules``, and so knows exactly which messages are in flight.
+
+    The most specialized search that applies is chosen. ``options`` are those of :class:`ReferenceSearch`.
+    """
     if rules.timing is not None:
         return TimedSearch(rules, **options)
     if _is_plain(rules):
@@ -43,7 +46,10 @@ def unpacked_search(rules: Rules, **options: Any) -> ReferenceSearch:
 
 
 def unpacked_searches(rules: Rules, checker: StateChecker) -> list[ReferenceSearch]:
-    """Return an :func:`unpacked_search` for each network model that can cover the duplicates of these channels."""
+    """Return an :func:`unpacked_search` for each network model that can cover the duplicates of these channels.
+
+    For lossy channels, these are the one with unlimited duplicates, if it applies, and the one with :data:`DOUBLES`.
+    """
     if not rules.network.is_lossy:
         return [unpacked_search(rules, checker=checker)]
     once = unpacked_search(rules.again(Network.ONCE, rules.budget._replace(doubles=DOUBLES)), checker=checker)

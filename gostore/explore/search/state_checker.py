@@ -59,6 +59,7 @@ class StateChecker:
             invariants = None  # This class evaluates only those that depend on the node states alone.
         self._rules = rules
         self._invariants = invariants
+        # With symmetry, the invariants and `prune` must not depend on the nodes' names. Either may be absent.
         functions = (invariants and invariants.violation, rules.steering.prune)
         self._invariances: list[InvarianceCheck] = []
         if symmetry:
@@ -106,7 +107,10 @@ class StateChecker:
         return violation
 
     def _violation_uncached(self, invariants: Invariants, key: int) -> str:
-        """Evaluate the ``invariants`` on the node states in ``key``, and cache both halves of their argument."""
+        """Evaluate the ``invariants`` on the node states in ``key``, and cache both halves of their argument.
+
+        Return the violation, or "". The halves are cached only if all nodes have lasting views of their objects.
+        """
         rules = self._rules
         numbers = nodes_in(key, rules.count)
         # A node has no lasting view before its first use, while it is down, or if its state includes global variables.
@@ -126,6 +130,7 @@ class StateChecker:
 def violation_in(rules: Rules, invariants: Invariants, state: GlobalState) -> str:
     """Evaluate the ``invariants`` on a global state; return the violation, or ""."""
     cache_key, test = invariant_test(rules, invariants, state)
+    # There is one result, or with symbolic clocks one for each case among the times of the state.
     for violation in rules.results(state, cache_key, test):
         if violation:
             return violation
@@ -144,7 +149,10 @@ def invariant_test(rules: Rules, invariants: Invariants, state: GlobalState) -> 
 
 
 def is_reached_in(rules: Rules, predicate: Predicate, state: GlobalState) -> bool:
-    """Return whether a predicate of ``sometimes`` is true in a global state whose clocks show plain numbers."""
+    """Return whether a predicate of ``sometimes`` is true in a global state whose clocks show plain numbers.
+
+    A transient state, such as one within a round, is hidden from all properties and does not count.
+    """
     if rules.is_transient(state.nodes):
         return False
     messages = rules.messages_in(state) if reads_messages(predicate) else None
@@ -155,7 +163,10 @@ def is_reached_in(rules: Rules, predicate: Predicate, state: GlobalState) -> boo
 def violation_of_nodes(
     rules: Rules, invariants: Invariants, nodes: Sequence[int], messages: Sequence[MessageInFlight] | None = None
 ) -> str:
-    """Evaluate the ``invariants`` on the states of the nodes; return the violation, or ""."""
+    """Evaluate the ``invariants`` on the states of the nodes; return the violation, or "".
+
+    No invariant applies in a transient state, such as one within a round.
+    """
     if not invariants or rules.is_transient(nodes):
         return ""
     return invariants.violation(rules.objects(nodes), messages)

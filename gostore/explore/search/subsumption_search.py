@@ -119,7 +119,7 @@ class Search(PackedTransitions):
         self.failure: Failure | None = None
         self.complete = False
         self.checker = checker or StateChecker(rules)
-        self._passed = self.checker.passed if self.checker.is_needed else None
+        self._passed = self.checker.passed if self.checker.is_needed else None  # None if there is nothing to check
         self._nodes_recur |= any(rules.clients.asks)
         self._nodes_only = (1 << self._top) - 1
         """The bits of a key that hold the node states."""
@@ -151,10 +151,10 @@ class Search(PackedTransitions):
             self._review_at = OBSOLETE_FROM / (10 if is_large else 1)
         self._set_aside = array("i")
         """The states that were not expanded because another one covers them, apart from obsolete messages."""
-        self._skips_refusals = is_large and not rules.clients.monitor.checks_end
+        self._skips_refusals = is_large and not rules.clients.monitor.checks_end  # see _is_needless
         self._openings = rules.openings()
         self._opening: tuple[Step, ...] = ()
-        """The next sequence of cut starts, whose state is still to be queued."""
+        """The next sequence of cut starts (first starts that crash or branch), whose state is still to be queued."""
         self._opened: dict[int, tuple[Step, ...]] = {}
         """Maps the index of a state without a parent to the cut starts that lead to it."""
         self._enqueue_first()
@@ -181,7 +181,7 @@ class Search(PackedTransitions):
         except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, [])
             return
-        self._enqueue(*self._numbers_of(first), -1)
+        self._enqueue(*self._numbers_of(first), -1)  # it has no parent
         self._opening = next(self._openings, ())
 
     @property
@@ -202,12 +202,13 @@ class Search(PackedTransitions):
     @property
     def level(self) -> int:
         """The total number of timers, crashes and duplicates used in the states that are now being expanded."""
-        return next(used for level, used in self._used.values() if level == self._level)
+        return next(used for rank, used in self._used.values() if rank == self._level)
 
     def crash_free_keys(self) -> Iterator[tuple[tuple[int, ...], int]]:
         """Yield each combination of node states and client state that the search has reached without a crash."""
         crashes = self._crashes
         numbers = map(self._numbers_at, range(self.states))
+        # No crash has happened if the field of crashes is still full.
         distinct_keys = dict.fromkeys(key for key, mask in numbers if mask & crashes == crashes)
         for key in distinct_keys:
             yield self._nodes_in(key), key >> self._top
@@ -218,7 +219,7 @@ class Search(PackedTransitions):
         ``position`` is the queue position of the next state, from which the current depth is tracked.
         """
         assert self._below is not None
-        if position > self._edge:
+        if position > self._edge:  # the first state of the next depth
             self._depth += 1
             self._edge = len(self._levels[0])
         self._ends = self._depth + 1 == self._below
@@ -241,6 +242,7 @@ class Search(PackedTransitions):
         end = self.states + count
         while self.failure is None and not self.complete and self.states < end:
             waiting = self._levels[self._level]
+            # Another initial state is due once the level allows its crashes, or at once if there is only one queue.
             if self._opening and (self._below is not None or cuts_in(self._opening) <= self.level):
                 self._open()
             elif self.states >= self._review_at:
@@ -249,7 +251,7 @@ class Search(PackedTransitions):
                 self._reorder()
             elif self._position < len(waiting):
                 self._expand(waiting, math.ceil(min(end, self._review_at)))
-            elif self._order:
+            elif self._order:  # it holds further states of this level, which refill the queue
                 waiting[:] = array("i", self._order.pop_earliest())
                 self._position = 0
             elif self._obsolete is not None and self._review():
@@ -273,6 +275,7 @@ class Search(PackedTransitions):
         """
         queue = waiting = self._levels[self._level]
         if self._order is not None:
+            # Hand over the states that have not been expanded yet.
             queue = self._order.arrivals
             queue.extend(waiting[self._position :])
             del waiting[self._position :]
@@ -291,7 +294,10 @@ class Search(PackedTransitions):
     # obsolete messages
 
     def _review(self) -> bool:
-        """Queue again the states that have lost their cover. Return False if all states have kept theirs."""
+        """Queue again the states that have lost their cover. Return False if no node state is in doubt.
+
+        The first call turns on the setting aside of states.
+        """
         if self._obsolete is None:
             timer = self._timers & self._lowest
             crash = self._crashes & self._lowest
@@ -299,7 +305,7 @@ class Search(PackedTransitions):
         doubted = self._obsolete.review()
         if not doubted:
             return False
-        self._number_messages()
+        self._number_messages()  # the review has run callbacks, which may have created messages
         indexes = self._set_aside
         self._set_aside = array("i")
         for index in indexes:
@@ -314,7 +320,7 @@ class Search(PackedTransitions):
         """Return whether another known state with ``key`` covers ``mask``, apart from obsolete messages."""
         assert self._obsolete is not None
         others = self._seen[key]
-        if others.__class__ is set:
+        if others.__class__ is set:  # there are too many to try them all
             return self._obsolete.is_covered(key, mask, islice(others, COVERS_MAX), self._is_real)
         if others.__class__ is int:
             others = (others,)
@@ -329,12 +335,13 @@ class Search(PackedTransitions):
 
     def _put_aside(self, key: int, mask: int, index: int) -> bool:
         """Set the state ``index`` aside if another of the several masks of its key covers it; return whether so."""
+        # An initial state is never set aside.
         if self._parents[index] < 0 or not self._is_covered(key, mask):
             return False
         masks = self._seen[key]
         masks.remove(mask)
         if len(masks) == 1 and masks.__class__ is list:
-            self._seen[key] = masks[0]
+            self._seen[key] = masks[0]  # a single mask is stored without a list
         self._set_aside.append(index)
         return True
 
@@ -344,6 +351,7 @@ class Search(PackedTransitions):
         self._opening = next(self._openings, ())
         self._opened[self.states] = steps
         try:
+            # The last step lists the earlier ones, so it alone leads there from the first state.
             state = self.rules.after(self.state_at(0), steps[-1])
         except ViolationFound as error:
             self.failure = Failure(str(error), error.kind, list(steps))
@@ -398,10 +406,11 @@ class Search(PackedTransitions):
             if commutes and (parent := parents[index]) >= 0:
                 changed = key ^ keys[parent]
                 parent_mask = masks[parent]
-                was_visible = changed > nodes_only
+                was_visible = changed > nodes_only  # the client state, in the highest bits, has changed
                 if was_visible:
                     changed &= nodes_only
                 last_node = (changed.bit_length() - 1) // NODE_BITS
+                # If only invisible deliveries matter, a lower node has one to try only if it has just got a message.
                 if last_node > 0 and not was_visible and not may_spend:
                     fresh = mask & ~parent_mask
                     visits = self._visits[last_node].get(fresh) or self._visits_after(last_node, fresh)
@@ -429,9 +438,9 @@ class Search(PackedTransitions):
                             if change is None:
                                 change = self._update_clients(key, node, outcomes, False, index)
                                 if change is None:
-                                    break
+                                    break  # a violation has been recorded
                             next_key += change
-                        if enqueue(next_key, next_mask, index):
+                        if enqueue(next_key, next_mask, index):  # true if the invariant is violated
                             break
                     if costly:
                         self._apply_budgeted(key, mask, index, node, costly)
@@ -443,6 +452,7 @@ class Search(PackedTransitions):
             for node, request, key_change in asking:
                 is_quiet = False
                 self._ask(key + key_change, mask, index, node, request)
+            # The reduction may have skipped deliveries, so `is_quiet` alone does not show an idle network.
             if is_quiet and self._checks_end and self.failure is None and self._is_quiet(key, mask):
                 self.failure = self._deadlock(index)
         self._position = position
@@ -466,7 +476,10 @@ class Search(PackedTransitions):
         return True
 
     def _deadlock(self, index: int) -> Failure | None:
-        """Return a counterexample if a request waits for ever in the state ``index``, where messages have no effect."""
+        """Return a counterexample if a request waits for ever in the state ``index``, where messages have no effect.
+
+        Otherwise return None. An execution with a crash does not count, because a crash may lose a request.
+        """
         rules = self.rules
         key, mask = self._numbers_at(index)
         has_crashed = mask & self._crashes != self._crashes
@@ -501,11 +514,11 @@ class Search(PackedTransitions):
             if mask | known_masks == known_masks:
                 return False
             self._seen[key] = mask if mask | known_masks == mask else [known_masks, mask]
-        elif known_masks.__class__ is set:
+        elif known_masks.__class__ is set:  # too many for tests of subsumption; see COVERS_MAX
             if mask in known_masks:
                 return False
             known_masks.add(mask)
-        else:
+        else:  # a list
             for other in known_masks:
                 if mask | other == other:
                     return False
@@ -533,6 +546,7 @@ class Search(PackedTransitions):
         for added, sent, outcomes, gone, cost, ends, needs in moves:
             budget = mask & cost
             lowest_bits = self._lowest & cost
+            # Skip the move if a field from which it spends is empty, or if it needs a further bit that is not set.
             if budget & lowest_bits != lowest_bits or needs & ~mask or self.failure is not None:
                 continue
             if gone & self._copied:
@@ -555,7 +569,7 @@ class Search(PackedTransitions):
         """
         state = self._states[key >> node * NODE_BITS & NODE_MASK]
         moves = state.asked.get(request) or self._request_moves(state, request)
-        if not moves or self.failure is not None:
+        if not moves or self.failure is not None:  # a node that is down has no moves
             return
         # The first move uses no budget. The others are further branches and crash variants.
         added, sent, outcomes, _, _, _, _ = moves[0]
@@ -580,7 +594,7 @@ class Search(PackedTransitions):
         after = clients.states[key >> self._top]
         finished = 2 * len(clients.asks[client])  # see ClientState.at
         progress = (*before.at[:client], finished, *before.at[client + 1 :])
-        return after == (progress, before.lost, before.known)
+        return after == (progress, before.lost, before.known)  # nothing else has changed
 
     # violations
 
@@ -598,6 +612,7 @@ class Search(PackedTransitions):
             change = self._client_changes.get((old_state, outcomes))
         if change is not None:
             return change
+        # `clients.ended` applies the crash of the node to the clients.
         client_state = clients.ended(old_state, node) if ends and len(outcomes) < 2 else old_state
         for position, outcome in enumerate(outcomes):
             successor = clients.after_effects(client_state, node, outcome.visible)
@@ -615,7 +630,10 @@ class Search(PackedTransitions):
         return change
 
     def _violates_invariant(self, key: int) -> bool:
-        """Check the invariant in the state that was added last. If it is violated, record that and return True."""
+        """Check the invariant in the state that was added last. If it is violated, record that and return True.
+
+        Only the node states in ``key`` matter, so it may have any higher bits.
+        """
         if key > self._nodes_only:  # otherwise the set of passed states shares the integer, which saves memory
             key &= self._nodes_only
         checker = self.checker
@@ -664,7 +682,10 @@ class Search(PackedTransitions):
         return self._numbers_at(index)
 
     def _step_between(self, parent: int, index: int) -> tuple[Step, Renaming]:
-        """Return the step from the state ``parent`` to the state ``index``, and the renaming that followed it."""
+        """Return the step from the state ``parent`` to the state ``index``, and the renaming that followed it.
+
+        Steps are not stored, so this tries each enabled one until its result is the state ``index``.
+        """
         before = self.state_at(parent)
         wanted = self._found_as(index)
         for step in self.rules.steps(before):
@@ -692,6 +713,7 @@ class Search(PackedTransitions):
 def _in_order(budget: Budget) -> dict[int, tuple[int, int]]:
     """Map each possible remainder of ``budget``, as mask bits, to (rank in the search order, total amount used)."""
     usages = list(product(*(range(allowed + 1) for allowed in budget)))
+    # Among equal totals, a mix of kinds comes first; see the top of this module.
     usages.sort(key=lambda used: (sum(used), max(used)))
     ranks = {}
     for rank, used in enumerate(usages):

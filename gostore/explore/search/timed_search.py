@@ -66,8 +66,9 @@ class TimedSearch(ReferenceSearch):
         """Return whether ``one`` has all the messages, the budget and the times of its rival ``other``."""
         assert self.rules.timing is not None
         return (
+            # Rivals differ in their messages only if these are bit sets.
             (one.messages == other.messages or not other.messages & ~one.messages)
-            and all(map(ge, one.left + one.node_timers, other.left + other.node_timers))
+            and all(map(ge, one.left + one.node_timers, other.left + other.node_timers))  # `+` joins the tuples
             and self.rules.timing.includes(one.time, other.time)
         )
 
@@ -87,11 +88,11 @@ class TimedSearch(ReferenceSearch):
         exhausted = node_states[node]
         timing = self.rules.timing
         for index in exhausted.due():
-            name = exhausted.timers[index][0]
+            name, _ = exhausted.timers[index]
             if exhausted.is_instant(name):  # needs no budget
                 continue
             if not isinstance(timing, ContinuousTime):
-                self.covered_s = 0.0
+                self.covered_s = 0.0  # without zones, no earliest time is known
             elif timing.is_due(self.rules, state, node, index):
                 self.covered_s = min(self.covered_s, state.time.earliest_s(deadline_of(node, index)))
                 self._refused.add((node, name))
@@ -106,6 +107,7 @@ class TimedSearch(ReferenceSearch):
         """
         timing = self.rules.timing
         budget = self.rules.budget.timers
+        # Name the first timer that never expires, unless a compared duration is longer.
         seconds, subject = next(self._unexpired_timers(), (0.0, ""))
         if compares and isinstance(timing, ContinuousTime):
             compared_s, place = timing.longest_comparison
@@ -132,6 +134,7 @@ class TimedSearch(ReferenceSearch):
         for _, _, outcome in nodes.callbacks_run():
             for name, seconds in outcome.timers_set:
                 durations[nodes.states[outcome.state].node, name].add(longest(seconds))
+        # The durations, with their nodes, for which some timer has expired.
         elapsed = {(node, seconds) for node, name in self._expired for seconds in durations[node, name]}
         if self.covered_s == math.inf:  # the budget has never stopped time
             return

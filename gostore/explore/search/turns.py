@@ -31,6 +31,7 @@ Two searches that share a small limit, as in a lab, would both stop at half the 
 """
 
 SMALL_LIMIT: Final = 4 * FIRST_STATES
+"""A value of ``max_states`` below this counts as a small limit."""
 
 EXACT_STATES: Final = 100_000
 """The search that finds every deadlock keeps its full share for this many states, even if it is behind."""
@@ -46,7 +47,7 @@ def turns(searches: Sequence[_AnySearch], max_states: int, *, is_large: bool = F
 
     ``is_large`` says that the searches have begun again, with merged states.
     """
-    last = len(searches) - 1
+    last = len(searches) - 1  # there are one or two searches
     # The first states of a search say little, and each new beginning would pay for them again.
     has_head_start = is_large and searches[0].rules.network is Network.GROWING
     race = Race(SLICE_STATES, FIRST_STATES if has_head_start else 0)
@@ -58,7 +59,8 @@ def turns(searches: Sequence[_AnySearch], max_states: int, *, is_large: bool = F
         yield last, SLICE_STATES
     while True:
         for index in (0, last):
-            yield index, race.turn_of(searches[index], searches[last - index])
+            other = searches[last - index]
+            yield index, race.turn_of(searches[index], other)
 
 
 def states_saved(searches: Sequence[_AnySearch], winner: _AnySearch, max_states: int) -> int:
@@ -99,10 +101,12 @@ class Race:
         if self._acts_twice or other.rules.network is not Network.GROWING:
             return False
         if isinstance(search, ExactlyOnceSearch) and search.rules.checks_end and search.states < EXACT_STATES:
-            return False
+            return False  # see EXACT_STATES
         # This compares the global states per distinct state of the two searches, without a division.
         needs_more_states = search.states * other.distinct_states > other.states * search.distinct_states
-        if other.states == 1 or not (needs_more_states or other.states < self._head_start):
+        has_head_start = other.states < self._head_start
+        has_begun = other.states != 1  # it has more than its initial state
+        if not has_begun or not (needs_more_states or has_head_start):
             return False
         # The test reads all transitions, so it is repeated only after their number has grown by half.
         callbacks = search.rules.nodes.callbacks

@@ -46,7 +46,7 @@ def growing_attribute(rules: Rules) -> str:
 
     If no attribute grows but the protocol keeps producing new messages, describe one of those instead.
     """
-    rng = random.Random(1)
+    rng = random.Random(1)  # a fixed seed, so that every run gives the same diagnosis
     state = rules.first()
     middle: _Sizes = {}
     messages_at_middle = 0
@@ -54,7 +54,8 @@ def growing_attribute(rules: Rules) -> str:
         steps = list(rules.steps(state))
         if not steps:
             break
-        # Prefer newer messages: old ones can be delivered again and again without making progress.
+        # Of two random steps, prefer the newer message, which has the higher number. Old ones can be delivered again
+        # and again without making progress.
         step = max(rng.choices(steps, k=2), key=lambda step: step.what if step.kind == StepKind.MESSAGE else 0)
         try:
             state = rules.after(state, step)
@@ -76,7 +77,7 @@ def _describe_fastest_growth(middle: _Sizes, final: _Sizes) -> str:
     factors: dict[tuple[str, str], float] = {}
     for key, size in final.items():
         if key in middle and size.amount >= SIZE and size.amount > FACTOR * middle[key].amount:
-            factors[key] = size.amount / max(middle[key].amount, 1.0)
+            factors[key] = size.amount / max(middle[key].amount, 1.0)  # the earlier size may be 0
     if not factors:
         return ""
     node, attribute = max(factors, key=factors.__getitem__)
@@ -96,7 +97,10 @@ def _sizes(objects: dict[str, Any]) -> _Sizes:
 
 
 def _attributes(path: str, holder: Any, depth: int) -> Iterator[tuple[str, Any]]:
-    """Yield the dotted path and the value of each attribute of ``holder`` and of the objects nested in it."""
+    """Yield the dotted path and the value of each attribute of ``holder`` and of the objects nested in it.
+
+    ``path`` is that of ``holder``, and ``depth`` its level of nesting. The limit :data:`DEPTH` also ends cycles.
+    """
     for name, value in own_attributes(holder).items():
         yield f"{path}.{name}", value
         if depth < DEPTH and not isinstance(value, type | ModuleType) and not is_opaque(type(value)):
@@ -116,7 +120,11 @@ def _size(value: Any) -> _Size | None:
 
 
 def _entries(value: Any, depth: int) -> int:
-    """Count the items in a Python collection, including those of nested collections."""
+    """Count the items in a Python collection, including those of nested collections.
+
+    ``depth`` is the level of nesting of ``value``. From the fifth level on, and for other kinds of collection, only the
+    length counts. A text or a single value has no entries.
+    """
     if depth < 4 and isinstance(value, dict | list | tuple | set | frozenset):
         items = value.values() if isinstance(value, dict) else value
         return sum(1 + _entries(item, depth + 1) for item in items)
