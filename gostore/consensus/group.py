@@ -125,9 +125,9 @@ class Group:
         self.applied = self.journal.start.index
         self.armed_s = float("inf")
         """The loop time for which the driver has scheduled this group's next timeout; infinity if there is none."""
-        self.raft: Raft | None = None
+        self.raft: Raft | None = None  # the Raft core; None until this node joins, and while it erases its log
         self._groups = groups
-        self._replicas = groups.replicas
+        self._replicas = groups.replicas  # translates between node names and replica names
         # Cache: (the core's configuration, version of the replica map, that configuration with node names).
         self._shown = (NOBODY, 0, NOBODY)
         self._env = groups.env
@@ -138,16 +138,16 @@ class Group:
         # The pending proposals: log index -> (term of the proposed entry, future of its outcome).
         self._waiters: dict[int, tuple[int, asyncio.Future[Any]]] = {}
         self._reads: dict[int, list[asyncio.Future[None]]] = {}  # the pending reads, by read-index request
-        self._read_number = 0
+        self._read_number = 0  # the number of the latest read-index request
         self._gathering: list[asyncio.Future[None]] | None = None  # the reads of the request that is not sent yet
-        self._changed = asyncio.Event()
-        self._compacting = False
+        self._changed = asyncio.Event()  # set, and replaced, at each change of status
+        self._compacting = False  # whether a task is writing a snapshot
         self._installing_term = 0  # the term in which the latest snapshot from a leader began to arrive
         self._early: dict[str, Vote] = {}  # vote requests that arrived before this node joined, by sender
         self.snapshots_installed = 0
-        if state := self.journal.take_state():
+        if state := self.journal.take_state():  # the latest snapshot in the log, if there is one
             machine.restore(state)
-        if not self.journal.empty:
+        if not self.journal.empty:  # This node has joined the group in an earlier run.
             self._start()
 
     def __repr__(self) -> str:
@@ -205,6 +205,7 @@ class Group:
             return NOBODY
         configuration = self.raft.log.configuration
         version = self._replicas.version
+        # Translating replica names to node names is cached until the configuration or the map of names changes.
         cached_configuration, cached_version, with_node_names = self._shown
         if cached_configuration is not configuration or cached_version != version:
             with_node_names = self._replicas.shown(configuration)
@@ -280,7 +281,7 @@ class Group:
         """
         core = {} if self.raft is None else self._with_node_names(self.raft.statistics())
         for follower in core.get("followers", {}).values():
-            if "chunk" in follower:
+            if "chunk" in follower:  # It is receiving a snapshot, and has acknowledged this many chunks.
                 follower["sent_bytes"] = follower["chunk"] * self._groups.tunables.fragment_size_bytes_max
         return {
             **core, "applied": self.applied, "snapshot": self.snapshot_index,
@@ -298,7 +299,7 @@ class Group:
     def _with_node_names(self, core: dict[str, Any]) -> dict[str, Any]:
         """Return the Raft statistics with each replica name (node plus data directory) replaced by its node name."""
         nodes: dict[str, list[str]] = {}
-        for key in ("voters", "learners", "outgoing"):
+        for key in ("voters", "learners", "outgoing"):  # "outgoing": the old voters during a membership change
             node_names = map(node_of, core[key])
             nodes[key] = list(dict.fromkeys(node_names))  # without duplicates
         # If a node has two replicas, the current one wins: as a learner, it comes later in the list.
@@ -319,6 +320,7 @@ class Group:
         self.journal.found(configuration)
         self._start()
         self._groups.mark(self)
+        # Answer the vote requests that arrived before this node joined; see receive.
         early_votes = self._early
         self._early = {}
         for source, vote in early_votes.items():
@@ -346,10 +348,11 @@ class Group:
             self._publish_proposed(point, 1)
         future = self._loop.create_future()
         self._waiters[point.index] = (point.term, future)
-        self._groups.mark(self)
+        self._groups.mark(self)  # The driver will write and send the entry.
+        # At the deadline, the future fails with self._not_committed(point.index).
         self._groups.deadlines.add(future, deadline_s, self._not_committed, point.index)
         try:
-            return await future
+            return await future  # _resolve completes it when the entry is applied
         finally:
             # The waiter is still there after a timeout or cancellation, unless a later proposal has reused the index.
             _, registered = self._waiters.get(point.index, (0, None))
@@ -376,7 +379,7 @@ class Group:
         # Entries are applied in order, so a command that has no outcome when the last one has will never get one.
         self._groups.deadlines.add(futures[-1], deadline_s, self._not_committed, point.index + len(futures) - 1)
         try:
-            await asyncio.wait((futures[-1],))
+            await asyncio.wait((futures[-1],))  # Unlike a plain await, this does not raise the future's error.
         finally:
             for index, future in enumerate(futures, point.index):
                 _, registered = self._waiters.get(index, (0, None))
@@ -419,6 +422,7 @@ class Group:
         gathering = self._gathering
         if gathering is None:  # the first read of this pass starts a request, which the others join
             number = self._read_number + 1
+            # This may raise, so the request is recorded only afterwards.
             self._core().read(number, self._now_s())
             self._read_number = number
             gathering = self._gathering = self._reads[number] = []
@@ -428,13 +432,13 @@ class Group:
         future: asyncio.Future[None] = self._loop.create_future()
         gathering.append(future)
         self._groups.deadlines.add(future, deadline_s, self._not_confirmed)
-        await future
+        await future  # _answer completes it when the read index is applied
 
     def read_confirmation(self) -> bytes:
         """Return the proof of its current term that a follower attaches to a read that it forwards to the leader.
 
         This *read confirmation* can save the leader a heartbeat round. It encodes the group, this replica and its
-        current term; see :meth:`is_confirmed_by`.
+        current term; see :meth:`is_confirmed_by`. It is empty if this node has not joined the group.
         """
         return b"" if self.raft is None else self._confirmation_of(self._replicas.me, self.raft.term)
 
@@ -447,9 +451,9 @@ class Group:
     def is_confirmed_by(self, node: str, testimony: bytes) -> bool:
         """Return whether the leader may serve a read forwarded by ``node`` without a :meth:`read_barrier`.
 
-        The attached read confirmation (the forwarding Raft replica's current term) proves the same as a heartbeat
-        reply: after the read began, that replica knew of no newer term. This is enough if the replica and the leader
-        together form a quorum.
+        ``testimony`` is the attached :meth:`read_confirmation`, which names the forwarding replica's term. It proves
+        the same as a heartbeat reply: after the read began, that replica knew of no newer term. This is enough if the
+        replica and the leader together form a quorum.
         """
         raft = self.raft
         replica = self._replicas.at(node)
@@ -459,7 +463,7 @@ class Group:
             return False  # the read must see every committed entry
         if testimony != self._confirmation_of(replica, raft.term):
             return False
-        return raft.log.configuration.won({raft.name: True, replica: True})
+        return raft.log.configuration.won({raft.name: True, replica: True})  # whether these two are a quorum
 
     def _not_confirmed(self) -> Unavailable:
         """Return the error for a read that no quorum confirmed by its deadline."""
@@ -478,6 +482,7 @@ class Group:
         replicas = self._replicas
         point = raft.change(replicas.all_at(voters), replicas.all_at(learners), self._now_s())
         self._groups.mark(self)
+        # A change may take two entries, the joint and the final configuration. ``point`` is the first of them.
         while not (self.settled and self.applied >= point.index):
             still_leads = raft is self.raft and raft.role == LEADER and raft.term == point.term
             if not still_leads:
@@ -530,15 +535,16 @@ class Group:
         tombstone again, because replicas that do not know of its removal would still count them.
         """
         raft = self._core()
+        # An earlier tombstone stays if the log has not reached it.
         tomb = max(raft.log.last, self.journal.tomb, key=lambda point: (point.term, point.index))
         self.raft = None  # until the restart below, messages are dropped and syncs are not reported
-        self.journal.clear(HardState(raft.term + 1, None, 0), tomb)
+        self.journal.clear(HardState(raft.term + 1, None, 0), tomb)  # no vote, and nothing committed
         position = self.journal.take_drop()
         self.machine.restore([])
         self.applied = 0
         self.fail("this node is no longer a member")
         await self._groups.wal.sync()
-        self.journal.drop(position)
+        self.journal.drop(position)  # The old records may go only now that the erasure is durable.
         self._start()
         self._groups.mark(self)
         self._notify()
@@ -583,7 +589,7 @@ class Group:
             return
         if raft.receive(source, message, self._now_s()):
             self._groups.mark(self)
-        if self._reads:
+        if self._reads:  # The message may have confirmed reads. Answer them now, without waiting for the next batch.
             for read in raft.confirmed():
                 self._answer(read)
 
@@ -605,7 +611,7 @@ class Group:
             if chunk.number == 0:
                 self._installing_term = chunk.term
                 journal.begin_installation(chunk.point, chunk.configuration)
-            if chunk.done:
+            if chunk.done:  # The last chunk has no data.
                 self._install(chunk.point)
             else:
                 journal.add_part(chunk.data)
@@ -620,6 +626,7 @@ class Group:
         self.machine.restore(pieces)
         self.applied = point.index
         self.snapshots_installed += 1
+        # The snapshot does not tell whether it includes these proposals, or what their outcomes were.
         self._fail_waiters("the log was replaced by a snapshot", upto=point.index)
         self._env.events.publish(
             "raft_snapshot", group=self.name, index=point.index, term=point.term, bytes=sum(map(len, pieces))
@@ -643,7 +650,7 @@ class Group:
                 self._resolve(entry, outcome)
         for read in ready.reads:
             self._answer(read)
-        if ready.status is not None:
+        if ready.status is not None:  # The role, term or leader has changed.
             if ready.status.role == LEADER:
                 self._env.events.publish("raft_leader", group=self.name, term=ready.status.term, leader=self._env.name)
             else:
@@ -667,7 +674,7 @@ class Group:
             # A leader's no-op follows all entries of earlier terms, so these are applied now, and it may serve.
             self._served = entry.term
             return leads and entry.term == raft.term
-        if entry.kind == CONFIGURATION and leads:
+        if entry.kind == CONFIGURATION and leads:  # Only the leader publishes it, so that it is reported once.
             members = Configuration.unpack(entry.payload)
             self._env.events.publish(
                 "raft_configuration", group=self.name, index=entry.index, voters=list(map(node_of, members.voters)),
@@ -684,7 +691,7 @@ class Group:
     def _resolve(self, entry: LogEntry, outcome: Any) -> None:
         """Complete the proposal that waits at the index of ``entry``, which was just applied with this ``outcome``."""
         term, future = self._waiters.pop(entry.index)
-        if future.done():
+        if future.done():  # The proposer has timed out or was cancelled.
             return
         # Index and term identify an entry. With another term, a later leader has replaced the proposed entry.
         if term == entry.term:
@@ -698,7 +705,7 @@ class Group:
     def _answer(self, read: ReadState) -> None:
         """Complete the reads that share one read-index request. They fail if the request got no index."""
         for future in self._reads.pop(read.context, ()):
-            if future.done():
+            if future.done():  # The reader has timed out or was cancelled.
                 continue
             if read.index is not None:
                 future.set_result(None)
@@ -735,12 +742,14 @@ class Group:
 
     def _consider_compaction(self) -> None:
         """Start a log compaction in the background if one is due; see :class:`Compaction`."""
+        # A snapshot is being written already, or nothing was applied since the last one.
         if self._compacting or self.applied <= self.journal.start.index:
             return
         if not self._is_due(times=1):
             return
         if self.applied < self.committed:
             return  # a snapshot in the middle of a replay would copy the rest of the log
+        # For followers that still need the entries, wait until the log has twice its limits.
         if self._is_due(times=2) or not self._followers_need_entries():
             self._compacting = True
             self._env.tasks.start(self._compact(), name=f"raft-compact-{self.number}")
@@ -756,6 +765,7 @@ class Group:
         if not (too_large or too_many):
             return False
         state_size = self.machine.size_bytes
+        # A snapshot writes the whole state, so it pays off only if the log is large in comparison; see Compaction.
         if too_large and size > times * state_size:
             return True
         return too_many and size > times * state_size // 4
@@ -775,21 +785,22 @@ class Group:
         journal = self.journal
         wal = self._groups.wal
         try:
-            if self.raft is None:
+            if self.raft is None:  # The log was erased before this task started.
                 return
             raft = self.raft
+            # Nothing is awaited before the loop, so the state and the point belong to the same entry.
             pieces = self._fragments()
             point, configuration = self._here()
             compaction = journal.begin_compaction(point, configuration, self._compaction.tail_entries)
             for piece in pieces:
                 journal.add_piece(piece)
-                await wal.sync()
+                await wal.sync()  # One fragment at a time, so that the snapshot does not fill the write buffer.
                 if not journal.is_open(compaction):
                     return  # the log was replaced or erased meanwhile
             position = journal.end_compaction()
             # Compact the core in the same step as the journal, or it would ask for entries that were dropped.
             if self.raft is raft and raft.log.start.index < compaction.tail:
-                raft.compact(max(compaction.tail - 1, raft.log.start.index))
+                raft.compact(max(compaction.tail - 1, raft.log.start.index))  # ``tail`` is the first entry kept
             await wal.sync()  # the old records may go only when the snapshot that replaces them is durable
             journal.drop(position)
         except GoStoreError as error:

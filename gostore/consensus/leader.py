@@ -106,7 +106,7 @@ class Leadership:
         self.quiet = False
         self.confirmed: list[tuple[int, int]] = []
         """Local reads that a quorum has confirmed, as (context, read index)."""
-        self.progress: dict[str, Progress] = {}
+        self.progress: dict[str, Progress] = {}  # by follower; includes learners and removed members that are leaving
         self._round = 0  # the number of the latest heartbeat round
         self._heartbeat_round = 0  # the latest regular heartbeat round, as opposed to a round only for reads
         self._quiet_round: int | None = None  # the first round that proposed quiescence, while the group stays idle
@@ -116,8 +116,9 @@ class Leadership:
         self._new_reads: list[Reader] = []  # reads that belong to no round yet
         self._reads: deque[tuple[int, int, list[Reader]]] = deque()  # (round, read index, readers)
         self._ask_others_s = math.inf  # when to also ask the followers left out of the latest read round
-        self._transfer_to: str | None = None
-        self._transfer_until_s = math.inf
+        self._transfer_to: str | None = None  # the successor, during a leadership transfer
+        self._transfer_until_s = math.inf  # when that transfer is abandoned
+        # The bytes of uncommitted entries, which limit new proposals. They include those of earlier terms.
         self._uncommitted_size = log.size_between(log.committed + 1, log.last.index)
         # Entries of earlier terms are committed only together with one of this term, so append one at once.
         self._append(NOOP, [b""], now_s)
@@ -149,7 +150,7 @@ class Leadership:
             if len(payload) > self._tunables.entry_size_bytes_max:
                 size_max = self._tunables.entry_size_bytes_max
                 raise TooLarge(f"the log entry has {len(payload)} bytes; at most {size_max} are allowed: split it")
-        # With nothing uncommitted, any size is accepted. Otherwise a large proposal could never succeed.
+        # The limit applies only while entries are uncommitted, or a proposal above the limit could never succeed.
         if self._uncommitted_size and self._uncommitted_size + size > self._tunables.uncommitted_size_bytes_max:
             raise Unavailable(
                 f"{self._uncommitted_size} bytes wait for their commit, and the limit is "
@@ -167,12 +168,13 @@ class Leadership:
         if configuration.joint or self._log.configuration_index > self._log.committed:
             raise Unavailable(f"the change to {configuration} is not complete: try again later")
         try:
-            target = configuration.begin(voters, learners)
+            target = configuration.begin(voters, learners)  # a joint configuration if the voters change
         except ValueError as error:
             raise BadRequest(f"not a configuration: {error}") from None
         if not voters:
             raise BadRequest("a group needs a voter; to delete a group, remove its replicas instead")
         for name in voters:
+            # A new voter that lags would delay commits until it has caught up.
             if name not in configuration.voters and not self.caught_up(name):
                 raise Unavailable(
                     f"{name} has not caught up and cannot vote yet: add it as a learner, and try again when it "
@@ -183,6 +185,7 @@ class Leadership:
     def caught_up(self, name: str) -> bool:
         """Return whether a follower (a Raft learner) is missing so few log entries that it may become a voter."""
         progress = self.progress.get(name)
+        # In the other states, the follower is being probed or sent a snapshot.
         if progress is None or progress.leaving or progress.state != REPLICATE:
             return False
         missing_entries = self._log.last.index - progress.match
@@ -200,7 +203,10 @@ class Leadership:
             progress.probe_again()
 
     def held_by_all(self, now_s: float) -> int:
-        """Return the index up to which every responsive follower has acknowledged the Raft leader's log."""
+        """Return the index up to which every responsive follower has acknowledged the Raft leader's log.
+
+        Removed followers do not count. Without any such follower, this is the leader's last index.
+        """
         responsive_matches = (
             progress.match
             for progress in self.progress.values()
@@ -219,7 +225,7 @@ class Leadership:
         self.touch(now_s)
         self._transfer_to = to
         self._transfer_until_s = now_s + self._tunables.election_timeout_s
-        self._hand_over()
+        self._hand_over()  # If the successor still lacks entries, on_append_reply tries again.
         return to
 
     def read(self, reader: Reader, now_s: float) -> bool:
@@ -228,7 +234,8 @@ class Leadership:
         if len(self._new_reads) + reads_in_rounds >= self._tunables.reads_max:
             return False
         if self.quiet and not self._reading:
-            # Run one round without leaving the quiescent state. If it is unanswered by then, the group wakes.
+            # Run one round without leaving the quiescent state. The heartbeat timer, set at least one interval ahead,
+            # is the round's deadline: if the read still waits then, the group wakes.
             self._plan_heartbeat(now_s + self._tunables.heartbeat_s)
         self._new_reads.append(reader)
         return True
@@ -277,14 +284,14 @@ class Leadership:
         for name, progress in self.progress.items():
             if name not in members:
                 progress.leaving = True
-                progress.leave_s = math.inf
+                progress.leave_s = math.inf  # Its deadline starts when the removal is committed.
 
     def advance(self, now_s: float) -> None:
         """Advance the commit index to the last entry of this term that a quorum has on disk."""
         log = self._log
         matches = {name: progress.match for name, progress in self.progress.items()}
-        matches[self._name] = log.durable
-        quorum_index = log.configuration.reached(matches)
+        matches[self._name] = log.durable  # The leader counts only what it has synced.
+        quorum_index = log.configuration.reached(matches)  # the highest index that a quorum has
         committed_before = log.committed
         # An entry of an earlier term may still be overwritten although a quorum has it (Raft, figure 8). It becomes
         # committed with the first entry of this term that follows it.
@@ -307,7 +314,7 @@ class Leadership:
             self._configure(log.configuration.end(), now_s)
             return
         for progress in self.progress.values():
-            if progress.leaving and progress.leave_s == math.inf:
+            if progress.leaving and progress.leave_s == math.inf:  # It has no deadline yet.
                 progress.leave_s = now_s + self._tunables.election_timeout_s
         if not log.configuration.is_voter(self._name):
             self._resign()
@@ -315,9 +322,10 @@ class Leadership:
     def _resign(self) -> None:
         """Step down after being removed from the voters, and transfer leadership to the voter with the longest log."""
         successor = self._furthest(self._log.configuration.voters)
+        # A last heartbeat tells the followers the commit index, which covers the new configuration.
         for name, progress in self.progress.items():
             self._send(name, Heartbeat(self._term, min(progress.match, self._log.committed)))
-        self._send(successor, TimeoutNow(self._term))
+        self._send(successor, TimeoutNow(self._term))  # It starts an election at once.
         self.over = True
 
     def _furthest(self, names: Sequence[str]) -> str:
@@ -346,8 +354,9 @@ class Leadership:
         """Record a follower's acknowledgement, which may commit entries or complete a leadership transfer."""
         assert message.match <= self._log.last.index, f"{message.match} of {self._log.last.index} acknowledged"
         was_replicating = progress.state == REPLICATE
-        advanced = progress.accepted(message.match, now_s)
+        advanced = progress.accepted(message.match, now_s)  # whether its match index grew
         if not was_replicating and progress.state == REPLICATE:
+            # The follower counts as up to date once it has all entries that exist now.
             progress.owed = self._log.last.index
         if advanced:
             if message.match > self._log.committed:
@@ -364,7 +373,7 @@ class Leadership:
     def on_heartbeat_reply(self, progress: Progress, message: HeartbeatReply) -> None:
         """Record a follower's reply to a heartbeat round, which may confirm reads or make the group quiescent."""
         progress.round = max(progress.round, message.round)
-        if progress.probe_lost(message.round):
+        if progress.probe_lost(message.round):  # It answered a later heartbeat, but not the append.
             progress.probe_again()
         if self._reads:
             self._confirm_reads()
@@ -378,8 +387,9 @@ class Leadership:
     def on_chunk_reply(self, progress: Progress, message: ChunkReply) -> None:
         """Move a snapshot transfer on to the chunk that the follower wants next. :meth:`flush` sends it."""
         transfer = progress.transfer
-        if transfer is None or transfer.identity != message.snapshot:
+        if transfer is None or transfer.identity != message.snapshot:  # a late reply to an earlier transfer
             return
+        # The current chunk was acknowledged. ``data`` is None for the last chunk, which has no successor.
         if message.wanted == transfer.number + 1 and transfer.data is not None:
             transfer.advance()
         elif message.wanted < transfer.number:
@@ -393,7 +403,7 @@ class Leadership:
         if self.over:
             return
         if not self.quiet:
-            append = None
+            append = None  # the last message built, which the next follower can often share
             last = self._log.last.index
             for name, progress in self.progress.items():
                 if progress.lacks(last):
@@ -409,9 +419,13 @@ class Leadership:
         """Send heartbeats that confirm the leadership for reads: first to just enough voters, then to all that remain.
 
         Return False if there is no other voter to ask.
+
+        The first call for a round asks the most responsive voters, or all of them during a joint configuration, which
+        needs two majorities. :meth:`timeout` makes the second call if the replies are late.
         """
         configuration = self._log.configuration
         number = self._round
+        # Start from the other voters that have not replied to this round.
         targets = [
             (name, progress)
             for name, progress in self.progress.items()
@@ -420,12 +434,13 @@ class Leadership:
         is_first_attempt = self._ask_others_s == math.inf
         if is_first_attempt and not configuration.joint:
             targets.sort(key=_responsiveness, reverse=True)
-            replies_needed = len(configuration.voters) // 2
+            replies_needed = len(configuration.voters) // 2  # With the leader, these are a majority.
             if self._name not in configuration.voters:
                 replies_needed += 1  # a leader that is being removed is not part of the majority
             del targets[replies_needed:]
             self._ask_others_s = now_s + ASK_OTHERS_AFTER * self._tunables.heartbeat_s
         for name, progress in targets:
+            # In an idle group, the heartbeat keeps the flag ``quiet``, so that a read wakes no follower.
             self._send_heartbeat(name, progress, number, quiet=self._quiet_round is not None)
         return bool(targets)
 
@@ -442,6 +457,7 @@ class Leadership:
         """
         log = self._log
         tunables = self._tunables
+        # Each append advances ``next`` or, while probing, uses up the only message allowed in flight.
         while progress.next <= log.last.index and progress.may_send(tunables):
             if progress.next <= log.start.index:
                 self._begin_snapshot(progress, now_s)  # the entries that it needs were compacted
@@ -451,7 +467,7 @@ class Leadership:
             self._send(name, latest)
             last = latest.entries[-1].index
             progress.sent(last, size_of(latest.entries), self._round, now_s)
-            progress.told = min(log.committed, last)
+            progress.told = min(log.committed, last)  # the commit index that the follower learns from this append
         if progress.transfer is not None and progress.transfer.sent_s == -math.inf:
             self._send_chunk(name, progress.transfer, now_s)  # the chunk is new, or due for a resend
         elif progress.leaving and progress.told < min(progress.match, log.committed):
@@ -464,7 +480,7 @@ class Leadership:
         log = self._log
         tunables = self._tunables
         previous_term = log.term(index - 1)
-        assert previous_term is not None
+        assert previous_term is not None  # The caller has checked that the entry is not compacted.
         entries = log.slice(index, log.last.index, tunables.append_size_bytes_max, tunables.append_entries_max)
         return Append(self._term, Point(index - 1, previous_term), tuple(entries), log.committed)
 
@@ -476,9 +492,9 @@ class Leadership:
         """Start a snapshot transfer to a follower, unless it is silent or a snapshot was requested for it just now."""
         if self._is_silent(progress, now_s) or now_s < progress.snapshot_s + self._tunables.retry_s:
             return
-        progress.snapshot_s = now_s
+        progress.snapshot_s = now_s  # when a snapshot was last requested for it
         snapshot = self._storage.snapshot()
-        if snapshot is not None:
+        if snapshot is not None:  # If the storage has none yet, a later flush asks again.
             assert snapshot.point.index >= self._log.start.index, f"{snapshot.point} is before {self._log.start}"
             self._snapshots += 1
             progress.send_snapshot(Transfer(self._snapshots, snapshot))
@@ -515,20 +531,20 @@ class Leadership:
         """Answer the reads of all heartbeat rounds to which a quorum has replied."""
         rounds = {name: progress.round for name, progress in self.progress.items()}
         rounds[self._name] = self._round
-        confirmed_round = self._log.configuration.reached(rounds)
+        confirmed_round = self._log.configuration.reached(rounds)  # the latest round that a quorum has replied to
         while self._reads:
             read_round, read_index, readers = self._reads[0]
             if read_round > confirmed_round:
                 break
             self._reads.popleft()
             self._answer(readers, read_index)
-        if not self._reads:
+        if not self._reads:  # No round is open, so no further voters need to be asked.
             self._ask_others_s = math.inf
 
     def _answer(self, readers: Sequence[Reader], index: int) -> None:
         """Give confirmed reads their read index: local ones through ``confirmed``, and followers by a message."""
         for source, number in readers:
-            if source is None:
+            if source is None:  # a local read, whose ``number`` is its context
                 self.confirmed.append((number, index))
                 continue
             progress = self.progress.get(source)
@@ -550,7 +566,7 @@ class Leadership:
             waiting.extend(readers)
         for source, number in waiting:
             if source is not None:
-                self._send(source, ReadReply(self._term, number, None))
+                self._send(source, ReadReply(self._term, number, None))  # No index means a refusal.
         return [number for source, number in waiting if source is None]
 
     # time
@@ -558,7 +574,7 @@ class Leadership:
     def touch(self, now_s: float) -> None:
         """Record activity in the Raft group, which keeps the leader from stopping its heartbeats, or restarts them."""
         self._active_s = now_s
-        if self._quiet_round is None and not self.quiet:
+        if self._quiet_round is None and not self.quiet:  # The group is neither quiescent nor about to be.
             return
         self._quiet_round = None
         for progress in self.progress.values():
@@ -567,21 +583,21 @@ class Leadership:
                 progress.heard_s = now_s  # silence during quiescence must not fail the quorum check
         if self.quiet:
             self.quiet = False
-            self._heartbeat_s = now_s
+            self._heartbeat_s = now_s  # An immediate heartbeat wakes the followers.
 
     def timeout(self, now_s: float) -> None:
         """Handle the Raft leader's due timers: read confirmation, expiry of a leadership transfer, and heartbeats.
 
         Call it at the time :attr:`deadline_s`.
         """
-        if now_s >= self._ask_others_s:
+        if now_s >= self._ask_others_s:  # The voters that were asked first to confirm reads are late.
             self._ask_voters(now_s)
             self._ask_others_s = math.inf
         if self.quiet:
             if not self._reading or now_s < self._heartbeat_s:
                 return
             self.touch(now_s)  # a round for reads went unanswered, so the group wakes
-        if now_s >= self._transfer_until_s:
+        if now_s >= self._transfer_until_s:  # The successor has not taken over, so accept proposals again.
             self._transfer_to = None
             self._transfer_until_s = math.inf
         if now_s >= self._heartbeat_s:
@@ -613,12 +629,13 @@ class Leadership:
             self._quiet_round = None
         elif self._quiet_round is None:
             self._quiet_round = self._round
-        # Every second heartbeat requests no reply, unless quiescence or a read depends on the replies.
+        # Every second heartbeat requests no reply, unless quiescence or a read depends on the replies. The parity
+        # comes from the clock, so that all groups of a node skip the same heartbeat.
         needs_replies = idle or bool(self._reads)
         skip_replies = not needs_replies and round(self._heartbeat_s / self._tunables.heartbeat_s) % 2 == 0
         for name, progress in self.progress.items():
             progress.quiet = progress.quiet and idle
-            replied_last_time = progress.round >= previous_round > 0
+            replied_last_time = progress.round >= previous_round > 0  # 0: there was no previous round
             if skip_replies and replied_last_time and progress.match == self._log.last.index:
                 progress.heard_s = now_s + self._tunables.heartbeat_s / 2  # count it as if it had replied
                 self._send_heartbeat(name, progress, 0)
@@ -627,13 +644,14 @@ class Leadership:
                 self._send_heartbeat(name, progress, self._round, quiet=idle)
         if self._reads:
             self._confirm_reads()  # a leader without followers gets no replies
-        self._hand_over()
-        self.quiet = idle and not self.progress
+        self._hand_over()  # Repeat the request to a successor, in case it was lost.
+        self.quiet = idle and not self.progress  # With followers, on_heartbeat_reply sets this when all have agreed.
 
     def _retry(self, progress: Progress, now_s: float) -> None:
         """Arrange to resend the log entries or snapshot chunk that a follower has not acknowledged in time."""
         transfer = progress.transfer
         if transfer is not None and self._is_silent(progress, now_s):
+            # Send a silent follower nothing, and keep its snapshot only while the log continues from it.
             if transfer.snapshot.point.index < self._log.start.index:
                 progress.probe_again()  # this snapshot is already too old: the follower would need another
         elif transfer is not None and now_s >= transfer.sent_s + self._tunables.retry_s:
@@ -647,14 +665,15 @@ class Leadership:
         for name, progress in list(self.progress.items()):
             if not progress.leaving:
                 continue
-            was_told = min(progress.match, progress.told) >= removal_index
+            was_told = min(progress.match, progress.told) >= removal_index  # It has the entry and knows of its commit.
             if was_told or now_s >= progress.leave_s:
                 del self.progress[name]
 
     def dismiss(self, name: str, last: Point, now_s: float) -> None:
         """Notify a removed replica that still requests votes, by sending it the log up to the entry that removes it.
 
-        ``last`` is the end of that replica's log. Does nothing if the entries that it needs were compacted.
+        ``last`` is the end of that replica's log. Does nothing if the replica is tracked already, if the latest
+        configuration is not committed yet, or if the entries that it needs were compacted.
         """
         log = self._log
         removal_is_committed_in_log = log.start.index < log.configuration_index <= log.committed
@@ -663,6 +682,7 @@ class Leadership:
         if last.index < log.start.index:
             return
         self.touch(now_s)
+        # Probe from the end of its log, but no later than the entry that removes it.
         next_index = min(last.index + 1, log.configuration_index)
         progress = self.progress[name] = Progress(next_index, now_s)
         progress.leaving = True

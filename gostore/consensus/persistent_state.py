@@ -52,8 +52,8 @@ ENTRY, TRUNCATE, HARD, BEGIN, PIECE, END, INSTALL, PART, INSTALLED = range(9)
 TAIL_SIZE_BYTES_MAX: Final = 256 * 1024
 """Maximum bytes of applied entries kept before a new snapshot, so that a slightly lagging replica needs no snapshot."""
 
-_INDEX: Final = struct.Struct("<Q")
-_ENTRY: Final = struct.Struct("<QB")
+_INDEX: Final = struct.Struct("<Q")  # the payload of a TRUNCATE record: a Raft index
+_ENTRY: Final = struct.Struct("<QB")  # the start of an ENTRY record's payload: the entry's Raft index and kind
 
 
 def _pack(value: Any) -> bytes:
@@ -65,7 +65,8 @@ def _pack(value: Any) -> bytes:
 class OpenSnapshot:
     """A Raft snapshot that is still being written to the write-ahead log.
 
-    ``position`` is the number of its first record there.
+    ``position`` is the number of its first record there. ``point`` is the last entry that the snapshot covers, and
+    ``configuration`` the membership as of that entry. ``parts`` holds the fragments received or replayed so far.
     """
 
     position: int
@@ -90,9 +91,9 @@ class ReplicaJournal:
         self.hard = HardState()
         self.start = ORIGIN
         self.configuration = NOBODY
-        self.tomb = ORIGIN
+        self.tomb = ORIGIN  # the last entry of a log that was erased; see clear
         self.first = 1
-        self.size_since_snapshot = 0
+        self.size_since_snapshot = 0  # the bytes of the entries appended since the latest snapshot
         self._positions = array("Q")  # the position of each entry's record, starting with the entry ``first``
         self._compaction: OpenSnapshot | None = None  # the local snapshot being written
         self._installation: OpenSnapshot | None = None  # the leader's snapshot being received
@@ -102,7 +103,7 @@ class ReplicaJournal:
         # configuration entry.
         self._runs: list[tuple[int, int]] = []
         self._configurations: list[tuple[int, Configuration]] = []
-        self._next = wal.last_index(group) + 1  # no other object writes into this group
+        self._next = wal.last_index(group) + 1  # the position of the next record; only this object appends any
         if not self.empty:
             self._replay()
 
@@ -126,6 +127,8 @@ class ReplicaJournal:
         """Read the entries ``first`` to ``last`` (inclusive) from the log. Raises ``Corrupt``."""
         assert first >= self.first, f"entry {first}: the first one is {self.first}"
         index = first
+        # The inner loop scans the records forwards, where ``record.index`` is a position, not a Raft index. The outer
+        # loop restarts the scan if the next entry lies further back.
         while index <= last:
             position = self._positions[index - self.first]
             for record in self._wal.records(self.group, position):
@@ -168,7 +171,7 @@ class ReplicaJournal:
         """
         assert self.empty
         self.configuration = configuration
-        self._open(BEGIN, ORIGIN, configuration)
+        self._open(BEGIN, ORIGIN, configuration)  # A BEGIN at index 0 needs no fragments and no END.
 
     def write_hard(self, hard: HardState) -> None:
         """Write the hard state: the term, the vote and the commit index."""
@@ -190,7 +193,7 @@ class ReplicaJournal:
 
     def truncate(self, index: int) -> None:
         """Discard the entries from ``index`` on."""
-        if index <= self.last:
+        if index <= self.last:  # Otherwise there is nothing to discard, and no record is written.
             self._write(TRUNCATE, _INDEX.pack(index))
             self._drop_from(index)
 
@@ -215,25 +218,27 @@ class ReplicaJournal:
         open afterwards and nothing else has changed; replay skips the records already written.
         """
         oldest_candidate = max(self.first, point.index - tail_max + 1)
-        candidates = list(self.entries(oldest_candidate, self.last))
-        tail = _first_kept_index(candidates, point)
+        candidates = list(self.entries(oldest_candidate, self.last))  # the longest possible tail, and all later entries
+        tail = _first_kept_index(candidates, point)  # the index of the first entry that is kept
         self._compaction = None  # the BEGIN record cancels any open local snapshot
         # All records before BEGIN will be dropped, so the entries that are kept are written again after it.
         entries_kept = self.last - tail + 1
         entries = candidates[len(candidates) - entries_kept :]
         installation = self._installation
-        # After a restart, all groups at once may have many entries that are not known to be committed.
+        # Give up if the copies would crowd the write buffer. After a restart, all groups at once may have many entries
+        # that are not known to be committed.
         self._wal.check_spare(sum(len(entry.payload) for entry in entries))
         compaction = self._open(BEGIN, point, configuration)
         compaction.tail = tail
         records = [_entry_record(entry) for entry in entries]
-        if installation is not None:
+        if installation is not None:  # A partly received snapshot must outlive the drop too. Its records have term 0.
             records.append((0, INSTALL, self._head(installation.point, installation.configuration)))
             records += [(0, PART, part) for part in installation.parts]
         # Write these atomically: after an INSTALL with only some of its parts, the next part would leave a gap. Write
         # them separately from BEGIN, because the write-ahead log accepts the first pending write at any size.
         positions = self._write_all(records)
         self._compaction = compaction
+        # Point to the copies: first come those of the entries, and then the new INSTALL record.
         self._positions[tail - self.first :] = array("Q", positions[: len(entries)])
         if installation is not None:
             installation.position = positions[len(entries)]
@@ -264,11 +269,12 @@ class ReplicaJournal:
         """Make a complete local snapshot the start of the log, and forget the entries stored before its ``BEGIN``."""
         self.start = compaction.point
         self.configuration = compaction.configuration
+        # The entries that are kept were copied or appended after BEGIN, so they follow all that are dropped.
         entries_dropped = bisect_left(self._positions, compaction.position)
         if entries_dropped < len(self._positions):
             self.first += entries_dropped
         else:
-            self.first = self.start.index + 1
+            self.first = self.start.index + 1  # No entry is left.
         del self._positions[:entries_dropped]
         self.size_since_snapshot = 0
 
@@ -304,6 +310,7 @@ class ReplicaJournal:
 
     def _install(self, installation: OpenSnapshot) -> None:
         """Make a complete snapshot from the leader the start of the log, and forget all entries."""
+        # An open local snapshot is obsolete too, because it covers the log that is replaced.
         self._installation = self._compaction = None
         self.start = installation.point
         self.configuration = installation.configuration
@@ -359,10 +366,10 @@ class ReplicaJournal:
 
     def _write_all(self, records: Sequence[tuple[int, int, bytes]]) -> range:
         """Atomically append ``(term, kind, payload)`` records to the write-ahead log; return their positions."""
-        begin = self._next
-        self._wal.append_all(self.group, begin, records)
+        first_position = self._next
+        self._wal.append_all(self.group, first_position, records)
         self._next += len(records)
-        return range(begin, self._next)
+        return range(first_position, self._next)
 
     # replay
 
@@ -392,6 +399,7 @@ class _Replay:
         payload = record.payload
         if not self._began and kind not in (BEGIN, INSTALL):
             raise self._corrupt(f"it begins with a record of kind {kind}")
+        # The log may start with the INSTALL of a snapshot from the leader, whose INSTALLED has not been read yet.
         in_leading_installation = self._first is not None and self._first is journal._installation
         if in_leading_installation and kind in (ENTRY, TRUNCATE, PIECE, END):
             return  # this record belongs to the log that the leading snapshot is about to replace
@@ -428,6 +436,7 @@ class _Replay:
         """Replay a ``BEGIN`` or ``INSTALL`` record, which opens a snapshot. May raise ``NotSupported``."""
         journal = self._journal
         head = msgpack.unpackb(record.payload)
+        # In every format, the payload is a list that starts with the version.
         if not isinstance(head, list) or head[:1] != [FORMAT]:
             version = head[0] if isinstance(head, list) and head else head
             raise NotSupported(
@@ -435,6 +444,7 @@ class _Replay:
                 f"{FORMAT}: run the release that wrote it"
             )
         _, point, configuration, hard, tomb = head
+        # ``record.index`` is the record's position.
         opening = OpenSnapshot(record.index, Point(*point), Configuration.from_wire(configuration))
         journal.hard = HardState(*hard)
         journal.tomb = Point(*tomb)
@@ -456,6 +466,7 @@ class _Replay:
         """Replay an ``ENTRY`` record: either the next entry, or a copy of a known one that a compaction wrote."""
         journal = self._journal
         index, kind = _ENTRY.unpack_from(record.payload)
+        # The very first entry may be one that the leading snapshot covers.
         if not journal._positions and self._first is not None and 0 < index <= journal.start.index:
             journal.first = index  # the log starts with the tail that was kept before the snapshot
         offset = index - journal.first
@@ -464,17 +475,19 @@ class _Replay:
         if offset == len(journal._positions):
             self._append_entry(record, index, kind)
             return
+        # A copy must have the term of its original.
         known_term = journal._wal.term(journal.group, journal._positions[offset])
         if known_term != record.term:
             raise self._corrupt(f"entry {index} has two terms, {known_term} and {record.term}")
-        journal._positions[offset] = record.index
+        journal._positions[offset] = record.index  # The copy replaces the original, which may be dropped.
 
     def _append_entry(self, record: Record, index: int, kind: int) -> None:
         """Add the entry in ``record`` to the end of the log, and note a change of term or configuration."""
         journal = self._journal
         journal._positions.append(record.index)
-        if index > journal.start.index:
+        if index > journal.start.index:  # The tail before the snapshot does not count.
             journal.size_since_snapshot += len(record.payload) - _ENTRY.size
+        # A run is (first index, term) of consecutive entries with one term. Terms never decrease along a log.
         previous_term = journal._runs[-1][1] if journal._runs else None
         if previous_term is not None and previous_term > record.term:
             raise self._corrupt(f"entry {index} of term {record.term} follows one of term {previous_term}")
@@ -490,7 +503,7 @@ class _Replay:
         except Corrupt as error:
             raise self._corrupt(error.message) from None
         self._keep_from = opening.position
-        if opening is self._first:
+        if opening is self._first:  # The snapshot at the start of the log is now complete.
             self._first = None
 
     def finish(self) -> tuple[int, list[bytes]]:

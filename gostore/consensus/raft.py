@@ -92,8 +92,8 @@ class Raft:
         self.term = restored.hard_state.term
         self.role = FOLLOWER
         self.leader: str | None = None
-        self.quiet = False
-        self._vote = restored.hard_state.vote
+        self.quiet = False  # whether this follower has stopped its election timer, because the group is idle
+        self._vote = restored.hard_state.vote  # the candidate that got this replica's vote in this term, if any
         self._votes: dict[str, bool] = {}  # the replies in this replica's current election, by voter
         self._leading: Leadership | None = None  # set exactly while this replica is the leader
         self._contact_s = -math.inf  # when the leader was last heard from
@@ -101,16 +101,16 @@ class Raft:
         self._contradicted_s = math.inf  # when the leader first claimed that this replica has an entry it lacks
         self._incoming: tuple[tuple[str, int, int], int] | None = None
         """The snapshot being received, as ((leader, term, snapshot number), next expected chunk), or None."""
-        # The saved commit index is only a lower bound. A snapshot covers committed entries only, so it is one too.
+        # The saved commit index may lag. The snapshot may show a higher one, since it covers only committed entries.
         known_committed = max(restored.hard_state.commit, self.log.start.index)
         self.log.commit(min(known_committed, self.log.last.index))
         hard = HardState(self.term, self._vote, self.log.committed)
         self._out = Outbox(hard, self.status)
-        self._send = self._out.send
-        self._send_synced = self._out.send_synced
+        self._send = self._out.send  # for messages that may leave at once
+        self._send_synced = self._out.send_synced  # for messages that must wait until the state is on disk
         self._reads = ReadIndexQueue(tunables.reads_max, tunables.election_timeout_s, rng)
         self._timeout_factor = 1.0  # the randomized election timeout, as a multiple of the configured one
-        self._election_s = math.inf
+        self._election_s = math.inf  # when the election timer expires; infinity while it is stopped
         self._draw_election_timeout()
         self._reset_election_timer(now_s)
 
@@ -134,7 +134,7 @@ class Raft:
         """The time at which this Raft replica's next timer expires and :meth:`timeout` is due; infinity means never."""
         if self._leading is not None:
             return self._leading.deadline_s  # a leader has no read-index requests that could expire
-        if self._reads.asked:
+        if self._reads.asked:  # Requests for a read index are in flight, and may time out.
             return min(self._election_s, self._reads.deadline_s)
         return self._election_s
 
@@ -230,12 +230,12 @@ class Raft:
         may be read, or that the read failed. The context must not be reused before then. Raises ``NotOwner`` if no
         leader is known and ``Unavailable`` if too many reads are waiting. Both are definite.
         """
-        if self._reads.full:
+        if self._reads.full:  # Too many confirmed reads wait for the state machine.
             accepted = False
         elif self._leading is not None:
-            accepted = self._leading.read((None, context), now_s)
+            accepted = self._leading.read((None, context), now_s)  # None marks a read at the leader itself.
         elif self.leader is not None:
-            accepted = self._reads.add(context)
+            accepted = self._reads.add(context)  # The next ready() asks the leader for a read index.
         else:
             raise NotOwner(f"{self.name} knows of no leader: try again later, or elsewhere", owner=None)
         if not accepted:
@@ -249,7 +249,7 @@ class Raft:
         """
         if self._leading is not None or not self.log.may_stand(self.name):
             return False
-        if self.role != CANDIDATE:
+        if self.role != CANDIDATE:  # A candidate's election is under way already.
             self._start_election(now_s)
         return True
 
@@ -262,9 +262,9 @@ class Raft:
             self._leading.touch(now_s)
             return
         if leader_suspected:
-            self._contact_s = -math.inf
+            self._contact_s = -math.inf  # as if the leader had never been heard from
         elif self.quiet:
-            self._contact_s = now_s
+            self._contact_s = now_s  # The silence was agreed, so the leader gets a whole timeout from now.
         if self.quiet:
             self.quiet = False
             self._reset_election_timer(now_s)
@@ -316,7 +316,7 @@ class Raft:
 
     def persisted(self, number: int, now_s: float) -> bool:
         """Record that the batches of Raft work up to ``number`` are on disk. Return whether there may be new work."""
-        if not self._out.persisted(number):
+        if not self._out.persisted(number):  # This was known already.
             return False
         self.log.persisted(number)
         if self._leading is not None:
@@ -344,7 +344,7 @@ class Raft:
             if self.log.may_stand(self.name):
                 self._start_election(now_s)
             else:
-                self._election_s = math.inf
+                self._election_s = math.inf  # Only a possible candidate needs the timer.
 
     def _draw_election_timeout(self) -> None:
         """Draw a new random election timeout, which makes it unlikely that two replicas split the vote (Raft, 5.2)."""
@@ -371,8 +371,8 @@ class Raft:
         if term > self.term:
             self.term = term
             self._vote = None  # Only a new term frees the vote: a replica votes once per term.
-            self._incoming = None
-        self._reads.forget()
+            self._incoming = None  # A partly received snapshot came from the old leader.
+        self._reads.forget()  # Reads that wait for a leader's read index fail.
         role_changed = self.role != FOLLOWER
         self.role = FOLLOWER
         self.leader = leader
@@ -391,7 +391,7 @@ class Raft:
 
     def _start_election(self, now_s: float, *, transfer: bool = False) -> None:
         """Start an election with a pre-vote, or skip the pre-vote if the leader is transferring its leadership."""
-        self._reads.forget()
+        self._reads.forget()  # Reads that wait for the old leader's read index fail.
         self.leader = None
         self.quiet = False
         self._votes = {}
@@ -401,6 +401,7 @@ class Raft:
         self._draw_election_timeout()
         self._reset_election_timer(now_s)
         self.role = PRECANDIDATE
+        # A pre-vote proposes the next term without entering it. Nothing is stored, so its own vote counts at once.
         self._request_votes(Vote(self.term + 1, self.log.last, pre=True), self._out.messages)
         self._count_vote(self.name, True, now_s)
 
@@ -413,6 +414,7 @@ class Raft:
         self._incoming = None
         self._draw_election_timeout()
         self._reset_election_timer(now_s)
+        # The requests wait until the new term and the vote are on disk.
         self._request_votes(Vote(self.term, self.log.last, transfer=transfer), self._out.messages_synced)
 
     def _request_votes(self, vote: Vote, messages: list[tuple[str, Message]]) -> None:
@@ -432,7 +434,7 @@ class Raft:
                 self._become_candidate(now_s)
             else:
                 self._become_leader(now_s)
-        elif self.log.configuration.lost(self._votes):
+        elif self.log.configuration.lost(self._votes):  # So many have refused that no majority is possible.
             self._become_follower(self.term, None, now_s)
 
     def _become_leader(self, now_s: float) -> None:
@@ -453,7 +455,7 @@ class Raft:
         keeps claiming for an election timeout that this replica has acknowledged entries that it lacks. In that case a
         log was lost or damaged, and this replica must stop.
         """
-        if type(message) is Vote:
+        if type(message) is Vote:  # A vote request has its own rules for terms: it may be refused despite a higher one.
             self._on_vote(source, message, now_s)
             return True
         if type(message) is StaleTermReply and source not in self.log.configuration.members:
@@ -479,7 +481,7 @@ class Raft:
             return True
         if self._leading is not None:
             return self._to_leader(source, message, now_s)
-        handler = self._HANDLERS.get(type(message))
+        handler = self._HANDLERS.get(type(message))  # None for a reply that only a leader needs
         if handler is not None:
             handler(self, source, message, now_s)
         return True
@@ -488,13 +490,13 @@ class Raft:
         """Handle a message of the current term as the leader. Return whether there may be new work."""
         leading = self._leading
         assert leading is not None
-        if type(message) in OF_LEADERS:
+        if type(message) in OF_LEADERS:  # Only a leader sends these.
             raise Corrupt(f"{source} and {self.name} both lead term {self.term}: a vote was lost")
         progress = leading.heard(source, now_s)
         if type(message) is ReadRequest:
             accepted = leading.read((source, message.number), now_s)
             if not accepted:
-                self._send(source, ReadReply(self.term, message.number, None))
+                self._send(source, ReadReply(self.term, message.number, None))  # No index means a refusal.
         elif progress is None:
             return False  # a reply from a replica that is no longer tracked
         elif type(message) is HeartbeatReply:
@@ -508,19 +510,21 @@ class Raft:
         if leading.over:
             self._step_down_if_over(now_s)
             return True
+        # Here, ``progress`` is None only after a read request from an untracked replica, which may have queued a read.
         return bool(self._out.messages) or progress is None or leading.has_work(progress)
 
     def _on_vote(self, source: str, vote: Vote, now_s: float) -> None:
         """Grant or refuse a request for a vote or a pre-vote (Raft, 5.2 and 5.4.1)."""
         if source == self.leader and vote.term > self.term:
             self._become_follower(self.term, None, now_s)  # the leader itself asks for votes, so it no longer leads
+        # While the leader seems alive, refuse without adopting the term, unless it has handed over its leadership.
         if not vote.transfer and self._protects_leader(now_s):
             self._send(source, VoteReply(self.term, False, vote.pre))
             if source in self.log.configuration.members:
-                # The member may be right that the leader has failed. Removed replicas are ignored.
+                # The member may be right that the leader has failed, so a quiescent replica restarts its timer.
                 self.wake(now_s)
             elif self._leading is not None:
-                self._leading.dismiss(source, vote.last, now_s)
+                self._leading.dismiss(source, vote.last, now_s)  # Tell the replica that it was removed.
             return
         # The election restriction: every committed entry is on a majority, so a candidate whose log is at least as
         # up to date as those of a majority has all committed entries.
@@ -528,6 +532,7 @@ class Raft:
         if vote.pre:
             # A pre-vote changes neither the term nor the vote, so the reply need not wait for the disk.
             granted = vote.term > self.term and up_to_date
+            # A grant carries the proposed term. A refusal carries this replica's, from which the candidate may learn.
             self._send(source, VoteReply(vote.term if granted else self.term, granted, pre=True))
             return
         if vote.term > self.term:
@@ -536,7 +541,7 @@ class Raft:
         granted = vote.term == self.term and vote_is_free and up_to_date
         if granted:
             self._vote = source
-            self._reset_election_timer(now_s)
+            self._reset_election_timer(now_s)  # Give the candidate time to win.
         # The reply waits until the vote is on disk. Otherwise this replica could crash and vote again in this term.
         self._send_synced(source, VoteReply(self.term, granted))
 
@@ -578,6 +583,7 @@ class Raft:
         log = self.log
         previous = message.previous
         last_sent = previous.index + len(message.entries)
+        # The leader's log reaches at least this far. Pairs compare by term first, so a newer leader's claim wins.
         self._leader_log_end = max(self._leader_log_end, (self.term, max(last_sent, message.commit)))
         if previous.index <= log.committed:
             self._check_committed(source, message)
@@ -586,7 +592,7 @@ class Raft:
             self._send_synced(source, AppendReply(self.term, log.committed))
             return
         if not log.holds(previous):
-            hint = log.last_not_above(previous)
+            hint = log.last_not_above(previous)  # the last entry that the two logs may share
             self._send_synced(source, AppendReject(self.term, previous.index, hint))
             return
         # Truncate only at an entry that differs. A delayed duplicate must not remove entries acknowledged since.
@@ -606,9 +612,9 @@ class Raft:
         """Raise ``Corrupt`` if the append contradicts an entry that this replica has committed."""
         committed = self.log.committed
         previous = message.previous
-        already_committed = message.entries[: committed - previous.index]
+        already_committed = message.entries[: committed - previous.index]  # the entries up to the commit index
         claimed_terms = [(entry.index, entry.term) for entry in already_committed]
-        for index, term in (previous, *claimed_terms):
+        for index, term in (previous, *claimed_terms):  # ``previous`` is an (index, term) pair too.
             known = self.log.term(index)  # None if the entry was compacted
             if known not in (None, term):
                 raise Corrupt(
@@ -621,16 +627,16 @@ class Raft:
         commit = message.commit
         last = self.log.last.index
         if commit <= last:
-            self._contradicted_s = math.inf
+            self._contradicted_s = math.inf  # The claim fits this log, which clears any earlier doubt.
         else:
             self._on_contradiction(source, commit, now_s)
         self._heard_leader(source, now_s)
         # No comparison of logs is needed: the leader caps ``commit`` at the index that this replica has acknowledged.
         if self.log.committed < commit <= last:
             self.log.commit(commit)
-        if message.quiet and commit == last:
+        if message.quiet and commit == last:  # This replica has no uncommitted entries.
             self.quiet = True
-            self._reset_election_timer(now_s)
+            self._reset_election_timer(now_s)  # Because of ``quiet``, this stops the timer.
         if message.round:  # round 0 requests no reply
             self._send_synced(source, HeartbeatReply(self.term, message.round, self.quiet))
 
@@ -644,7 +650,7 @@ class Raft:
                 f"{source} says that {self.name} has acknowledged entry {commit}, but its log ends at "
                 f"{self.log.last.index}: it was lost"
             )
-        self._contradicted_s = min(self._contradicted_s, now_s)
+        self._contradicted_s = min(self._contradicted_s, now_s)  # Keep the time of the first claim.
 
     def _on_chunk(self, source: str, chunk: Chunk, now_s: float) -> None:
         """Take a chunk of the leader's snapshot if it is the next in order, and reply with the chunk wanted next.
@@ -665,13 +671,13 @@ class Raft:
         _, wanted = self._incoming
         if chunk.number == wanted:
             wanted += 1
-            self._out.chunks.append(chunk)
+            self._out.chunks.append(chunk)  # The driver writes it to disk.
             self._incoming = (identity, wanted)
             if chunk.done:
                 log.install(chunk.point, chunk.configuration)
                 self._incoming = None
                 self._send_synced(source, AppendReply(self.term, chunk.point.index))
-                self._reset_election_timer(now_s)
+                self._reset_election_timer(now_s)  # The snapshot's configuration may have made this replica a voter.
                 return
         self._send_synced(source, ChunkReply(self.term, chunk.snapshot, wanted))
 

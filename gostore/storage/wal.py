@@ -64,8 +64,8 @@ CLEAN_SIZE_BYTES_MAX: Final = 1 * MIB
 # after a power failure; a higher value interferes less with a lone writer.
 NOTE_AFTER_S: Final = 0.05
 
-_WRITE_SIZE_BYTES: Final = 1 * MIB
-_READ_SIZE_BYTES: Final = 256 * KIB
+_WRITE_SIZE_BYTES: Final = 1 * MIB  # the size of the blocks into which a batch is joined for writing
+_READ_SIZE_BYTES: Final = 256 * KIB  # the size of the blocks in which consecutive entries are read
 
 
 SyncCallback = Callable[[Unavailable | None], None]
@@ -112,17 +112,17 @@ class Wal:
         self._index = LogIndex()
         self._segments: dict[int, _Segment] = {}  # in the order of their numbers
         self._buffer: list[RawRecord] = []  # the records that are appended but not yet written
-        self._buffer_size = 0
+        self._buffer_size = 0  # the bytes that these records will take on disk
         self._taken = 0  # records at the front of the buffer that are being written
         self._written = 0  # records written; also the number of the first record in the buffer
         self._synced = 0  # number of records synced
         self._synced_size = 0  # synced bytes of the current segment
         self._noted = True  # whether the current segment ends with a sync marker
-        self._marker_timer: asyncio.TimerHandle | None = None
-        self._flushed_s = 0.0
+        self._marker_timer: asyncio.TimerHandle | None = None  # runs from a batch until the log is idle
+        self._flushed_s = 0.0  # when the latest batch was synced
         self._waiting: deque[tuple[int, SyncCallback]] = deque()  # (number of records to be synced, callback)
         self._failed: str | None = None  # why the log accepts no more writes
-        self._closing = False
+        self._closing = False  # tells the flusher to end once the buffer is empty
         self._dirty = asyncio.Event()  # wakes the flusher
         self._garbage = asyncio.Event()  # wakes the cleaner
         self._flusher: asyncio.Task[Any] | None = None
@@ -145,12 +145,12 @@ class Wal:
             wal._files.close()
             wal._fail("opening the log", error)
             raise wal._unusable() from error
-        except BaseException:
+        except BaseException:  # such as Corrupt or a cancellation
             wal._files.close()
             raise
         wal._flusher = env.tasks.start(wal._flush_forever(), name="wal-flusher")
         wal._cleaner = env.tasks.start(wal._clean_forever(), name="wal-cleaner")
-        wal._garbage.set()
+        wal._garbage.set()  # The previous run may have left segments to delete.
         return wal
 
     async def close(self) -> None:
@@ -158,9 +158,10 @@ class Wal:
 
         Call this while the node's tasks are still running. A second call has no effect.
         """
+        # Stop the cleaner first, because it appends records and needs the flusher to sync them.
         if self._cleaner is not None:
             self._cleaner.cancel()
-            await asyncio.wait([self._cleaner])
+            await asyncio.wait([self._cleaner])  # Unlike a plain await, this does not raise the cancellation.
         self._closing = True
         self._dirty.set()
         if self._flusher is not None:
@@ -173,7 +174,7 @@ class Wal:
         for number in numbers:
             await self._replay(number, last=number == numbers[-1])
             await asyncio.sleep(0)  # let other tasks run
-        missing = self._index.missing()
+        missing = self._index.missing()  # an entry that a segment's outline lists, but that no segment holds
         if missing is not None:
             group, index = missing
             why = f"or an earlier segment is missing: entry {index} of group {group} was not found"
@@ -181,7 +182,7 @@ class Wal:
         if numbers:
             await self._end_tail()
         else:
-            await self._begin(1, [])
+            await self._begin(1, [])  # the first segment, with no earlier ones to outline
         self._env.events.publish(
             "wal_recovered",
             records=sum(entries.next - entries.first for entries in self._index.groups.values()),
@@ -195,7 +196,7 @@ class Wal:
         Only the ``last`` segment may end with a torn write, because a segment is synced before the next is created.
         """
         name = self._files.name(number)
-        oldest = not self._segments
+        oldest = not self._segments  # Segments are replayed in order, so the first one is the oldest.
         if not oldest and number - 1 not in self._segments:
             raise wal_format.corrupt_log_error(self._files.name(number - 1), 0, "because this segment file is missing")
         file = self._files.open(number)
@@ -218,7 +219,7 @@ class Wal:
                 raise wal_format.corrupt_log_error(
                     name, offset, f"the record is inconsistent with earlier records: {error}"
                 ) from None
-        self._segments[number] = _Segment(name, head, scan.end)
+        self._segments[number] = _Segment(name, head, scan.end)  # The size excludes a torn tail.
         self._statistics["torn_bytes"] += scan.torn
 
     async def _end_tail(self) -> None:
@@ -232,7 +233,7 @@ class Wal:
             # Sync before appending, so that the truncated bytes cannot reappear between new records.
             await file.sync()
         self._synced_size = size
-        self._noted = False
+        self._noted = False  # Write a marker even if the segment ends with one.
         await self._write_sync_marker()
 
     # appending
@@ -279,9 +280,9 @@ class Wal:
         """
         _check_range(group, 0, index, 0)
         entries = self._index.groups.get(group)
-        if entries is not None and index <= entries.first:
+        if entries is not None and index <= entries.first:  # These entries are gone already.
             return
-        self._check_room(0)
+        self._check_room(0)  # The record has no payload.
         self._push(RawRecord(wal_format.PREFIX, group, 0, index, 0, b""))
         self._index.drop_prefix(group, index)
         self._garbage.set()
@@ -294,11 +295,11 @@ class Wal:
         """
         if self._failed is not None:
             raise self._unusable(definite=False)
-        if self._synced >= self.appended:
+        if self._synced >= self.appended:  # Everything is durable already.
             return
         # Each caller gets a separate future, so that cancelling one caller does not affect the others.
         future = self._loop.create_future()
-        self.when_synced(partial(resolve, future))
+        self.when_synced(partial(resolve, future))  # resolve completes the future, with the error if there is one
         await future
 
     @property
@@ -314,6 +315,7 @@ class Wal:
     def when_synced(self, tell: SyncCallback) -> None:
         """Register the callback ``tell``, to be called once all records appended so far are synced.
 
+        It receives None, or ``Unavailable`` if the log has failed, and is never called from within this method.
         ``tell`` must not raise. If it appends another record every time, it nearly starves other tasks.
         """
         if self._failed is not None:
@@ -359,7 +361,7 @@ class Wal:
             while self._buffer or not self._closing:
                 await self._dirty.wait()
                 self._dirty.clear()
-                while self._buffer:
+                while self._buffer:  # Each flush removes its batch, but records may be appended meanwhile.
                     await self._flush()
                 self._release()  # wake the callers whose records were already synced
                 if self._marker_timer is None:  # no batch was written for NOTE_AFTER_S
@@ -370,7 +372,7 @@ class Wal:
         except Exception as error:
             # The node cannot continue without a flusher, whatever the error was.
             self._fail("writing the log", error)
-            if not isinstance(error, OSError):
+            if not isinstance(error, OSError):  # Anything but a disk error is a bug, so keep its traceback.
                 raise
         finally:
             if self._marker_timer is not None:
@@ -390,13 +392,14 @@ class Wal:
         # Records appended during the write go after this batch in the buffer. The batch stays readable in the buffer
         # until the write completes.
         records = self._taken = len(self._buffer)
-        parts, size = self._encode(segment)
-        # This batch contains the whole buffer, so the index now describes the log as it will be after the write.
+        blocks, size = self._encode(segment)
+        # This batch contains the whole buffer, so the index now describes the log as it will be after the write. The
+        # outlines for the next segment must be taken now, before further records are appended.
         full = segment.filled + size >= self._config.segment_size_bytes_max
         outlines = self._index.outlines() if full else []
         loop = self._loop
         started_s = loop.time()
-        await self._current_file().write(parts, sync=True)
+        await self._current_file().write(blocks, sync=True)
         self._settle(segment, records, size)
         self._synced = self._written
         self._synced_size = segment.size
@@ -411,7 +414,7 @@ class Wal:
         self._statistics["bytes"] += size
         if full:
             await self._begin(segment.head.number + 1, outlines)
-            self._garbage.set()
+            self._garbage.set()  # The full segment may now be cleaned.
 
     def _release(self) -> None:
         """Call the callbacks of :meth:`when_synced` whose records are now all synced, oldest first."""
@@ -431,8 +434,8 @@ class Wal:
         parts: list[bytes | memoryview] = []
         batch_start = offset = segment.size
         block_start = offset
-        mark = segment.head.mark
-        synced = self._synced_size
+        mark = segment.head.mark  # the segment's random number, which begins every record
+        synced = self._synced_size  # Each header states how much of the file was durable when it was written.
         for record in self._buffer:
             parts += (wal_format.record_header(mark, offset, synced, record), record.payload)
             offset += RECORD_SIZE_BYTES + len(record.payload)
@@ -445,12 +448,12 @@ class Wal:
 
     def _settle(self, segment: _Segment, records: int, size: int) -> None:
         """Remove the first ``records`` records from the buffer after a write, and index their locations on disk."""
-        # An entry may have been truncated while it was in the buffer.
+        # The batch starts at the segment's old end. The index skips entries that were truncated while in the buffer.
         location = encode_location(segment.head.number, segment.size)
         buffered_location = BUFFERED | self._written
         self._index.settle(self._buffer[:records], buffered_location, location)
         segment.size += size
-        self._noted = False
+        self._noted = False  # The segment no longer ends with a sync marker.
         self._written += records
         del self._buffer[:records]
         self._taken = 0
@@ -467,28 +470,36 @@ class Wal:
         if loop.time() < due_s:
             self._marker_timer = loop.call_at(due_s, self._on_idle)
         else:
-            self._dirty.set()
+            self._dirty.set()  # The flusher finds no timer running, and writes the marker.
 
     async def _write_sync_marker(self) -> None:
-        """Write a sync marker, which records that the whole current segment is durable. The marker is not synced."""
+        """Write a sync marker, which records that the whole current segment is durable. The marker is not synced.
+
+        Does nothing if the segment ends with a marker already, or has unsynced bytes.
+        """
         segment = self._current
         all_synced = self._synced_size == segment.size
         if self._noted or not all_synced:
             return
-        note = RawRecord(wal_format.SYNCED, 0, 0, 0, 0, b"")
-        header = wal_format.record_header(segment.head.mark, segment.size, segment.size, note)
+        marker = RawRecord(wal_format.SYNCED, 0, 0, 0, 0, b"")  # no group, term, index, kind or payload
+        # The marker's offset and the synced size that it states are both the end of the segment.
+        header = wal_format.record_header(segment.head.mark, segment.size, segment.size, marker)
         await self._current_file().write([header], sync=False)
         segment.size += RECORD_SIZE_BYTES
         self._noted = True
 
     async def _begin(self, number: int, outlines: list[RawRecord]) -> None:
-        """Create the next segment file and make it the current segment once it is durable."""
-        # The mark is never zero, or a search for it would stop at every empty sector.
+        """Create the next segment file and make it the current segment once it is durable.
+
+        ``outlines`` are its first records, which summarize each group's entries in the earlier segments.
+        """
+        # The mark is a random number that begins each record of the segment. Two fixed bits keep it from being zero,
+        # or a search for it would stop at every empty sector.
         mark = self._env.rng.getrandbits(32) | 0x8000_0001
         head = await self._files.create(number, mark, outlines)
         self._segments[number] = _Segment(self._files.name(number), head, head.start)
         self._synced_size = head.start
-        self._noted = True
+        self._noted = True  # A new segment has no batch that would need a sync marker.
 
     # reading
 
@@ -520,7 +531,7 @@ class Wal:
         """Return one entry, whether or not it is synced. Raises ``NotFound``, or ``Corrupt`` if it is unreadable."""
         entries = self._find(group, index)
         location = entries.location(index)
-        if location & BUFFERED:
+        if location & BUFFERED:  # It is not written yet.
             return self._buffered(location)
         number, offset = decode_location(location)
         data = self._read(number, offset, RECORD_SIZE_BYTES + entries.length(index))
@@ -532,15 +543,15 @@ class Wal:
         The log may change during iteration: dropped entries are skipped and newly appended ones are included. Raises
         ``Corrupt`` like :meth:`entry`.
         """
-        index = self.first_index(group) if start is None else start
+        index = self.first_index(group) if start is None else start  # the next entry to yield
         # The file is read in blocks, each of which usually holds many consecutive entries.
-        block_segment = 0
+        block_segment = 0  # Segments are numbered from 1, so no block is loaded yet.
         block_offset = 0
         block = memoryview(b"")
         record_at = wal_format.record_at
         groups = self._index.groups
         while (entries := groups.get(group)) is not None and index < entries.next:
-            index = max(index, entries.first)
+            index = max(index, entries.first)  # Skip the entries that were dropped meanwhile.
             location = entries.location(index)
             index += 1
             if location & BUFFERED:
@@ -552,7 +563,7 @@ class Wal:
             if segment == block_segment and offset >= block_offset:
                 record = record_at(head, offset, block, offset - block_offset)
             if record is None:  # the block does not hold this record, so read a new block that starts with it
-                size = RECORD_SIZE_BYTES + entries.length(index - 1)
+                size = RECORD_SIZE_BYTES + entries.length(index - 1)  # ``index`` has advanced already.
                 block_segment = segment
                 block_offset = offset
                 block = memoryview(self._read(block_segment, block_offset, max(size, _READ_SIZE_BYTES)))
@@ -573,7 +584,7 @@ class Wal:
             "segments": len(self._segments),
             "size_bytes": sum(segment.size for segment in self._segments.values()),
             "live_bytes": sum(self._index.live.values()),
-            "buffered": len(self._buffer) - self._taken,
+            "buffered": len(self._buffer) - self._taken,  # the records that wait for the next batch
         }
 
     def _find(self, group: int, index: int) -> GroupIndex:
@@ -587,7 +598,7 @@ class Wal:
 
     def _buffered(self, location: int) -> Record:
         """Return the entry at a location in the write buffer."""
-        sequence_number = location ^ BUFFERED
+        sequence_number = location ^ BUFFERED  # Remove the flag.
         _, group, term, index, kind, payload = self._buffer[sequence_number - self._written]
         return Record(group, term, index, kind, bytes(payload))
 
@@ -619,7 +630,7 @@ class Wal:
             while self._failed is None:
                 await self._garbage.wait()
                 self._garbage.clear()
-                while (victim := self._segment_to_clean()) is not None:
+                while (victim := self._segment_to_clean()) is not None:  # Each pass deletes one segment.
                     await self._clean(victim)
         except (OSError, Corrupt) as error:
             self._fail("cleaning the log", error)
@@ -629,9 +640,10 @@ class Wal:
     def _segment_to_clean(self) -> _Segment | None:
         """Return the log's oldest segment file if it should now be deleted to reclaim space, otherwise None."""
         oldest = next(iter(self._segments.values()))
-        if oldest is self._current:
+        if oldest is self._current:  # The segment being written is never deleted.
             return None
         size = sum(segment.filled for segment in self._segments.values())
+        # ``live`` maps each segment to the bytes of its entries that are still needed.
         live = sum(self._index.live.values())
         slack = SLACK_SEGMENTS * self._config.segment_size_bytes_max
         has_no_live_entries = not self._index.live.get(oldest.head.number)
@@ -655,14 +667,14 @@ class Wal:
     async def _move_entries(self, victim: _Segment) -> None:
         """Append a copy of each live entry of a segment to the write buffer, and point the index to the copy."""
         number = victim.head.number
-        scanned = 0
-        unsynced_size = 0
+        scanned = 0  # the number of records read
+        unsynced_size = 0  # the bytes copied since the last sync
         # Use a separate file handle, because cached handles may be closed while this task waits.
         with contextlib.closing(self._files.open_own(number)) as file:
             for offset, record in Scan(victim.name, victim.head, file.read, victim.size, last=False):
                 scanned += 1
                 if scanned % CLEAN_RECORDS_MAX == 0:
-                    await asyncio.sleep(0)
+                    await asyncio.sleep(0)  # let other tasks run
                 # When the buffer is full, append raises. The cleaner has no caller to report to, so it waits instead.
                 size = RECORD_SIZE_BYTES + len(record.payload)
                 buffer_is_full = self._buffer_size + size > PENDING_SIZE_BYTES_MAX
@@ -673,6 +685,7 @@ class Wal:
                 is_live = self._index.holds(record, encode_location(number, offset))
                 if is_live:
                     copy = record._replace(type=wal_format.COPY, payload=bytes(record.payload))
+                    # The copy's location is its place in the write buffer, as in append_all.
                     self._index.relocate(copy, BUFFERED | (self._written + len(self._buffer)))
                     self._push(copy)
                     unsynced_size += size

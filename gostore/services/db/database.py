@@ -63,6 +63,7 @@ def describe_shard_mismatch(view: View, shards: int) -> str:
     A cluster that has not bootstrapped accepts any number. The number determines each key's shard, so a node with a
     different one would not find what the others wrote.
     """
+    # The view lists the initial voters of each shard, and none before the bootstrap.
     actual = len(view.founders)
     if actual in (0, shards):
         return ""
@@ -135,6 +136,9 @@ class Database:
         """Read an object or a path inside it; see ``KeyValue``.
 
         With ``consistency="stale"``, the nearest replica answers from its applied state, without contacting the leader.
+
+        ``snapshot`` maps a shard to the log index at which to read it; a shard that is not listed is read at its latest
+        index. A stale read cannot have a snapshot.
         """
         stale = consistency != LINEARIZABLE
         if consistency not in CONSISTENCIES or (stale and snapshot):
@@ -145,6 +149,7 @@ class Database:
         check_text("key", key, self._config.key_size_bytes_max)
         check_path(path)
         deadline_s = self._router.deadline(timeout_s)
+        # The name of the catalogue itself (SYSTEM) does not match NAME, which ends this recursion.
         if stale and self.catalogue.known(container) is None and NAME.fullmatch(container):
             # A stale catalogue read suffices: any cached record may be outdated, and shards report drops.
             record = await self.get(SYSTEM, container, consistency=consistency, timeout_s=timeout_s)
@@ -155,7 +160,8 @@ class Database:
             container_record = containers[container]
             shard = self.shard_of(container_record, key)
             if stale:
-                # A retry means that the container was replaced, which the local replica may not know yet.
+                # Only the first attempt is stale. A retry means that the container was replaced, which the local
+                # replica may not know yet.
                 stale = False
                 args: list[Any] = [container_record.physical, key, list(path)]
                 return VersionedValue.from_wire(await self._router.read_stale(shard, args, deadline_s))
@@ -182,6 +188,8 @@ class Database:
         """
         if not 1 <= limit <= SCAN_LIMIT_MAX:
             raise BadRequest(f"limit must be between 1 and {SCAN_LIMIT_MAX}, got {limit}")
+        # A bound may exceed the size limit of keys by one character (up to 4 bytes of UTF-8), because the next page
+        # starts at the last key with a character appended.
         for name, text in (("prefix", prefix), ("start", start), ("end", end)):
             if text:
                 check_text(name, text, self._config.key_size_bytes_max + 4)
@@ -216,10 +224,12 @@ class Database:
     ) -> list[Rows | None]:
         """Scan several (prefix, start) key ranges with one request per shard; see ``LocalKeyValue``.
 
-        Return a page for each range, or None for a range that its shard left out of the reply.
+        Return a page for each range, or None for a range that its shard left out of the reply. Each prefix must contain
+        the container's separator, so that its keys lie in one shard. The shards share ``limit`` evenly.
         """
         ranges = [(max(start, prefix), prefix_end(prefix)) for prefix, start in places]
         for start, _ in ranges:
+            # As in scan, a start may be a key plus one character, which has up to 4 bytes.
             check_text("start", start, self._config.key_size_bytes_max + 4)
         deadline_s = self._router.deadline(None)
 
@@ -241,6 +251,7 @@ class Database:
                 except BadRequest:  # The shard's leader runs an earlier release, which scans only one range.
                     args = [record.physical, *shard_ranges[0], limit_per_shard, None]
                     answers = [await self._router.read(shard, "scan", args, deadline_s)]
+                # There may be fewer answers than ranges. The pages of the remaining ranges stay None.
                 for position, (rows, has_more, _) in zip(positions, answers, strict=False):
                     # A row starts with its key. Appending the smallest character gives the key's successor.
                     next_start = rows[-1][0] + "\0" if has_more else None
@@ -255,7 +266,7 @@ class Database:
         """Return whether this node leads the key's shard, or no leader is known; see ``LocalKeyValue``."""
         record = self.catalogue.known(container)
         if record is None:
-            return True
+            return True  # Without the container's record, the shard and its leader are unknown.
         leader = self._router.leader(self.shard_of(record, key))
         return leader in (None, self._env.name)
 
@@ -296,8 +307,10 @@ class Database:
 
         async def run(containers: dict[str, Container]) -> list[Any]:
             record = containers[container]
+            # One key lies in one shard, and so do all keys with a prefix that contains the separator.
             single_shard = key is not None or (record.separator is not None and record.separator in first_key)
             shards = [self.shard_of(record, first_key)] if single_shard else list(range(self._config.shards))
+            # Each shard's leader answers [index, oldest index from which changes are kept, leader].
             positions = await self._router.each(
                 shards, lambda shard: self._router.read(shard, "position", [record.physical], deadline_s)
             )
@@ -326,6 +339,7 @@ class Database:
         async def run(containers: dict[str, Container]) -> CommitResult:
             parts = self._parts(all_reads, writes, operands, containers)
             if _uses_leases(writes):
+                # Adds the records that tie the keys to their leases.
                 parts = await self.leases.attach(parts, self._attachments(writes, containers))
             return await self._commit_parts(parts, request, repeated, deadline_s)
 
@@ -343,6 +357,7 @@ class Database:
 
     def _attachments(self, writes: Sequence[Write], containers: dict[str, Container]) -> list[tuple[int, Attachment]]:
         """Return (shard, attachment) for each object whose last write names a lease."""
+        # A later write of an object replaces the earlier one in this dictionary.
         last_leases = {(containers[write.container], write.key): write.lease for write in writes}
         return [
             (self.shard_of(record, key), Attachment(lease, record.physical, key))
@@ -376,11 +391,12 @@ class Database:
 
         async def commit_batch(shard: int, items: list[_BatchItem]) -> None:
             """Send a shard its transactions in one request, then retry singly those that may still succeed."""
-            doubtful = False
+            doubtful = False  # whether an earlier attempt to send this batch may have taken effect
 
             def args(again: bool) -> list[Any]:
+                """Build the arguments of one attempt. ``again`` means that an earlier one may have taken effect."""
                 nonlocal doubtful
-                doubtful = again  # An earlier attempt may have taken effect, whatever the result of this one.
+                doubtful = again
                 commits = [
                     [self._request_for_log(request, again or repeated), reads, writes]
                     for _, request, reads, writes in items
@@ -396,12 +412,13 @@ class Database:
             for (position, _, _, writes), outcome in zip(items, outcomes, strict=True):
                 try:
                     index = unwrap_outcome(outcome)
+                    # A read-only transaction has no version.
                     answers[position] = CommitResult({shard: index} if writes else {})
                 except RETRIED as error:
                     retries.append((position, doubtful or not error.definite))
                 except NotFound as error:
-                    if "dropped" in error.details:
-                        self._forget(wanted[position])  # so that the next attempt looks it up
+                    if "dropped" in error.details:  # A container of the same name may have been created since.
+                        self._forget(wanted[position])  # so that the next attempt looks up its containers again
                         retries.append((position, doubtful))
                     else:
                         answers[position] = error
@@ -429,6 +446,7 @@ class Database:
             except GoStoreError as error:
                 answers[position] = error
                 continue
+            # A batch cannot look up a container, span several shards or attach a lease; only commit() does these.
             if parts is None or len(parts) != 1 or _uses_leases(writes):
                 unbatched.append(position)
             else:
@@ -453,10 +471,10 @@ class Database:
         operands = self._check(reads, writes)
         containers: dict[str, Container] = {}
         for operation in (*writes, *reads):
-            known = self.catalogue.known(operation.container)
-            if known is None:
+            record = self.catalogue.known(operation.container)
+            if record is None:
                 return None
-            containers[operation.container] = known
+            containers[operation.container] = record
         return self._parts(reads, writes, operands, containers)
 
     def _forget(self, wanted: Wanted) -> None:
@@ -465,7 +483,7 @@ class Database:
         self.catalogue.forget(operation.container for operation in (*reads, *writes))
 
     def _request_for_log(self, request: RequestId, repeated: bool) -> list[Any]:
-        """Return a request id in the form in which it is stored in a shard's log."""
+        """Return a request id as a shard's log stores it: [client, sequence, repeated, settled below]."""
         logged = [request.client, request.sequence, repeated]
         # The policy quorum orders commands by timestamp, not by real time. An earlier request may be executed after a
         # later one, so the later one must not mark it as settled.
@@ -481,10 +499,12 @@ class Database:
         A single part is one log entry in its shard. With several, the first part's shard coordinates a two-phase
         commit.
         """
-        if not parts:
+        if not parts:  # The transaction has neither reads nor writes.
             return CommitResult({})
         shard, reads, writes = parts[0]
         if len(parts) == 1:
+            # The router builds the arguments for each attempt, and sets ``again`` if an earlier one may have taken
+            # effect.
             outcome = await self._router.call_again(
                 shard,
                 "commit",
@@ -493,6 +513,7 @@ class Database:
             )
             index = unwrap_outcome(outcome)
             return CommitResult({shard: index} if writes else {})
+        # ``versions`` is [[shard, version], ...], for the shards that executed the decision in time.
         outcome, versions = await self._router.call_again(
             shard, "coordinate", lambda again: [self._request_for_log(request, again or repeated), parts], deadline_s
         )
@@ -512,7 +533,7 @@ class Database:
                 f"{config.transaction_operations_max}"
             )
         operands: list[bytes] = []
-        size = 0
+        size = 0  # the bytes of all values, plus the lengths of the keys that are written or read singly
         for write in writes:
             check_text("key", write.key, config.key_size_bytes_max)
             check_path(write.path)
@@ -523,7 +544,7 @@ class Database:
             if isinstance(read, PointRead):
                 check_text("key", read.key, config.key_size_bytes_max)
                 size += len(read.key)
-            elif not 0 <= read.shard < config.shards:
+            elif not 0 <= read.shard < config.shards:  # A range read covers one shard, which it names.
                 raise BadRequest(f"a range read names shard {read.shard}, but there are {config.shards} shards")
         if size > TRANSACTION_SIZE_BYTES_MAX:
             raise TooLarge(f"a transaction of {size} bytes; at most {TRANSACTION_SIZE_BYTES_MAX} are allowed")
@@ -550,7 +571,7 @@ class Database:
             record = containers[read.container]
             shard = self.shard_of(record, read.key) if isinstance(read, PointRead) else read.shard
             _, shard_reads, _ = parts.setdefault(shard, [shard, [], []])
-            wire = read.to_wire()
-            wire[1] = record.physical  # Shards know a container only by its internal name.
-            shard_reads.append(wire)
+            serialized = read.to_wire()  # [kind, container, ...]
+            serialized[1] = record.physical  # Shards know a container only by its internal name.
+            shard_reads.append(serialized)
         return list(parts.values())

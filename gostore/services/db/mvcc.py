@@ -88,9 +88,9 @@ class Store:
     """The in-memory, multi-version objects of one shard. It is deterministic and performs no I/O."""
 
     def __init__(self) -> None:
-        self._containers: dict[str, SortedDict] = {}
-        self._changes: deque[Change] = deque()
-        self._changes_size = 0
+        self._containers: dict[str, SortedDict] = {}  # container -> key -> StoredValue; no container is empty
+        self._changes: deque[Change] = deque()  # the history, oldest first
+        self._changes_size = 0  # the sum of _change_size over the history
         self.floor = 0
         """The oldest index at which a snapshot can be read."""
         self.history_floor = 0
@@ -99,6 +99,7 @@ class Store:
         self.size_bytes = 0
         """The total size of all current keys and serialized values."""
         self.objects = 0
+        """The number of current objects."""
         self.newest = 0
         """The index of the latest change since this store was created. It is not part of the replicated state."""
 
@@ -142,7 +143,10 @@ class Store:
         return keys, list(map(entries.__getitem__, keys))
 
     def load(self, container: str, rows: list[Row]) -> None:
-        """Insert objects from a snapshot, without recording history."""
+        """Insert objects from a snapshot, without recording history.
+
+        The keys must be new to the container, or the counters would be wrong.
+        """
         entries = self._containers.setdefault(container, SortedDict())
         entries.update({row.key: StoredValue(row.version, row.packed) for row in rows})
         self.objects += len(rows)
@@ -152,7 +156,8 @@ class Store:
         """Replace an object, or delete it if ``packed`` is None, and record the old value in the history.
 
         An object may be written only once per ``index``, and indices must never decrease. ``prepared`` is the index at
-        which a cross-shard transaction locked the object, or 0 for any other write.
+        which a cross-shard transaction locked the object, or 0 for any other write. Deleting an object that does not
+        exist changes nothing, not even the history.
         """
         entries = self._containers.get(container)
         if entries is None:
@@ -160,7 +165,7 @@ class Store:
                 return
             entries = self._containers[container] = SortedDict()
         previous: StoredValue | None = entries.get(key)
-        if packed is None:
+        if packed is None:  # a deletion
             if previous is None:
                 return
             del entries[key]
@@ -168,16 +173,16 @@ class Store:
             self.size_bytes -= _size(key, previous.packed)
             if not entries:
                 del self._containers[container]
-        elif previous is None:
+        elif previous is None:  # a new object
             entries[key] = StoredValue(index, packed)
             self.objects += 1
             self.size_bytes += _size(key, packed)
         else:
-            # Bypass the sorting, since the key order is unchanged.
+            # An existing object. SortedDict is a dict, and its sorting can be bypassed since the keys are unchanged.
             dict.__setitem__(entries, key, StoredValue(index, packed))
             self.size_bytes += len(packed) - len(previous.packed)
         self.newest = index
-        change_size = len(key)
+        change_size = len(key)  # the same as _change_size, without a call on this hot path
         if previous is not None:
             change_size += len(previous.packed)
         self._remember(Change(index, prepared or index, container, key, previous), change_size)
@@ -192,7 +197,7 @@ class Store:
             self.objects -= 1
             self.size_bytes -= _size(key, stored.packed)
         self.newest = index
-        self.floor = index
+        self.floor = index  # The history does not record the removed objects, so no earlier state can be rebuilt.
 
     def forget_history(self, floor: int) -> None:
         """Discard the whole history, so that ``floor`` becomes the oldest index that can be read or watched from."""
@@ -206,7 +211,7 @@ class Store:
         while changes and changes[0].index <= through and self.history_bytes > keep_bytes:
             oldest = changes.popleft()
             self._changes_size -= _change_size(oldest)
-            self.history_floor = oldest.index
+            self.history_floor = oldest.index  # The state before this index can no longer be rebuilt.
             self.floor = max(self.floor, oldest.index)
 
     def _remember(self, change: Change, size: int) -> None:
@@ -229,20 +234,21 @@ class Store:
     def read(self, container: str, key: str, at: int | None = None) -> StoredValue | None:
         """Return an object's current value, or its value as of the log index ``at``.
 
-        Raises ``Conflict`` if the history no longer reaches back to that index.
+        Return None if the object does not exist then. Raises ``Conflict`` if the history no longer reaches back to that
+        index, or if a cross-shard transaction was changing the object at that index.
         """
         stored = self.current(container, key)
         if at is None:
             return stored
         self._check_snapshot(at)
-        if stored is not None and stored.version <= at:
+        if stored is not None and stored.version <= at:  # unchanged since the snapshot
             return stored
         first_later_change: Change | None = None
         for change in reversed(self._changes):  # Only changes since the snapshot are visited: few, unless it is old.
             if change.index <= at:
                 break
             if change.key == key and change.container == container:
-                first_later_change = change
+                first_later_change = change  # Going backwards, the last match is the earliest change.
         if first_later_change is None:
             return stored
         return _replaced(first_later_change, at)
@@ -251,7 +257,8 @@ class Store:
         """Yield the objects with ``start <= key < end`` in key order, from the current state or as of the log index
         ``at``.
 
-        Raises the same errors as :meth:`read`. The store must not be changed while the iterator is in use.
+        An ``end`` of None is unbounded. Raises the same errors as :meth:`read`. The store must not be changed while the
+        iterator is in use.
         """
         entries = self._containers.get(container) or SortedDict()
         keys: Iterator[str] = entries.irange(start, end, inclusive=(True, False))
@@ -264,11 +271,11 @@ class Store:
         previous_key: str | None = None
         # Objects that were deleted since the snapshot are only in the history, so merge the keys of both.
         for key in heapq.merge(keys, sorted(changed)):
-            if key == previous_key:
+            if key == previous_key:  # A key that exists now and has changed is in both.
                 continue
             previous_key = key
             stored = _replaced(changed[key], at) if key in changed else self._present(container, key)
-            if stored is not None:
+            if stored is not None:  # None: the object was created after the snapshot.
                 yield Row(key, *stored)
 
     def _first_changes_after(self, at: int, container: str, start: str, end: str | None) -> dict[str, Change]:
@@ -337,7 +344,7 @@ class Store:
             return 0
         keys_below_end: int = len(entries) if end is None else entries.bisect_left(end)
         keys_below_start: int = entries.bisect_left(start)
-        return max(0, keys_below_end - keys_below_start)
+        return max(0, keys_below_end - keys_below_start)  # 0 if the end is below the start
 
     def _check_snapshot(self, at: int) -> None:
         """Raise ``Conflict`` if the state at the index ``at`` can no longer be read."""

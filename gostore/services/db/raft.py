@@ -51,6 +51,8 @@ PAUSE_S: Final = (0.1, 5.0)
 """The initial and maximum backoff in seconds after a failed replica move or leadership transfer. A new view ends it."""
 
 ASK_TIMEOUT_S: Final = 1.0
+"""The timeout in seconds of a query for the members of a shard's Raft group."""
+
 ASK_PAUSE_S: Final = (0.5, 4.0)
 """The initial and maximum backoff in seconds between a replica's queries whether it is still in its group.
 
@@ -67,12 +69,13 @@ class RaftReplication:
     """The replication policy for one replica of a shard, which keeps the shard's log in a Raft group."""
 
     def __init__(self, shard: Group) -> None:
-        self._shard = shard
+        self._shard = shard  # what the node gives a policy: the shard's number, its state machine and services
+        # This node's replica of the Raft group. Opening it replays the log.
         self._group = shard.groups.open(
             GROUPS_FROM + shard.shard, f"shard {shard.shard}", shard.machine, shard.compaction
         )
         self._group.on_change = self._on_change
-        self._owners: tuple[str, ...] = ()
+        self._owners: tuple[str, ...] = ()  # the shard's owners on the ring, in the latest view
         self._leader: str | None = None  # the latest known leader
         self._view: View | None = None  # the latest view
         self._placement_due = asyncio.Event()  # wakes the task that moves replicas and the leadership
@@ -96,7 +99,7 @@ class RaftReplication:
         self._begin(view)
         leader = self._group.leader
         if leader is not None and self._is_gone(view, leader):
-            self._group.wake(leader)
+            self._group.wake(leader)  # A quiescent follower has no timer, and would not notice the failure.
             # Only the most preferred online node starts an election at once, so that the vote is not split.
             online = (name for name in self._planned() if name in view.online)
             first_online = next(online, None)
@@ -115,6 +118,7 @@ class RaftReplication:
         previous_incarnations: dict[str, int] = {}
         if previous is not None:
             previous_incarnations = {name: previous.members[name].incarnation for name in previous.online}
+        # A node's incarnation changes at each restart. A node that was not online before counts as restarted too.
         for name in view.online:
             if previous_incarnations.get(name) != view.members[name].incarnation:
                 self._group.returned(name)
@@ -124,10 +128,10 @@ class RaftReplication:
         if self._group.begun or not view.founders:
             return
         shard = self._shard.shard
-        me = self._shard.groups.replicas.me
+        me = self._shard.groups.replicas.me  # Founders are named as replicas: node plus data directory.
         founders = view.founders[shard]
         self._group.begin(founders)
-        if founders[:1] == (me,):
+        if founders[:1] == (me,):  # a slice, so that an empty tuple does not raise
             self._group.campaign()
 
     @staticmethod
@@ -146,13 +150,13 @@ class RaftReplication:
         leader = group.leader
         if leader is not None and leader != self._leader:
             self._leader = leader
-            self._shard.on_leader(leader)
+            self._shard.on_leader(leader)  # The router redirects its requests at once.
         if group.serves:
-            if self._served != group.term:
+            if self._served != group.term:  # Notify the state machine once per term.
                 self._served = group.term
                 self._shard.machine.serving()
             self._publish()
-        if group.dismissed:
+        if group.dismissed:  # The log says that this replica was removed.
             self._clear()
         self._retire_if_former()
         self._wake_placement()
@@ -189,7 +193,7 @@ class RaftReplication:
         try:
             return await self._group.propose(payload, deadline_s)
         except NotOwner as error:
-            error.details["owner"] = self.primary
+            error.details["owner"] = self.primary  # Do not redirect to a leader that is known to be gone.
             raise self._refer(error) from None
 
     async def propose_all(self, payloads: Sequence[bytes], deadline_s: float) -> list[Any]:
@@ -197,10 +201,10 @@ class RaftReplication:
         try:
             outcomes = await self._group.propose_all(payloads, deadline_s)
         except NotOwner as error:
-            error.details["owner"] = self.primary
+            error.details["owner"] = self.primary  # Do not redirect to a leader that is known to be gone.
             raise self._refer(error) from None
         for outcome in outcomes:
-            if isinstance(outcome, NotOwner):
+            if isinstance(outcome, NotOwner):  # A later leader has replaced this entry.
                 outcome.details["owner"] = self.primary
         return outcomes
 
@@ -245,19 +249,20 @@ class RaftReplication:
 
     async def _place_forever(self) -> None:
         """Whenever woken, move replicas and the leadership to where they belong. Retry with backoff after a failure."""
-        pause_s = PAUSE_S[0]
+        initial_pause_s, pause_s_max = PAUSE_S
+        pause_s = initial_pause_s
         while True:
             await self._placement_due.wait()
             self._placement_due.clear()
             try:
-                while await self._place():
-                    pause_s = PAUSE_S[0]
+                while await self._place():  # one step per call, until nothing is left to do
+                    pause_s = initial_pause_s
             except GoStoreError as error:
                 self._obstacle = error.message
                 self._shard.env.log.info("shard %d: %s", self._shard.shard, error.message)
                 await self._pause(pause_s)
-                pause_s = min(2 * pause_s, PAUSE_S[1])
-                self._placement_due.set()
+                pause_s = min(2 * pause_s, pause_s_max)
+                self._placement_due.set()  # Retry without waiting for a change.
 
     async def _pause(self, pause_s: float) -> None:
         """Wait for about ``pause_s`` seconds, or until the membership view or the shard's Raft group changes."""
@@ -283,7 +288,7 @@ class RaftReplication:
                 return False
             await self._pause(LOOK_S)  # A learner or the successor is still catching up.
             return True
-        async with self._shard.moves:
+        async with self._shard.moves:  # a semaphore that limits how many shards this node moves at once
             # Plan again, because the state may have changed while this shard waited for the semaphore.
             move = self._move()
             if move is not None:
@@ -292,14 +297,14 @@ class RaftReplication:
             successor = self._successor()
             if successor is not None and group.caught_up(successor):
                 group.transfer(successor)
-                await group.wait_changed(self._now_s() + CHANGE_TIMEOUT_S)
+                await group.wait_changed(self._now_s() + CHANGE_TIMEOUT_S)  # normally ends when this node steps down
         return True
 
     def _move(self) -> Move | None:
         """Return the next change of the group's members that this leader can make now, or None if there is none."""
         group = self._group
         view = self._shard.view()
-        if not (group.serves and group.settled):
+        if not (group.serves and group.settled):  # Only a leader changes the members, one change at a time.
             return None
         move = next_move(group.configuration, self._planned(), self._shard.name, view.online, group.caught_up)
         if move is None or not has_live_majority(view, move.voters):
@@ -314,7 +319,7 @@ class RaftReplication:
         group = self._group
         if not (group.serves and group.settled) or group.configuration.learners:
             return None
-        preferred = next(iter(self._planned()), self._shard.name)
+        preferred = next(iter(self._planned()), self._shard.name)  # Without a plan, this node stays the leader.
         is_online_voter = preferred in self._shard.view().online and preferred in group.configuration.voters
         if is_online_voter and preferred != self._shard.name:
             return preferred
@@ -362,21 +367,23 @@ class RaftReplication:
 
         Polling ends when the copy is deleted, or the node is an owner or the leader again.
         """
-        pause_s = ASK_PAUSE_S[0]
+        initial_pause_s, pause_s_max = ASK_PAUSE_S
+        pause_s = initial_pause_s
         try:
             while self._is_former():
+                # Pause for a random time, or until the next view.
                 viewed = self._viewed
                 try:
                     async with asyncio.timeout(pause_s * self._shard.env.rng.uniform(0.5, 1.0)):
                         await viewed.wait()
-                    pause_s = ASK_PAUSE_S[0]  # A new view resets the backoff.
+                    pause_s = initial_pause_s  # A new view resets the backoff.
                 except TimeoutError:
                     pass
                 for name in self._owners:
                     if await self._dismissed(name):
-                        self._clear()
+                        self._clear()  # Once the copy is gone, the outer loop ends too.
                         break
-                pause_s = min(2 * pause_s, ASK_PAUSE_S[1])
+                pause_s = min(2 * pause_s, pause_s_max)
         finally:
             self._retiring = False
 
@@ -384,7 +391,8 @@ class RaftReplication:
         """Ask the node ``name``, and return whether it leads the shard with a committed Raft configuration that
         excludes this node.
 
-        Its term may be lower than the local one, because a removed replica advances its own term independently.
+        The terms are not compared: the leader's may be lower than the local one, because a removed replica advances its
+        own term independently. Return False if the node does not answer.
         """
         group = self._group
         last_before = group.last
@@ -394,7 +402,7 @@ class RaftReplication:
             self._shard.env.log.debug("keeping shard %d, removal unconfirmed: %s", self._shard.shard, error.message)
             return False
         match reply.value:
-            case [_, int(), [*members]]:
+            case [_, int(), [*members]]:  # [leader, term, members]; see handle
                 if group.last != last_before:
                     return False  # The log has changed meanwhile, so this replica may have been added again.
                 # An empty list means that the other node does not know the members for certain.
@@ -413,7 +421,7 @@ class RaftReplication:
         """
         group = self._group
         core = self._group.raft
-        if core is None:
+        if core is None:  # This node has not joined the group.
             return "idle"
         if core.role == LEADER:
             return "primary" if group.serves else "recovering"
@@ -434,7 +442,7 @@ class RaftReplication:
         configuration = group.configuration
         voters_as_planned = sorted(configuration.voters) == sorted(planned)
         settled = group.settled and not configuration.learners and voters_as_planned
-        behind = self._behind(configuration.voters) if role == "primary" else []
+        behind = self._behind(configuration.voters) if role == "primary" else []  # Only a leader knows this.
         details = {
             "leader": group.leader,
             "role_in_term": group.role,
@@ -444,12 +452,14 @@ class RaftReplication:
             "behind": behind,
             "snapshot": group.snapshot_index,
         }
+        # ``obstacle`` tells the user why the shard is not ready or not settled.
         if role == "recovering":
             details["obstacle"] = "its first entry is not committed yet"
         elif role == "backup" and self.primary is None:
             details["obstacle"] = "no leader is known"
         elif self._obstacle and not settled:
             details["obstacle"] = self._obstacle
+        fully_settled = role == "primary" and settled and not behind
         return ShardStatus(
             self._shard.shard,
             role,
@@ -459,7 +469,7 @@ class RaftReplication:
             planned,
             group.last.index,
             group.committed,
-            role == "primary" and settled and not behind,
+            fully_settled,
             details,
         )
 

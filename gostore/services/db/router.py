@@ -59,7 +59,11 @@ def reply_deadline(deadline_s: float, now_s: float) -> float:
 
 
 def _final_error(where: str, last: GoStoreError, repeated: bool) -> GoStoreError:
-    """Return the error for a request that no leader has served. ``repeated``: an attempt may have taken effect."""
+    """Return the error for a request that no leader has served, given the error of its ``last`` attempt.
+
+    It is ``Timeout`` (indefinite) if ``repeated`` says that an attempt may have taken effect, and ``Unavailable``
+    (definite) otherwise. ``where`` names the shard and the node for the message.
+    """
     if repeated:
         return Timeout(
             f"{where} did not answer in time; the operation may have succeeded: {last.message}", why=last.message
@@ -89,11 +93,11 @@ class Router:
         self._serve = serve
         self._read_confirmation = testimony
         self._leaders: dict[int, str] = {}  # The cached leader of each shard.
-        self._changed = asyncio.Event()
+        self._changed = asyncio.Event()  # Set, and replaced, at each new membership view.
         self._asked: dict[int, dict[asyncio.Timeout, str]] = {}
         """For each shard, the timeouts of the requests in flight to other nodes, with the node that each was sent to.
         """
-        self.retries = 0
+        self.retries = 0  # The number of failed attempts, for the statistics.
 
     def leader(self, shard: int) -> str | None:
         """Return the cached leader of a shard, or None if none is cached."""
@@ -108,6 +112,7 @@ class Router:
         now_s = self._loop.time()
         if timeout_s is not None:
             return now_s + timeout_s
+        # A background task may have inherited a call that has finished. Its deadline no longer applies.
         handled_call = current_call.get()
         if handled_call is not None and not handled_call.finished:
             return reply_deadline(handled_call.deadline_s, now_s)
@@ -126,6 +131,7 @@ class Router:
         """
         self._leaders[shard] = name
         for timeout, target in list(self._asked.get(shard, {}).items()):
+            # A timeout that has expired cannot be rescheduled.
             if target != name and not timeout.expired():
                 timeout.reschedule(self._loop.time())  # The attempt times out now, and is then retried.
 
@@ -138,19 +144,21 @@ class Router:
         try:
             return await self.call(shard, function, args, deadline_s)
         except Timeout as error:
+            # A timeout is indefinite, but a read has no effect. ``why`` is the message of the last attempt's error.
             raise Unavailable(f"shard {shard} cannot be read: {error.details.get('why', error.message)}") from None
 
     async def read_stale(self, shard: int, args: list[Any], deadline_s: float) -> Any:
         """Read possibly stale data from any replica, preferably the local one. A failure is always definite."""
         try:
             return await self._serve(shard, "stale", args, deadline_s)
-        except NotOwner:
+        except NotOwner:  # This node has no replica of the shard.
             return await self.read(shard, "stale", args, deadline_s)
 
     async def each(self, shards: Iterable[T], run: Callable[[T], Awaitable[Any]]) -> list[Any]:
         """Call ``run(shard)`` concurrently for all ``shards``. Return the results in order or raise the first error."""
 
         async def guarded(shard: T) -> Any:
+            """Return an error instead of raising it, so that the calls for all shards run to their end."""
             try:
                 return await run(shard)
             except GoStoreError as error:
@@ -174,14 +182,14 @@ class Router:
             raise Unavailable(f"shard {shard} ({function}) was not asked: the time for this request is over")
         attempt_s, attempt_s_max = ATTEMPT_S
         pause_s, pause_s_max = PAUSE_S
-        repeated = False
+        repeated = False  # whether any attempt so far may have taken effect
         hops = 0  # the redirects followed so far
         turn = 0  # selects the candidate to try while no leader is cached
         last_error: GoStoreError | None = None
         target: str | None = None
-        while last_error is None or self._loop.time() < deadline_s:
+        while last_error is None or self._loop.time() < deadline_s:  # There is always a first attempt.
             target = self._choose(shard, turn)
-            if self._env.events.writes:
+            if self._env.events.writes:  # whether the steps of each request are traced
                 self._env.events.publish("shard_asked", shard=shard, function=function, to=target or "")
             try:
                 if target is None:
@@ -214,15 +222,23 @@ class Router:
         raise _final_error(f"shard {shard} ({function}) at {target}", last_error, repeated)
 
     def _choose(self, shard: int, turn: int) -> str | None:
-        """Return the node to try next for a shard: its cached leader if any, else its candidate nodes in turn."""
-        known = self._leaders.get(shard)
-        if known is not None:
-            return known
+        """Return the node to try next for a shard: its cached leader if any, else its candidate nodes in turn.
+
+        ``turn`` counts the failed attempts that led to no other leader. Return None if there is no candidate.
+        """
+        cached_leader = self._leaders.get(shard)
+        if cached_leader is not None:
+            return cached_leader
         candidates = self._candidates(shard)
         return candidates[turn % len(candidates)] if candidates else None
 
     def _follow_redirect(self, shard: int, name: str | None, error: GoStoreError) -> bool:
-        """Evict the failed node from the leader cache and follow any redirect. Return whether a leader is cached."""
+        """Evict the failed node from the leader cache and follow any redirect. Return whether a leader is cached.
+
+        ``name`` is the node whose attempt raised ``error``, or None if there was no node to try. A redirect is a
+        ``NotOwner`` error that names another node as the leader.
+        """
+        # Keep a different leader, which was learned during the attempt.
         if self._leaders.get(shard) == name:
             self._leaders.pop(shard, None)  # The entry is absent if there was no node to try.
         owner = error.details.get("owner") if isinstance(error, NotOwner) else None
@@ -248,6 +264,7 @@ class Router:
                     name, "db", "shard", shard, function, args, data=confirmation, timeout_s=timeout_s
                 )
         except TimeoutError:
+            # This is the interruption. The call's own timeout raises GoStore's ``Timeout``, which passes through.
             raise Timeout(f"{name} leads shard {shard} no longer, and has not answered") from None
         finally:
             del in_flight[interruption]

@@ -56,6 +56,7 @@ LOCK_WAIT_S: Final = 2.0
 """Seconds that a request waits for a cross-shard transaction's lock. More gives fewer conflicts but slower replies."""
 
 LOCK_WAITERS_MAX: Final = 4096
+"""The maximum requests per shard that wait for a lock or a backup. Further ones fail with ``Unavailable``."""
 
 GATED: Final = ("commit", "commits", "coordinate", "drop")
 """The shard functions that begin a change, and therefore wait while a backup takes its cut."""
@@ -93,7 +94,7 @@ def display_name(container: str) -> str:
     """Return the user-visible name of a container (key-value collection), by removing the unique ``@`` suffix from its
     internal name.
     """
-    return container.rpartition("@")[0] or container
+    return container.rpartition("@")[0] or container  # A name without a suffix is returned unchanged.
 
 
 class Shards(Protocol):
@@ -142,12 +143,13 @@ class Shard:
         self._waiting = 0  # the number of requests that wait for a lock or at the gate
         self._gate: Gate | None = None  # holds back new transactions while a backup takes its cut
         self._limiting = asyncio.Lock()  # held while the size limit of values is written to the log
-        self.commits = 0
-        self.conflicts = 0
+        self.commits = 0  # the transactions with writes that committed while this node led the shard
+        self.conflicts = 0  # the transactions that failed with a conflict while this node led the shard
         tunables = context.groups.tunables
         self.coordinator = Coordinator(context.env, self, context.shards, lambda: tunables.election_timeout_s)
         self.watches = Watches(self)
         self.leases = LeaseKeeper(context.env, self, context.shards)
+        # This comes last, because the policy's constructor replays the log into this object.
         self.replication = context.policy(
             Group(
                 env=context.env,
@@ -196,12 +198,14 @@ class Shard:
         decided = None
         if kind == "decide" and is_well_formed(command):
             # Look up the prepared transaction first, because applying the decision removes it.
-            decided = self.machine.prepared.get(command[1])
+            decided = self.machine.prepared.get(command[1])  # ["decide", id, commit]
         outcome = self.machine.apply(command, index)
         if kind in ("decide", "begin", "prepare") and outcome[0] != "error":
             self._wake()
+            # command[1] is the transaction's id, or for ``begin`` the request id.
             self.coordinator.notice(kind, command[1], outcome)
-        if self.replication.role == "primary":
+        if self.replication.role == "primary":  # Only the leader counts, or every replica would count a transaction.
+            # List the entry's transactions, each as (outcome, objects written).
             if kind == "commits" and outcome[0] == "each":
                 _, commits = command
                 _, results = outcome
@@ -216,7 +220,7 @@ class Shard:
             else:
                 transactions = [(outcome, [])]
             self._count(transactions, index)
-        if self.watches.parked:
+        if self.watches.parked:  # Some long polls wait for changes.
             self.watches.notice(index)
         return outcome
 
@@ -230,7 +234,7 @@ class Shard:
 
     def restore(self, pieces: list[bytes]) -> None:
         """Replace the state machine with the one in a snapshot's chunks, or with an empty one if there are none."""
-        self.watches.flush()
+        self.watches.flush()  # The history of changes is about to be discarded.
         if pieces:
             restorer = Restorer(self.number, self._context.value_size_bytes_max)
             for piece in pieces:
@@ -238,7 +242,7 @@ class Shard:
             self.machine = restorer.finish()
         else:
             self.machine = ShardMachine(self.number, self._context.value_size_bytes_max)
-        self._wake()
+        self._wake()  # The new state has other locks.
 
     def serving(self) -> None:
         """Notify the coordinator and the leases that this node has begun to serve as the shard's leader."""
@@ -258,7 +262,7 @@ class Shard:
             if outcome[0] == "conflict":
                 self.conflicts += 1
                 if events.active:
-                    container, key = outcome[1:3]
+                    container, key = outcome[1:3]  # ["conflict", container, key, why, lock]
                     events.publish("conflict", shard=self.number, container=display_name(container), key=key)
         self.leases.notice(object_ids)
         if object_ids and events.active:
@@ -293,7 +297,7 @@ class Shard:
     async def _wait_unlocked(self, locked: Callable[[], Any], until_s: float) -> None:
         """Wait until ``locked()`` reports no blocking lock of a prepared transaction.
 
-        Raises ``Conflict`` at the time ``until_s``.
+        Raises ``Conflict`` at the time ``until_s``, and ``Unavailable`` if too many requests wait already.
         """
         while locked():
             if self._waiting >= LOCK_WAITERS_MAX:
@@ -315,11 +319,14 @@ class Shard:
         """Serve a request from any node. Raises ``NotOwner`` if this node does not lead the shard.
 
         It returns an awaitable but is not itself a coroutine, because each extra coroutine costs as much as a lookup.
+
+        ``function`` selects the operation, and ``args`` must have the shape that its case below expects. Anything else
+        raises ``BadRequest``.
         """
         if self._gate is not None and function in GATED:
             return self._serve_gated(function, args, deadline_s)
         match function, args:
-            case "get", [str(container), str(key), path, at]:
+            case "get", [str(container), str(key), path, at]:  # ``at`` is the log index of a snapshot, or None
                 return self._get(container, key, path_from_wire(path), at, deadline_s)
             case "commit", [request, reads, writes]:
                 return self._commit(request, reads, writes, deadline_s)
@@ -329,17 +336,17 @@ class Shard:
                 return self._stale(container, key, path_from_wire(path))
             case "scan", [str(container), *more]:
                 return self._serve_scan(container, more, deadline_s)
-            case (("position" | "kept"), [str(container), *more]):
+            case (("position" | "kept"), [str(container), *more]):  # the queries of watches
                 return self.watches.serve(function, container, more, deadline_s)
             case "coordinate", [request, [*parts]] if parts and all(map(_is_part, parts)):
                 return self.coordinator.coordinate(request, parts, deadline_s)
             case ("prepare", [str(), int(), _, _]) | ("decide", [str(), bool()]) | ("drop", [str()]):
                 return self._propose_checked([function, *args], deadline_s)
-            case "decision", [transaction] if is_transaction_id(transaction):
+            case "decision", [transaction] if is_transaction_id(transaction):  # a participant asks for the decision
                 return self.coordinator.decision(transaction, deadline_s)
             case (("lease" | "attachments"), [str(), str()]):
                 return self._serve_leases(function, args, deadline_s)
-            case (("hold" | "pin" | "confirm" | "release"), [str(cut), *more]):
+            case (("hold" | "pin" | "confirm" | "release"), [str(cut), *more]):  # the steps of a backup
                 return self._serve_cut(function, cut, more, deadline_s)
         raise self._unknown(function, args)
 
@@ -378,7 +385,7 @@ class Shard:
             await self.replication.read_barrier(deadline_s)
             unchanged = self._context.pins.unchanged(cut, self.number, self.machine.store)
             return unchanged and not self.machine.prepared
-        else:
+        else:  # "release"
             self._release(cut, keep=more == [True])
         return None
 
@@ -395,6 +402,7 @@ class Shard:
         Raises ``Unavailable`` at the deadline or if too many requests wait.
         """
         loop = asyncio.get_running_loop()
+        # Read the gate again after each wait, because another backup may have replaced it.
         while (gate := self._gate) is not None and loop.time() < gate.until_s:
             if self._waiting >= LOCK_WAITERS_MAX or loop.time() >= deadline_s:
                 raise Unavailable(
@@ -405,10 +413,10 @@ class Shard:
                 async with asyncio.timeout_at(min(gate.until_s, deadline_s)):
                     await gate.opened.wait()
             except TimeoutError:
-                pass
+                pass  # The loop tells whether the gate has expired or the deadline has passed.
             finally:
                 self._waiting -= 1
-        self._gate = None
+        self._gate = None  # If there still is a gate, it has expired.
 
     def _release(self, cut: str, *, keep: bool) -> None:
         """End the pause for the backup ``cut``, and drop the state kept for it unless ``keep`` is set."""
@@ -422,7 +430,8 @@ class Shard:
         """Commit and apply a command, and return its outcome. Raises the errors of :meth:`.Replication.propose`."""
         logged_limit = self.machine.logged_size_max
         if logged_limit != self._context.value_size_bytes_max and command[0] in SIZED:
-            # The log must first get this node's size limit of values. A shard's first commit carries the limit itself.
+            # The outcome depends on the size limit of values, and the log has none, or not this node's. A
+            # shard's first commit carries the limit as an extra write. Otherwise the limit gets an entry of its own.
             if logged_limit is None and command[0] == "commit":
                 command = self._with_limit(command)
             else:
@@ -438,7 +447,7 @@ class Shard:
     def _with_limit(self, commit: list[Any]) -> list[Any]:
         """Return the commit ``[..., writes]`` with an extra write that records this node's size limit of values.
 
-        All replicas then enforce the same limit. A read-only commit is returned unchanged.
+        All replicas then enforce the same limit. A read-only or malformed commit is returned unchanged.
         """
         *others, writes = commit
         if not writes or not isinstance(writes, list):
@@ -451,7 +460,7 @@ class Shard:
         async with self._limiting:
             if self.machine.logged_size_max == limit:
                 return  # Another request has written it meanwhile.
-            command = ["commit", None, [], [_size_limit_write(limit)]]
+            command = ["commit", None, [], [_size_limit_write(limit)]]  # no request id and no reads
             try:
                 await self.replication.propose(pack_command(command), deadline_s)
             except GoStoreError as error:
@@ -475,7 +484,12 @@ class Shard:
         return self.read(container, key, path, None)
 
     def read(self, container: str, key: str, path: Path, at: int | None) -> list[Any]:
-        """Read from this replica's applied state, whatever its role. The result is a serialized ``VersionedValue``."""
+        """Read from this replica's applied state, whatever its role. The result is a serialized ``VersionedValue``.
+
+        That is [value, version, whether ``path`` was found, shard, index of the read]. A missing object has version 0.
+        ``at`` is the log index of the snapshot to read, or None for the latest state. Raises like
+        :meth:`_snapshot_index`, and ``Conflict`` if the snapshot is no longer kept.
+        """
         index = self._snapshot_index(container, at)
         stored = self.machine.store.read(container, key, at)
         packed = None if stored is None else stored.packed
@@ -495,7 +509,11 @@ class Shard:
     async def _scan(
         self, container: str, start: str, end: str | None, limit: int, at: int | None, deadline_s: float
     ) -> list[Any]:
-        """Scan one key range, and return [rows of (key, version, packed value), whether there are more, index]."""
+        """Scan one key range, and return [rows of (key, version, packed value), whether there are more, index].
+
+        The range is [start, end), and unbounded if ``end`` is None. ``at`` is the log index of the snapshot to read, or
+        None for the latest state. The scan waits while a prepared transaction has locked a key in the range.
+        """
         await self._wait_readable(
             lambda: self.machine.locks.against_range(container, start, end) is not None, deadline_s
         )
@@ -523,22 +541,27 @@ class Shard:
     async def _scan_each(
         self, container: str, ranges: list[list[Any]], limit: int, deadline_s: float
     ) -> list[list[Any]]:
-        """Scan several ranges like :meth:`_scan`, stopping before a later range that is locked or does not fit."""
+        """Scan several ranges like :meth:`_scan`, stopping before a later range that is locked or does not fit.
+
+        Return [rows, whether there are more, index] for each range answered. ``limit`` and ``SCAN_SIZE_BYTES_MAX``
+        apply to all ranges together.
+        """
         locks = self.machine.locks
         await self._wait_readable(lambda: locks.against_range(container, *ranges[0]) is not None, deadline_s)
         index = self._snapshot_index(container, None)
         results: list[list[Any]] = []
-        size_max = SCAN_SIZE_BYTES_MAX
+        size_left = SCAN_SIZE_BYTES_MAX
         # The first range is always answered, at least in part. A later one is answered completely or not at all.
         for start, end in ranges:
-            if results and (limit <= 0 or locks.against_range(container, start, end) is not None):
+            is_later_range = len(results) > 0
+            if is_later_range and (limit <= 0 or locks.against_range(container, start, end) is not None):
                 break
-            rows, more = self._rows(container, start, end, None, limit, size_max)
+            rows, has_more = self._rows(container, start, end, None, limit, size_left)
             limit -= len(rows)
-            size_max -= sum(len(packed) for _, _, packed in rows)
-            if results and (more or size_max < 0):
+            size_left -= sum(len(packed) for _, _, packed in rows)
+            if is_later_range and (has_more or size_left < 0):
                 break
-            results.append([rows, more, index])
+            results.append([rows, has_more, index])
         return results
 
     async def _serve_leases(self, function: str, args: list[str], deadline_s: float) -> Any:
@@ -547,7 +570,7 @@ class Shard:
             action, lease = args
             return await self.leases.serve(action, lease, deadline_s)
         lease, start = args
-        end = prefix_end(f"{lease}/")
+        end = prefix_end(f"{lease}/")  # The keys of a lease's attachments begin with this prefix.
         await self._wait_readable(
             lambda: self.machine.locks.against_range(ATTACHED, start, end) is not None, deadline_s
         )
@@ -577,7 +600,7 @@ class Shard:
     async def _commit_all(self, items: list[Any], deadline_s: float) -> list[Outcome]:
         """Commit several independent transactions, and return the outcome of each, or ``["failed", error]``.
 
-        Raises only if nothing was done.
+        Each item is [request id, reads, writes]. Raises only if nothing was done.
         """
         locked = [position for position, item in enumerate(items) if self._should_wait(*item)]
         if not locked:
@@ -592,6 +615,7 @@ class Shard:
                 return [(position, _failed(error)) for position in positions]
 
         async def alone(request: Any, reads: Any, writes: Any) -> list[Outcome]:
+            """Commit one transaction after waiting for its locks, and return its outcome as a batch of one."""
             return [await self._commit(request, reads, writes, deadline_s)]
 
         # A commit that must wait for a lock does not delay the others.
@@ -605,7 +629,10 @@ class Shard:
         return [by_position[position] for position in range(len(items))]
 
     async def _propose_commits(self, items: list[Any], deadline_s: float) -> list[Outcome]:
-        """Commit independent transactions in as few log entries as possible, and return the outcome of each."""
+        """Commit independent transactions in as few log entries as possible, and return the outcome of each.
+
+        Each item is [request id, reads, writes]. If a log entry fails, its transactions get ``["failed", error]``.
+        """
         propose_all = getattr(self.replication, "propose_all", None)
         if propose_all is None:  # Not every policy supports batches.
             work = [self._outcome_or_error(["commit", *item], deadline_s) for item in items]
@@ -637,7 +664,8 @@ class Shard:
     def _should_wait(self, request: Any, reads: Any, writes: Any) -> bool:
         """Return whether the commit should wait for a prepared transaction's lock.
 
-        A retry that may have committed already must not wait.
+        A retry that may have committed already must not wait: if the wait timed out, it would report a conflict instead
+        of the outcome of its earlier attempt.
         """
         if not self._locked(reads, writes):
             return False
@@ -676,14 +704,20 @@ class Shard:
 
 
 def unwrap_outcome(outcome: Outcome) -> int:
-    """Return the log index of a shard command from its ``outcome``, or raise the error that the outcome reports."""
+    """Return the log index of a shard command from its ``outcome``, or raise the error that the outcome reports.
+
+    The outcomes are listed in :mod:`gostore.services.db.state_machine`. In addition, ``["failed", error]`` reports that
+    the proposal itself raised.
+    """
     match outcome:
         case ["ok", int(index)]:
             return index
         case ["conflict", str(container), str(key), str(why), bool()]:
+            # A conflict without a container concerns the whole transaction.
             where = f"{display_name(container)}: {key!r} " if container else "the transaction "
             raise Conflict(f"{where}{why}: run it again", container=display_name(container), key=key)
         case ["error", str(code), str(message)]:
+            # The fields are [code, message, definite, details]. The command was rejected, so the error is definite.
             raise error_from_wire([code, message, True, {}])
         case ["failed", error]:
             raise error_from_wire(error)
@@ -695,7 +729,11 @@ def unwrap_outcome(outcome: Outcome) -> int:
 
 
 def split_conflicting_commits(items: list[Any]) -> list[list[Any]]:
-    """Split commits ([request, reads, writes]) into batches, in order, so that no batch writes an object twice."""
+    """Split commits ([request, reads, writes]) into batches, in order, so that no batch writes an object twice.
+
+    All writes of a batch get the same version, so a client could not tell two writes of one object apart. A batch has
+    at most ``TOGETHER_MAX`` commits.
+    """
     batches: list[list[Any]] = []
     written_in_batch: set[Place] = set()
     for item in items:
@@ -717,6 +755,7 @@ def _object_ids(writes: Any) -> list[Place]:
     id was used before for other writes. The outcome is then that of the earlier request.
     """
     try:
+        # A write is [operation, container, key, path, value]. If any is filtered out, the writes are malformed.
         object_ids = [(container, key) for _, container, key, _, _ in writes if type(container) is type(key) is str]
         return object_ids if len(object_ids) == len(writes) else []
     except (TypeError, ValueError):

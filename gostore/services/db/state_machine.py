@@ -119,7 +119,7 @@ SNAPSHOT_PIECE_SIZE_BYTES: Final = 256 * 1024
 """The approximate size of a snapshot chunk, which is serialized, sent and written as a unit."""
 
 Outcome = list[Any]
-_ROW_OVERHEAD_BYTES: Final = 16
+_ROW_OVERHEAD_BYTES: Final = 16  # an estimate of what a row takes in a snapshot beyond its key and value
 
 
 pack_command: Final[Callable[[Sequence[Any]], bytes]] = packing.pack
@@ -142,7 +142,11 @@ def is_transaction_id(transaction: Any) -> bool:
 
 
 def is_request(request: Any) -> bool:
-    """Return whether this is a well-formed request id, in the form that the log stores."""
+    """Return whether this is a well-formed request id, in the form that the log stores.
+
+    That is [client, sequence, repeated], optionally followed by *settled below*; see *Sessions* in the module's
+    docstring.
+    """
     if type(request) is list and [*map(type, request)] == [str, int, bool, int]:
         return True  # the usual case, in half the time
     match request:
@@ -168,7 +172,7 @@ def is_well_formed(command: Sequence[Any]) -> bool:
             return is_transaction_id(transaction)
         case ["drop", container]:
             return isinstance(container, str)
-    return True
+    return True  # A ``commit`` has nothing to check here, and ShardMachine.apply reports unknown commands.
 
 
 def unpack_command(payload: bytes) -> list[Any]:
@@ -180,7 +184,11 @@ def unpack_command(payload: bytes) -> list[Any]:
 
 @dataclass(slots=True)
 class PreparedTransaction:
-    """A cross-shard transaction that has passed validation here and holds its locks. ``values`` are its writes."""
+    """A cross-shard transaction that has passed validation here and holds its locks. ``values`` are its writes.
+
+    ``coordinator`` is the coordinating shard, and ``index`` that of the log entry that prepared the transaction here. A
+    value of None deletes the object.
+    """
 
     coordinator: int
     index: int
@@ -190,7 +198,10 @@ class PreparedTransaction:
 
 @dataclass(slots=True)
 class CoordinatedTransaction:
-    """The record of a transaction that this shard coordinates. ``committed`` is None until it is decided."""
+    """The record of a transaction that this shard coordinates. ``committed`` is None until it is decided.
+
+    ``request`` is the client's request id, if it sent one, and ``index`` that of the ``begin`` entry.
+    """
 
     shards: list[int]
     request: list[Any] | None
@@ -209,6 +220,7 @@ class _Session:
     def settle(self, below: int) -> None:
         """Discard the outcomes of the requests below this sequence number, for which the client no longer waits."""
         self.dropped = below - 1
+        # Outcomes are in order of execution. One that ran out of order stays until those before it are gone.
         while self.outcomes and next(iter(self.outcomes)) < below:
             self.outcomes.popitem(last=False)
 
@@ -247,9 +259,9 @@ class ShardMachine:
         self.shard = shard
         self.store = Store()
         self.locks = LockTable()
-        self.prepared: dict[str, PreparedTransaction] = {}
-        self.coordinated: dict[str, CoordinatedTransaction] = {}
-        self.applied = 0
+        self.prepared: dict[str, PreparedTransaction] = {}  # by transaction id, until the decision
+        self.coordinated: dict[str, CoordinatedTransaction] = {}  # by transaction id, until ``forget``
+        self.applied = 0  # the index of the last entry applied
         self.logged_size_max: int | None = None
         """The size limit of serialized values that the log has set, or None if it has set none."""
         self.value_size_bytes_max = value_size_bytes_max
@@ -260,15 +272,19 @@ class ShardMachine:
     # Applying entries
 
     def apply(self, command: Sequence[Any], index: int) -> Outcome:
-        """Execute one log entry and return its outcome. Entries must be applied in index order."""
+        """Execute one log entry and return its outcome. Entries must be applied in index order.
+
+        The module's docstring lists the commands and outcomes. Raises ``NotSupported`` for a command of a later
+        release, and ``Corrupt`` for an entry that is no command at all.
+        """
         self.applied = index
         match command:
             case ["commit", request, reads, writes]:
                 return self._once(request, self._commit, reads, writes, index)
-            case _ if not is_well_formed(command):
+            case _ if not is_well_formed(command):  # The cases below rely on this check.
                 return _bad_request(f"{command[0]}: its arguments are not what they should be")
             case ["commits", items]:
-                commit = self._commit
+                commit = self._commit  # Look up both methods once for the whole batch.
                 once = self._once
                 return ["each", [once(request, commit, reads, writes, index) for request, reads, writes in items]]
             case ["begin", request, reads, writes, shards, generation]:
@@ -276,7 +292,7 @@ class ShardMachine:
             case ["prepare", transaction, coordinator, reads, writes]:
                 if transaction in self.prepared:  # a duplicate
                     return ["ok", self.prepared[transaction].index]
-                if self._was_executed(transaction, coordinator):
+                if self._was_executed(transaction, coordinator):  # a late duplicate, which must not lock again
                     return ["conflict", *ValidationConflict("", "", "was decided already", lock=False)]
                 return self._prepare(transaction, coordinator, reads, writes, index)
             case ["decide", transaction, commit]:
@@ -287,7 +303,7 @@ class ShardMachine:
             case ["drop", container]:
                 self._dropped[container] = index
                 while len(self._dropped) > DROPPED_MAX:
-                    self._dropped.popitem(last=False)
+                    self._dropped.popitem(last=False)  # Forget the oldest drop; see is_dropped.
                 self.store.drop(container, index)
                 return ["ok", index]
         # An unreadable entry must stop this node instead of being skipped, because others may have applied it.
@@ -320,23 +336,26 @@ class ShardMachine:
                 return ["forgotten"]  # The first attempt may have been in an evicted session.
             session = self._sessions[client] = _Session()
             if len(self._sessions) > SESSIONS_MAX:
-                self._sessions.popitem(last=False)
+                self._sessions.popitem(last=False)  # Evict the least recently active client.
                 self._sessions_dropped = True
         self._sessions.move_to_end(client)
-        if settled and settled[0] > session.dropped + 1:
+        if settled and settled[0] > session.dropped + 1:  # The client has settled more requests since its last one.
             session.settle(settled[0])
         cached = session.outcomes.get(sequence)
         if cached is not None:
             return cached
         if sequence <= session.dropped and (repeated or settled):
-            # This also covers a request that is not marked as a retry: a later attempt may have overtaken it.
+            # The outcome may have been discarded. If the client sends *settled below*, even a request that is not
+            # marked as a retry is rejected: a later attempt may have overtaken it.
             return ["forgotten"]
         outcome = execute(*args)
         if outcome[0] == "dropped":
             # Do not cache this outcome: a retry may target a new container, or follow an admission of this one.
             return outcome
-        # A duplicate must wait while the first attempt has a driver, instead of driving the transaction again.
+        # ["begun", id] tells its receiver to run the two-phase commit. A duplicate must not run it a second time, so it
+        # gets ["pending", id] and waits for the decision.
         session.outcomes[sequence] = ["pending", outcome[1]] if outcome[0] == "begun" else outcome
+        # A client that reports settled requests frees its outcomes itself, so it may keep many more.
         outcomes_max = SESSION_OPEN_MAX if settled and settled[0] else SESSION_OUTCOMES_MAX
         if len(session.outcomes) > outcomes_max:
             evicted_sequence, _ = session.outcomes.popitem(last=False)
@@ -366,18 +385,21 @@ class ShardMachine:
     def _examine(self, reads: Any, writes: Any) -> tuple[list[Read], dict[Place, bytes | None]] | Outcome:
         """Validate a transaction without changing state.
 
-        Return its reads and new values, or the result that rejects it.
+        Return the tuple (parsed reads, new value of each written object) if it may commit. Otherwise return the outcome
+        that rejects it, which is a list.
         """
         try:
             parsed_reads = [read_from_wire(read) for read in reads]
+            # A write is [operation, container, key, path, serialized value].
             object_ids = [(container, key) for _, container, key, _, _ in writes]
             if self._dropped:
                 containers = [read.container for read in parsed_reads] + [name for name, _ in object_ids]
-                for container in dict.fromkeys(containers):
+                for container in dict.fromkeys(containers):  # each one once, in a deterministic order
                     if isinstance(container, str) and self.is_dropped(container):
                         return ["dropped", container]
             if parsed_reads or self.locks:  # Without reads and locks, nothing can conflict.
-                for read in parsed_reads:  # This is a hot path, and a loop is faster than any().
+                # If any read is a range, check the size of all ranges once. On this hot path, any() would be slower.
+                for read in parsed_reads:
                     if type(read) is RangeRead:
                         self._check_ranges(parsed_reads)
                         break
@@ -413,7 +435,7 @@ class ShardMachine:
         if self.logged_size_max is None and VALUE_SIZE_MAX in object_ids:
             # This commit sets the shard's first size limit, which applies to the commit itself too.
             limit_write = writes[object_ids.index(VALUE_SIZE_MAX)]
-            packed_limit = limit_write[4]
+            packed_limit = limit_write[4]  # [operation, container, key, path, serialized value]
             limit = _size_max(packed_limit) or limit
         for write, object_id in zip(writes, object_ids, strict=True):
             operation, container, key, path, operand = write
@@ -423,14 +445,16 @@ class ShardMachine:
                 values[object_id] = operand  # the usual case
             elif operation in ("set", "delete") and not path and object_id not in steps_by_object:
                 values[object_id] = replace(operation, operand, limit)
+            # An operation on a path, an addition, or any write that follows one of these on the same object.
             elif operation in OPERATIONS:
+                # The steps start from the stored value, unless an earlier write replaced it.
                 if object_id not in values:
                     values[object_id] = self._packed(object_id)
                 steps_by_object.setdefault(object_id, []).append((operation, path_from_wire(path), operand))
             else:
                 raise BadRequest(_UNREADABLE)
         if steps_by_object:
-            budget = EvaluationBudget(limit)
+            budget = EvaluationBudget(limit)  # shared by all objects, to bound the work of one transaction
             for object_id, steps in steps_by_object.items():
                 values[object_id] = evaluate(values[object_id], steps, limit, budget)
         return values
@@ -449,15 +473,18 @@ class ShardMachine:
     def _fast_commit(self, writes: Any, index: int) -> bool:
         """Apply a commit that replaces one whole object, the common case. Return False for any other commit.
 
-        It also returns False whenever the general path is needed, for example while transactions hold locks.
+        It also returns False, with nothing changed, whenever :meth:`_commit_any` must check or reject the write.
         """
+        # After a drop, the container must be checked, and while transactions are prepared, the locks.
         if type(writes) is not list or len(writes) != 1 or self._dropped or self.prepared:
             return False
         write = writes[0]
         limit = self.logged_size_max
+        # The write must have its five fields, and the log must have set a size limit.
         if type(write) is not list or len(write) != 5 or not limit:
             return False
         operation, container, key, path, operand = write
+        # A write to the settings container may change the size limit, which only the general path notices.
         if operation != "set" or path != [] or container == VALUE_SIZE_MAX[0]:
             return False
         if not (type(container) is type(key) is str and type(operand) is bytes and len(operand) <= limit):
@@ -484,7 +511,11 @@ class ShardMachine:
     # Two-phase commit
 
     def _begin(self, request: Any, reads: Any, writes: Any, shards: list[int], generation: int, index: int) -> Outcome:
-        """Start a cross-shard transaction as its coordinator: prepare this shard's part, and record it as undecided."""
+        """Start a cross-shard transaction as its coordinator: prepare this shard's part, and record it as undecided.
+
+        ``shards`` are its other shards, and ``generation`` identifies the leader that began it. Return
+        ``["begun", transaction id]``, or the outcome that rejects it.
+        """
         transaction = f"{self.shard}.{generation}.{index}"
         outcome = self._prepare(transaction, self.shard, reads, writes, index)
         if outcome[0] != "ok":
@@ -496,6 +527,8 @@ class ShardMachine:
         """Validate this shard's part of a cross-shard transaction, lock its objects, and keep its new values.
 
         The locks keep the validation true until the decision, so a commit needs no further check.
+
+        Return ``["ok", index]``, or the outcome that rejects it, in which case nothing is locked.
         """
         if len(self.prepared) >= PREPARED_MAX:
             why = f"{PREPARED_MAX} transactions across shards wait already"
@@ -513,8 +546,11 @@ class ShardMachine:
 
         The coordinator records the decision. Any shard that has prepared the transaction releases its locks and, on a
         commit, stores its writes.
+
+        The outcome is ``["decided", whether it committed, index]``. The index is 0 if this shard does not know the
+        transaction.
         """
-        coordinated = self.coordinated.get(transaction)
+        coordinated = self.coordinated.get(transaction)  # None at a participant
         if coordinated is not None:
             if coordinated.committed is not None:
                 return ["decided", coordinated.committed, index]  # The first decision is final.
@@ -550,7 +586,7 @@ class ShardMachine:
             return
         client, sequence, *_ = coordinated.request
         session = self._sessions.get(client)
-        if session is None or sequence not in session.outcomes:
+        if session is None or sequence not in session.outcomes:  # The outcome was evicted or settled meanwhile.
             return
         if coordinated.committed:
             session.outcomes[sequence] = ["ok", index]
@@ -562,6 +598,7 @@ class ShardMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """Serialize the whole state as a stream of chunks of bounded size. Later changes do not affect the stream."""
+        # This is not a generator: the state is copied now, and only serialized as the stream is read.
         rows = {container: self.store.rows(container) for container in self.store.containers()}
         header = ["header", SNAPSHOT_FORMAT, self.shard, self.applied, self._sessions_dropped]
         return _pieces(header, rows, self._metadata_records())
@@ -635,15 +672,15 @@ class Restorer:
 
     def __init__(self, shard: int, value_size_bytes_max: int) -> None:
         self._machine = ShardMachine(shard, value_size_bytes_max)
-        self._records = 0
-        self._ended = False
+        self._records = 0  # the number of records loaded, which the last record must confirm
+        self._ended = False  # whether that last record was loaded
 
     def add(self, piece: bytes) -> None:
         """Load the next chunk of the snapshot.
 
         Raises ``Corrupt`` if it is not a chunk of this shard's snapshot, and ``NotSupported`` for another format.
         """
-        unpacker = msgpack.Unpacker(raw=False, strict_map_key=False, max_buffer_size=0)
+        unpacker = msgpack.Unpacker(raw=False, strict_map_key=False, max_buffer_size=0)  # 0: the largest buffer
         unpacker.feed(piece)
         try:
             for record in unpacker:
@@ -655,7 +692,7 @@ class Restorer:
         """Return the restored state machine. Raises ``Corrupt`` if chunks are missing."""
         if not self._ended:
             raise Corrupt(f"shard {self._machine.shard}: the snapshot ends early")
-        self._machine.store.forget_history(self._machine.applied)
+        self._machine.store.forget_history(self._machine.applied)  # A snapshot has no older versions.
         self._machine._read_size_max()
         return self._machine
 
@@ -681,10 +718,10 @@ class Restorer:
                 by_sequence = OrderedDict((sequence, outcome) for sequence, outcome in outcomes)
                 machine._sessions[client] = _Session(by_sequence, dropped)
             case ["prepared", str(transaction), int(coordinator), int(index), [*reads], [*values]]:
-                parsed = [read_from_wire(read) for read in reads]
+                parsed_reads = [read_from_wire(read) for read in reads]
                 writes = {(container, key): packed for container, key, packed in values}
-                machine.locks.acquire(transaction, parsed, writes)
-                machine.prepared[transaction] = PreparedTransaction(coordinator, index, parsed, writes)
+                machine.locks.acquire(transaction, parsed_reads, writes)  # Locks are not stored, but rebuilt.
+                machine.prepared[transaction] = PreparedTransaction(coordinator, index, parsed_reads, writes)
             case ["coordinated", str(transaction), [*shards], request, int(index), committed]:
                 machine.coordinated[transaction] = CoordinatedTransaction(shards, request, index, committed)
             case ["end", int(records)]:
