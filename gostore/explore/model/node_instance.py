@@ -26,6 +26,7 @@ from gostore.protocol.node import Core
 from gostore.protocol.tasks import Wait
 from gostore.usercode.literals import is_plain
 
+# The kinds of state that are not variables; see `HiddenStateFound`.
 CLOCK: Final = ("me", "now")
 LIFE: Final = ("me", "life")
 NAMES: Final = ("me", "names")
@@ -82,6 +83,7 @@ class NodeInstance:
         cls = core.cls if core.app is None else type(core.app)
         self.core = core
         self._constants = Constants(core)
+        # The random generator gets the index 2, on which `take` relies.
         self._constants.place_of(answers)
         self._quick = FastCopier(core, cls)
         self.must_reload = False
@@ -89,6 +91,7 @@ class NodeInstance:
         self.names = answers.names
         self._modules = core.modules
         self._loaded: Mapping[str, types.ModuleType] = {} if self._modules is None else self._modules.loaded
+        """A live view of the user's modules that this node has imported, in the order of their import."""
         # Import the modules that a callback is known to import, so that their variables are found too.
         for kind, name in sorted(changing):
             if kind == IMPORT and self._modules is not None:
@@ -108,7 +111,7 @@ class NodeInstance:
         """Track the variables that can change, and note the values of the others for :meth:`compare`."""
         self._changing: dict[tuple[str, str], Namespace] = {}
         """The namespace of each tracked variable, by (label, name)."""
-        if NAMES in changing:
+        if NAMES in changing:  # The counter of unique IDs, `names["next"]`, is then tracked like a variable.
             self._changing[NAMES[0], "next"] = Namespace(NAMES[0], self.names, self.names)
         self._fixed: list[tuple[Mapping[str, Any], str, Any, str]] = []
         """For each constant variable: the variables of its namespace, its name, its value and the namespace's label."""
@@ -141,9 +144,10 @@ class NodeInstance:
         try:
             self.test(value)
         except UncomparableValue as error:
-            if _has_frames(value):
+            if _has_frames(value):  # A generator cannot be copied, but a replay can rebuild it.
                 self.must_reload = True
                 return True
+            # Iterators, containers and the user's own objects may well hold state, so they cannot be ignored.
             if isinstance(value, Iterator | Collection) or type(value) in self._definitions.values():
                 raise PolicyError(_cannot_copy(f"{namespace.label}.{name}", type(value).__name__, error)) from None
             return False
@@ -168,9 +172,11 @@ class NodeInstance:
 
         It may have assigned, deleted or added a variable, or imported another of the user's modules.
         """
+        # Has a constant been assigned or deleted?
         for values, name, value, label in self._fixed:
             if values.get(name, Unset) is not value:
                 raise HiddenStateFound((label, name))
+        # Has a variable been added?
         for values, known_names, label in self._sizes:
             if len(values) != len(known_names):
                 for name in sorted(values.keys() - known_names):
@@ -192,7 +198,7 @@ class NodeInstance:
         Raises :class:`UncomparableValue` if it cannot be copied for another reason than a suspended frame.
         """
         tasks = self.core.tasks
-        self._frames = None
+        self._frames = None  # unknown, until a successful copy shows that there are none
         if self.must_reload or (tasks is not None and tasks.suspended):
             return None
         fast_data = self._quick.freeze() if self._is_only_object() else None
@@ -216,7 +222,7 @@ class NodeInstance:
         waits = tasks.waits() if tasks is not None else ()
         key = frames.key_of((self.state(), *waits))
         self._frames = frames
-        if self.core.inbox:
+        if self.core.inbox:  # the messages of an unfinished synchronous round
             key = (key, self.core.inbox)
         return key, frames.unidentified
 
@@ -249,6 +255,7 @@ class NodeInstance:
         sets_in_attributes = sum(
             type(values.get(name)) in (set, frozenset) for values in attributes_by_object for name in attributes
         )
+        # The key has counted all references to sets, so any surplus lies elsewhere.
         return self._frames.sets > sets_in_attributes
 
     @contextlib.contextmanager
@@ -273,6 +280,7 @@ class NodeInstance:
         """Return the node's state: its protocol object, or a :class:`_WholeState` if there is state outside it."""
         if self._is_only_object():
             return self.core.app
+        # A key is (label, name). The value `Unset` records that the variable does not exist in this state.
         variables = {key: namespace.values.get(key[1], Unset) for key, namespace in self._changing.items()}
         return _WholeState((self.core.app, variables, self.core.layers))
 
@@ -290,6 +298,7 @@ class NodeInstance:
         node_object = self.core.app
         attributes = getattr(node_object, "__dict__", {})
         attribute = attribute_at_fault(attributes, lambda value: self.test(value, for_reading=True))
+        # If no single attribute is at fault, name only the class.
         where = f"{type(node_object).__name__}.{attribute}" if attribute else type(node_object).__name__
         kind = type(attributes[attribute]).__name__ if attribute else error.kind
         return _cannot_copy(where, kind, error)
@@ -305,6 +314,7 @@ class NodeInstance:
         state = self._quick.thaw(frozen.data) if frozen.is_quick else self._constants.thaw(frozen.data)
         self._install(state, core)
         core.inbox = frozen.inbox
+        # Restore the call counters, but create no scheduler for a node that needs none.
         if frozen.calls or core.tasks is not None:
             core.scheduler().reset(frozen.calls)
 
@@ -325,15 +335,16 @@ class NodeInstance:
         if frames is None or not frames.owners:
             return
         core.actions = []  # a result may still refer to the old list
+        # Closing a frame resumes the user's code, which must not go on running.
         with core.steps.halted():
             for owner in frames.owners:
                 if type(owner) is Wait:
-                    owner.is_awaited = True
+                    owner.is_awaited = True  # Its finalizer would otherwise report that it was never awaited.
                     owner.task = None
                 elif hasattr(owner, "close"):  # an async generator is closed by its tasks' hook, or not at all
                     with contextlib.suppress(Exception):
                         owner.close()
-        core.cancel_write()
+        core.cancel_write()  # The cleanup code may have begun a save.
 
     def _install(self, state: Any, core: Core) -> None:
         """Give ``core`` the object and the layers of ``state``, and restore the node's tracked variables."""
@@ -343,7 +354,7 @@ class NodeInstance:
             return
         core.app, values, core.layers = state
         for key, namespace in self._changing.items():
-            namespace.assign(key[1], values.get(key, Unset))
+            namespace.assign(key[1], values.get(key, Unset))  # The key is (label, name).
 
     def compare_with(self, other: NodeInstance) -> None:
         """Raise :class:`HiddenStateFound` if another instance of the class differs in a supposed constant."""
@@ -359,8 +370,8 @@ class NodeInstance:
         """Copy the state of ``other``, a separately loaded instance of the same class without suspended frames."""
         self._close_frames()
         frozen = other._constants.freeze(other.state())
-        # The table of shared objects begins with the core, `me` and the random generator. Replace each later entry of
-        # the other table by its counterpart in this instance.
+        # Thaw with a table in which each shared object of `other` is replaced by its counterpart in this instance. The
+        # entries 0 and 1 of a table are the core and `me`, and entry 2 is the random generator.
         constants: list[Any] = []
         for value in other._constants.found[2:]:
             if isinstance(value, random.Random):
@@ -380,13 +391,14 @@ class NodeInstance:
         if frozen.is_quick:
             self._install(self._quick.thaw(frozen.data, core), core)
             return
-        if self._changing:
+        if self._changing:  # The live object shares these variables, so assigning them destroys the live state.
             self._close_frames()
             self.holds = None
         self._install(self._constants.thaw(frozen.data, core), core)
 
 
 _NO_FRAMES: Final = Frames()
+"""The value of ``_frames`` for a live state that is known to have no suspended frame."""
 
 
 def _replace_attributes(objects: Sequence[tuple[Any, Mapping[str, Any]]]) -> None:

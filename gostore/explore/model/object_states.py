@@ -57,6 +57,7 @@ __all__ = [
 ]  # fmt: skip
 
 NODES_MAX: Final = 16
+"""The maximum number of nodes in a search."""
 
 RENUMBER: Final = "renumber"
 """The input that runs no callback, but renumbers a node's own calls or, given their new numbers, those that it holds.
@@ -93,7 +94,9 @@ class OpenCalls(NamedTuple):
     """The calls in a state of a protocol object. ``is_compact`` says that renumbering would change nothing."""
 
     ranks: dict[tuple[str, int], int]
+    """Maps each open call of the node, as (receiver, number), to its number after renumbering."""
     callers: Collection[Caller]
+    """The calls of other nodes that this one has yet to answer."""
     is_compact: bool
     keeps_messages: bool = False
     """Whether the node holds calls as unopened messages, whose numbers cannot be changed."""
@@ -192,7 +195,9 @@ class LocalCallbacks:
         self._approximations: dict[Approximation, None] = {}
         """The approximations of the running callback."""
         self._states: list[tuple[NodeInstance, FrozenState | Recipe]] = []
+        """Each stored state with the instance that can restore it. The index is the state's number, ``object_id``."""
         self._facts: list[StateFacts] = []
+        """The facts of each stored state, by its number."""
         self._with_sets: set[int] = set()
         """The states that hold a set whose order the protocol's code may use."""
         self._numbers: dict[Any, int] = {}
@@ -200,6 +205,7 @@ class LocalCallbacks:
         self._renumbered: dict[tuple[int, tuple[tuple[str, int], ...]], int] = {}
         """Maps a value of ``_numbers`` and call counters to a state."""
         self._constant_values: dict[Any, int] = {}
+        """Numbers the distinct values of ``NodeInstance.constant_values``."""
         self._constants_of = functools.cache(self._number_constants)
         self.open_calls = functools.cache(self._open_calls)
 
@@ -240,7 +246,8 @@ class LocalCallbacks:
             notes = [*map(Note, printed)]
             draws_while_loading = len(self._answers.draws)
             batches = self._batches(core, "start")
-            batches[0] = [*notes, *batches[0]]
+            batches[0] = [*notes, *batches[0]]  # What the source printed while it was loaded comes first.
+            # A replay gives all draws to `load`, and those that follow the loading to the start.
             drawn = tuple(self._answers.draws)
             step = NodeInput("start", (), saved, life, clock_s, drawn[draws_while_loading:])
             return batches, lambda: self._started(node, core, functools.partial(load, drawn), step, batches)
@@ -253,9 +260,10 @@ class LocalCallbacks:
                 core.parameters = probe.watch(core.parameters, "among its parameters")
                 return instance, self._batches(core, "start")
 
+        # These flags record whether the callback creates or receives a set, whose order may then need a probe.
         NEW_SETS.was_created = NEW_SETS.was_received = False
         result = self._branches(node, draws, execute)
-        if result.object_id < 0:
+        if result.object_id < 0:  # The start has failed.
             return result
         started, _ = self._states[result.object_id]
         if self._orders_other_sets(started):
@@ -265,8 +273,11 @@ class LocalCallbacks:
     def _started(
         self, node: int, core: Core, load: Callable[[], Core], step: NodeInput, batches: Batches
     ) -> CallbackResult:
-        """Store the state of a ``core`` that has just started with the input ``step``, and return the result."""
-        if core.app is None:
+        """Store the state of a ``core`` that has just started with the input ``step``, and return the result.
+
+        ``load`` loads the class again with the same draws, and ``batches`` holds the actions of the start.
+        """
+        if core.app is None:  # The protocol object could not be created.
             return CallbackResult(-1, batches)
         instance = NodeInstance(node, core, self._shared, self._answers, load)
         if core.failed or self._freeze(instance) is not None:
@@ -306,12 +317,14 @@ class LocalCallbacks:
         runs_max = SAMPLING_RUNS_MAX if answers.kind == SAMPLING else RUNS_MAX
         only_durations = draws_only_durations(self._programs[node].source.source)
         for result, timer_ranges, gap in branches_of(run, runs_max, self._new_probe, only_durations=only_durations):
-            if not result.draws:
+            if not result.draws:  # The callback draws nothing, so this is its only result.
                 return result
             gaps = [Approximation(Cause.RANDOMNESS, gap)] if gap else []
             approximations |= dict.fromkeys([*result.approximations, *gaps])
+            # Two results are of one kind if their states, uses of the clock, timer ranges and actions are equal.
             key: Any = result.object_id, result.clock, timer_ranges, *map(tuple, result.batches)
             results.setdefault(key, result._replace(timer_ranges=timer_ranges))
+        # The first result carries the others, and the approximations of all.
         first, *others = results.values()
         return first._replace(others=tuple(others), approximations=tuple(approximations))
 
@@ -319,7 +332,11 @@ class LocalCallbacks:
         self, node: int, name: str, peers: tuple[str, ...], life: int, saved: bytes | None, clock_s: float,
         draws: Probe | Draws = (), note: Callable[[str], None] = lambda text: None, *, watches_ids: bool = True,
     ) -> Core:  # fmt: skip
-        """Load a fresh copy of a node's class, and return its core, which has not started."""
+        """Load a fresh copy of a node's class, and return its core, which has not started.
+
+        ``note`` receives what the source prints while it is loaded. If ``watches_ids`` is false, the class gets no
+        hooks that follow the uses of unique IDs.
+        """
         self._answers.names = {"next": first_unique_id(node, life)}
         self._begin(node, clock_s, draws)
         self._answers.operand_hooks = self._operand_hooks(node) if watches_ids else {}
@@ -327,6 +344,7 @@ class LocalCallbacks:
         core = self._programs[node].core(name, peers, life=life, rng=self._answers, clock=clock, saved=saved, note=note)
         core.on_life_read = None if LIFE in self._shared else functools.partial(self._report_untracked, LIFE)
         core.on_saved_read = self._note_surroundings
+        # The search keeps its own recipes, so the core need not record its inputs.
         if isinstance(history := getattr(core, "history", None), InputHistory):
             history.drop()
         return core
@@ -353,6 +371,7 @@ class LocalCallbacks:
         """
         instance, stored = self._states[object_id]
         # Most replies in a search are late or duplicated. They run no code, so the state need not be rebuilt for them.
+        # The arguments of a message are (sender, data). `call` is None unless the data is a reply to a call.
         call = answered_call(args[1]) if type(stored) is Recipe and callback == "message" else None
         if call is not None:
             call_life, call_number = call
@@ -375,6 +394,7 @@ class LocalCallbacks:
             instance.compare()
             return instance, batches
 
+        # These flags record whether the callback creates or receives a set, whose order may then need a probe.
         NEW_SETS.was_created = NEW_SETS.was_received = False
         result = self._branches(instance.node, draws, execute)
         if object_id in self._with_sets or self._orders_other_sets(instance):
@@ -383,6 +403,7 @@ class LocalCallbacks:
 
     def _orders_other_sets(self, instance: NodeInstance) -> bool:
         """Return whether the latest callback may have used the order of a set that is constant, new or received."""
+        # A received set always counts. Only for the other two kinds can the source show that their order is unused.
         if not (NEW_SETS.was_created or instance.constant_sets):
             return NEW_SETS.was_received
         uses = set_uses(*self.texts_of(instance))
@@ -397,19 +418,23 @@ class LocalCallbacks:
         instance: NodeInstance  # that of the latest run
 
         def run(draws: Draws, probe: OrderProbe) -> Batches:
+            """Run one branch under ``probe``, and keep its instance for ``state_key``."""
             nonlocal instance
             instance, batches = probed(draws, probe)
             return batches
 
         def state_key() -> Any:
+            """Return the key of the state that the latest run has left, or None if that run has failed."""
             try:
                 return None if instance.core.failed else instance.key()
             except UncomparableValue as error:
                 raise PolicyError(instance.explain(error)) from None
 
         branches = [functools.partial(run, branch.draws) for branch in (result, *result.others)]
-        found = order_dependence(callback, branches, state_key, _rank_of)
-        return result._replace(approximations=(*result.approximations, found)) if found else result
+        approximation = order_dependence(callback, branches, state_key, _rank_of)
+        if approximation:
+            return result._replace(approximations=(*result.approximations, approximation))
+        return result
 
     def texts_of(self, instance: NodeInstance) -> tuple[str, ...]:
         """Return all source code that a node runs: that of its class, and that of its modules."""
@@ -431,12 +456,16 @@ class LocalCallbacks:
             self._restore(instance, stored, is_exact=False)  # the replayed callbacks may send in another order
 
     def _restore(self, instance: NodeInstance, stored: StoredState, *, is_exact: bool = True) -> None:
-        """Put the live node into a stored state, replaying inputs from the nearest state that it holds or can thaw."""
+        """Put the live node into a stored state, replaying inputs from the nearest state that it holds or can thaw.
+
+        Raises :class:`PolicyError` if a replayed callback acts differently than before, unless ``is_exact`` is false.
+        """
         # Walk back to a state that needs no replay, and then run the inputs forwards.
         recipes = []
         while type(stored) is Recipe and stored is not instance.holds:
             recipes.append(stored)
             stored = stored.before
+        # None in `holds` means an unknown state, so it does not match the None of a newly loaded class.
         if stored is None or stored is not instance.holds:
             assert not isinstance(stored, Recipe)
             instance.thaw(stored)
@@ -448,7 +477,7 @@ class LocalCallbacks:
             if checksum_of(batches) != recipe.checksum and is_exact:
                 raise PolicyError(NOT_DETERMINISTIC.format(instance.core.cls.__name__))
         if recipes:
-            instance.holds = recipes[0]
+            instance.holds = recipes[0]  # the state that was asked for
 
     def _apply(self, instance: NodeInstance, step: NodeInput, draws: Probe | Draws) -> Batches:
         """Give an input to the live node, complete its saves, and return its actions as in :class:`CallbackResult`."""
@@ -474,6 +503,7 @@ class LocalCallbacks:
         Raises :class:`HiddenStateFound` if the callback has used state that the search does not track.
         """
         batches: Batches = [[]]
+        # `RENUMBER` has the argument None for the node's own calls, or else the new numbers of the calls that it holds.
         if callback == RENUMBER and args[0] is None:
             core.scheduler().renumber()
         elif callback == RENUMBER:
@@ -481,7 +511,7 @@ class LocalCallbacks:
         else:
             batches = [_checked(getattr(core, callback)(*args))]
         while any(isinstance(action, Write) for action in batches[-1]):
-            batches.append(core.written())
+            batches.append(core.written())  # The released actions may contain a further write.
         self._answers.chooser = None  # an invariant or a finalizer may draw too
         self._answers.on_stray_draw = self._note_stray_draw
         if not _LOCAL_ACTIONS.isdisjoint(map(type, batches[0])):
@@ -501,7 +531,7 @@ class LocalCallbacks:
         first = self.start((), node, core.name, core.given_peers, life, saved, 0.0)
         if first.object_id < 0:
             raise PolicyError(f"{core.name} cannot be copied: its class fails when it is started again")
-        instance = self._states[first.object_id][0]
+        instance, _ = self._states[first.object_id]
         load = functools.partial(self._load, node, core.name, core.given_peers, life, saved, 0.0)
         simulated = NodeInstance(node, core, self._shared, self._answers, load)
         instance.compare_with(simulated)
@@ -515,10 +545,15 @@ class LocalCallbacks:
         instance.take(simulated)
         return self._remember(instance, None, [])
 
-    def _adopt_by_replay(self, instance: NodeInstance, theirs: NodeInstance, life: int) -> int:
-        """Rebuild a simulated node with suspended frames from its inputs, and return the number of its state."""
-        refusal = f"{theirs.core.name} holds a suspended coroutine or generator, which must be rebuilt from its inputs"
-        history = getattr(theirs.core, "history", None)
+    def _adopt_by_replay(self, instance: NodeInstance, simulated: NodeInstance, life: int) -> int:
+        """Rebuild a simulated node with suspended frames from its inputs, and return the number of its state.
+
+        ``instance`` has not started, and gets the inputs of ``simulated``. Raises :class:`PolicyError` if these are no
+        longer known, or lead to another state.
+        """
+        name = simulated.core.name
+        refusal = f"{name} holds a suspended coroutine or generator, which must be rebuilt from its inputs"
+        history = getattr(simulated.core, "history", None)
         if not isinstance(history, InputHistory) or not history.is_complete:
             raise PolicyError(
                 f"{refusal}, but only the first {ENTRIES_MAX:,} inputs after its start are kept: "
@@ -528,8 +563,8 @@ class LocalCallbacks:
         past = SimulatedPast.of(history, life)
         self._replay_past(instance, past)
         instance.compare()
-        theirs.names.update(instance.names)  # the simulation has no such counter
-        if instance.core.failed or instance.key() != theirs.key():
+        simulated.names.update(instance.names)  # the simulation has no such counter
+        if instance.core.failed or instance.key() != simulated.key():
             raise PolicyError(
                 f"{refusal}, but replaying them gives a different state. Was its object changed from outside?"
             )
@@ -568,7 +603,7 @@ class LocalCallbacks:
 
     def _now(self, node: int) -> float:
         """Implement ``me.now()``. Raises :class:`HiddenStateFound` if the search does not track the clock yet."""
-        if self._past_reads is not None:
+        if self._past_reads is not None:  # A replay of a simulated node repeats that node's readings.
             return next(self._past_reads, self.clocks_s[node])
         if not self._uses_clock:
             self._report_untracked(CLOCK)
@@ -599,10 +634,12 @@ class LocalCallbacks:
         instance.compare()
         frozen = self._freeze(instance)
         if frozen is not None:
+            # Equal bytes mean equal states, so this cache saves computing most keys.
             number = instance.numbers.get(frozen)
             if number is None:
                 number = instance.numbers[frozen] = self._number(instance, frozen)
-            # A recipe must run in a thawed state each time, because thawing may change the order of a set.
+            # If the live object can stand for the stored state, the next restore needs no thaw. But a recipe must run
+            # in a thawed state each time, because thawing may change the order of a set.
             owner, stored = self._states[number]
             equals_stored = owner is instance and (stored == frozen or number not in self._with_sets)
             if equals_stored and instance.core.tasks is None and not instance.has_recipes:
@@ -618,6 +655,7 @@ class LocalCallbacks:
         instance.has_recipes = True
         number = self._number(instance, recipe)
         _, stored = self._states[number]
+        # The live object stands for the stored state if that is new, or if the input has changed nothing.
         if stored is recipe or stored is before:
             instance.holds = stored
         return number
@@ -641,7 +679,7 @@ class LocalCallbacks:
             shape = self._numbers.setdefault((instance.node, self._constants_of(instance), key), unused_number)
         number = self._renumbered.setdefault((shape, instance.calls), unused_number)
 
-        if number == unused_number:
+        if number == unused_number:  # The state is new.
             self._states.append((instance, stored))
             unordered_attributes = set_uses(*self.texts_of(instance)).attributes
             if instance.has_sets_outside(unordered_attributes):
@@ -702,7 +740,10 @@ class LocalCallbacks:
         record(Cause.RANDOMNESS, NOT_AN_ID.format(line=self.find_line()))
 
     def _readable(self, instance: NodeInstance, recipe: Recipe) -> FrozenState:
-        """Return the attributes of a state that has no copy, serialized for reading."""
+        """Return the attributes of a state that has no copy, serialized for reading.
+
+        The result is cached in the ``recipe`` where possible. Raises :class:`PolicyError` if they cannot be copied.
+        """
         if recipe.readable is not None:
             return recipe.readable
         self._restore(instance, recipe)

@@ -32,7 +32,7 @@ class TimeScales:
     mixes_clocks: bool = False
 
     def require(self, **least: float) -> None:
-        """Raise the named fields to these values, and restart the search if that changes one."""
+        """Increase the named fields to at least these values. Raises :class:`AssumptionRevised` if one changes."""
         exceeded = {name: value for name, value in least.items() if value > getattr(self, name)}
         for name, value in exceeded.items():
             setattr(self, name, max(value, 2 * getattr(self, name)))  # Doubling keeps the restarts few.

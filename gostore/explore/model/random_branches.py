@@ -100,11 +100,15 @@ class Probe:
         self._next_id_ranks = next_id_ranks
         self._find_line = find_line
         self._lines: dict[int, RunningLine] = {}
+        """The line of the user's code that has made each draw with a symbol, by position."""
         self.alternatives: list[Path] = []
         self.values: list[int] = []
+        """The draws of this run so far."""
         self.gap = ""
+        """Says which results this run leaves unexplored, or is ""."""
         self._path = path
         self._cells: list[Cell] = []
+        """The cell of each draw of this run so far."""
         self._draws: dict[int, Draw] = {}
         """The draws for which the callback got a symbol, by position."""
 
@@ -120,13 +124,16 @@ class Probe:
     def choose(self, size: int, ids: Container[object], *, can_be_id: bool, is_seed: bool) -> tuple[int, Symbol | None]:
         """Choose the next draw from ``range(size)``, and queue paths for the alternatives that are known already.
 
-        Return the draw, and the symbol that the callback gets in its place, if any.
+        Return the draw, and the symbol that the callback gets in its place, if any. ``can_be_id`` says that the draw
+        may serve as a unique ID, which differs from the earlier ``ids``, and ``is_seed`` that it seeds a generator.
         """
         index = len(self._cells)
         # Take the draw's cell from the path, or else the whole range, and pick a value in it.
         cell = Cell(size, 0, size, is_plain=size <= FEW_VALUES)
         if index < len(self._path) and self._path[index].size == size:
             cell = self._path[index]
+        # A seed, or an ID beyond the limit on choices, gets one new value. That is only a sample of the possible
+        # seeds, and of an ID that could have several ranks.
         if is_seed or (can_be_id and index >= DRAWS_MAX):
             cell = cell.only(UNIQUE, is_sample=is_seed or self._next_id_ranks() > 1)
         value = cell.low + int(_FRACTIONS[index % len(_FRACTIONS)] * (cell.high - cell.low))
@@ -172,7 +179,10 @@ class Probe:
         return *cells, *self._path[len(cells) :]
 
     def replacements(self, batches: Batches) -> list[Path]:
-        """Return the paths that replace this run if a symbol was used in a way that it cannot stand for."""
+        """Return the paths that replace this run if a symbol was used in a way that it cannot stand for.
+
+        The list is empty if this run is valid. ``batches`` holds its actions.
+        """
         has_failed = _has_failed(batches)
         for draw in self._draws.values():
             # The serializers refuse a symbol, and the traceback of their exception then refers to it.
@@ -184,7 +194,8 @@ class Probe:
                 draw.uses.add(Use.COMPUTED)
             if len(draw.timers) > 1:  # their ranges would not be independent
                 draw.uses.add(Use.COMPUTED)
-            if draw.timers and draw.uses == {Use.STORED} and draw.high - draw.low > VALUES_MAX:
+            is_stored_duration = bool(draw.timers) and draw.uses == {Use.STORED}
+            if is_stored_duration and draw.high - draw.low > VALUES_MAX:
                 # One stored value is enough to look for violations, as the timer has its range.
                 self.gap = SAMPLED.format(line=self._lines[index])
             elif draw.uses:
@@ -193,6 +204,7 @@ class Probe:
 
     def without_first_symbol(self) -> list[Path]:
         """Return the paths that replace this run if the callback has acted differently with plain numbers."""
+        # It is unknown which symbol the callback has noticed, so they are made plain one at a time.
         index, draw = next(iter(self._draws.items()))
         draw.uses.add(Use.NAMED)
         return self._made_plain(index)
@@ -247,13 +259,14 @@ def branches_of(
     ``runs_max`` runs, the remaining results are left out. ``only_durations`` says that every draw goes straight to a
     timer; see :func:`~gostore.explore.model.durations.draws_only_durations`.
     """
-    paths: deque[Path] = deque([()])
+    paths: deque[Path] = deque([()])  # The empty path restricts no draw.
     runs = 0
     while paths:
         probe = new_probe(paths.popleft())
         runs += 1
         batches, finish = run(probe)
         replacements = probe.replacements(batches) if probe.has_symbols else []
+        # A symbol that only sets a timer and causes no branch acts like a number, so it needs no second run.
         is_only_path = runs == 1 and not probe.alternatives and not probe.gap
         is_symbol_invisible = only_durations and is_only_path
         if probe.has_symbols and not replacements and (not is_symbol_invisible or _has_failed(batches)):
@@ -263,7 +276,7 @@ def branches_of(
             if (checksum_of(batches), _has_failed(batches)) != with_symbols:
                 replacements = probe.without_first_symbol()
         paths.extend(probe.alternatives)
-        if replacements:  # each has one symbol less, so this ends
+        if replacements:  # Discard this run, and take these paths next. Each has one symbol less, so this ends.
             paths.extendleft(reversed(replacements))
             continue
         is_cut_off = runs >= runs_max and bool(paths)

@@ -69,28 +69,30 @@ class RescueSearch(Continuations):
         self.end_s = math.inf
         self._rng = random.Random(1)
         self._rescued: set[FairState] = set()
+        """The states from which a rescue is known to exist."""
         self._doomed: dict[FairState, frozenset[int]] = {}
         """Maps each state without a rescue to a set that includes the node states of its continuations."""
         self._representatives: dict[Hashable, FairState] = {}
         """The first state of the present run or search among those that differ only in the numbers of calls."""
         self._has_merged = False
+        """Whether the present search has replaced a state by a different representative."""
 
     def is_hopeless(self, nodes: tuple[int, ...], clients: int, in_flight: Iterable[int]) -> bool:
         """Return whether it is proven that no continuation of this global state answers a waiting request.
 
-        All nodes must be up.
+        All nodes must be up. If the question cannot be decided, set ``undecided`` and return False.
         """
         first = self.state(nodes, clients, in_flight)
         if first in self._doomed:
             return True
         if first in self._rescued:
             return False
-        # Nothing can happen any more.
-        if not self.deliveries(first) and not self.expiries(first):
+        if not self.deliveries(first) and not self.expiries(first):  # Nothing can happen any more.
             return True
         if self.undecided:
             return False
         try:
+            # Each attempt raises `_Rescued` as soon as it finds a rescue.
             self._run(first, RESCUE_STEPS)
             if self._transitions.is_random():
                 with self._transitions.drawing_from(self._rng):
@@ -111,6 +113,7 @@ class RescueSearch(Continuations):
 
         That state must have no messages in flight, and :meth:`is_hopeless` must have returned true for it.
         """
+        # A state in which nothing can happen is not recorded. It leads only to itself.
         return self._doomed.get(FairState(nodes, clients, ()), frozenset(nodes))
 
     def retries(self, nodes: tuple[int, ...], clients: int) -> bool:
@@ -118,13 +121,13 @@ class RescueSearch(Continuations):
         first = FairState(nodes, clients, ())
         if first not in self._rescued:
             with suppress(_Rescued, _OutOfTime):
-                self._run(first, RETRY_STEPS)
+                self._run(first, RETRY_STEPS)  # If it finds a rescue, it adds `first` to `_rescued`.
         return first in self._rescued
 
     def _run(self, first: FairState, steps_max: int) -> None:
         """Look for a reply to a waiting request in one random continuation; raise :class:`_Rescued` if there is one."""
         visited = {first}
-        revisits = 0
+        revisits = 0  # in a row
         redraws_before = self._transitions.redraws
         self._representatives.clear()
         try:
@@ -140,9 +143,13 @@ class RescueSearch(Continuations):
             raise
 
     def _choose(self, state: FairState) -> Step | None:
-        """Choose a delivery or, sometimes, an expiry. Short timers expire before long ones, as in a simulation."""
+        """Choose a delivery or, sometimes, an expiry. Short timers expire before long ones, as in a simulation.
+
+        Return None if no step is possible.
+        """
         steps = self.deliveries(state)
         if not steps or self._rng.random() < TIMER_CHANCE:
+            # Keep the first expiry of each node, which is that of the timer with the least time left.
             soonest: dict[int, Step] = {}
             for step in self.expiries(state):
                 soonest.setdefault(step.node, step)
@@ -153,10 +160,11 @@ class RescueSearch(Continuations):
         """Return whether exhaustive search shows that a request waits for ever from the global state ``first``.
 
         The first search lets timers expire only while no message is in flight. If that is not conclusive, a second one
-        lifts this restriction. Raises :class:`_Rescued` if either finds a reply.
+        lifts this restriction. Raises :class:`_Rescued` if either finds a reply. False means that neither has decided.
         """
         self._representatives.clear()
         self._has_merged = False
+        # `reachable` returns None if there are too many states.
         restricted = reachable(first, partial(self._successors, timers_overtake=False))
 
         # The restriction has no effect in a state that has only deliveries or only expiries.
@@ -171,7 +179,8 @@ class RescueSearch(Continuations):
         if complete is None:
             if restricted is None:
                 return False
-            # Messages that circulate for ever would keep the timers from expiring in the restricted search.
+            # Messages that circulate for ever would keep the timers from expiring in the restricted search. So it
+            # is a proof only if each of its states leads to one in which no timer is held back.
             if len(_ancestors(restricted, unaffected)) < len(restricted):
                 return False
         self._doom(first, {*(complete or ()), *(restricted or ())})
@@ -228,7 +237,7 @@ def _ancestors(graph: dict[FairState, list[FairState]], targets: set[FairState])
             predecessors[following].append(situation)
     found = set(targets)
     queue = list(targets)
-    for situation in queue:
+    for situation in queue:  # a breadth-first search: the queue grows during the loop
         new = set(predecessors[situation]) - found
         found |= new
         queue += new

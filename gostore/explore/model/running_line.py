@@ -15,6 +15,7 @@ from gostore.usercode.protocol_code import is_foreign
 F = TypeVar("F", bound=Callable[..., Any])
 
 _CALLBACK_BOUNDARIES: Final[list[CodeType]] = []
+"""The code of the functions that :func:`callback_boundary` has marked."""
 
 
 def callback_boundary(function: F) -> F:
@@ -39,6 +40,7 @@ class RunningLine(NamedTuple):
     is_logging: bool = False
 
     def __str__(self) -> str:
+        """Return the place with a leading space, and the text of the line if it is known; "" if no line is running."""
         if self.source is not None:
             text = self.source.source.split("\n")[self.number - 1].strip()
             return f" in {self.source.place(self.number) or f'line {self.number}'} (`{text}`)"
@@ -54,7 +56,7 @@ class LineFinder:
     def __call__(self, frames: Iterable[tuple[FrameType, int]] = ()) -> RunningLine:
         """Return the first line of user code among ``frames``: (frame, line), innermost first.
 
-        By default, these are the frames of the caller.
+        By default, these are the frames of the caller. The result has the number 0 if there is no such line.
         """
         is_logging = False
         for frame, line in frames or traceback.walk_stack(sys._getframe(1)):

@@ -33,12 +33,13 @@ _ACTS: Final[dict[CodeType, str]] = {
     Request._answer.__code__: "reply",
     Me.deliver.__code__: "deliver",
 }
+"""Maps the code of each method that causes an effect to the kind of that effect."""
 
 
 def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedEffect]:
     """Run ``callback`` under a tracer and return its effects in order. ``filename`` identifies the user's source."""
     effects: list[TracedEffect] = []
-    returned_at = 0
+    returned_at = 0  # the line at which a function of the user has last returned
 
     def look(frame: FrameType, event: str, _: Any) -> Any:
         """Trace the user's frames for the line at which they return, and record each call that has an effect."""
@@ -46,12 +47,12 @@ def trace_effects(callback: Callable[[], object], filename: str) -> list[TracedE
         if frame.f_code.co_filename == filename:
             if event == "return":
                 returned_at = frame.f_lineno
-            return look
+            return look  # This also traces the further events of the frame, including its return.
         if event == "call" and frame.f_code in _ACTS:
             kind = _ACTS[frame.f_code]
             if callers := _callers_in(filename, frame):
                 line = (callers[0] if kind == "save" else _handler_among(callers)).f_lineno
-            else:
+            else:  # No code of the user is running, but GoStore may be sending what that code has returned.
                 line = returned_at if _sends_result(frame) else 0
             effects.append(TracedEffect(kind, line))
         return None
@@ -76,7 +77,10 @@ def _callers_in(filename: str, frame: FrameType) -> list[FrameType]:
 
 
 def _handler_among(callers: list[FrameType]) -> FrameType:
-    """Return the outermost frame that does more than dispatch, as ``self.on_vote(sender, message)`` does."""
+    """Return the outermost frame that does more than dispatch, as ``self.on_vote(sender, message)`` does.
+
+    ``callers`` lists the frames, innermost first. A frame only dispatches if it passes on exactly its own arguments.
+    """
     *inner, handler = callers
     arguments = _argument_ids(handler)
     while inner and arguments and _argument_ids(inner[-1]) == arguments:

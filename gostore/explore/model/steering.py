@@ -50,6 +50,7 @@ class Steering:
         topology = topology_in(spec.names)
         failed = topology.failed if topology else {}
         prune = None if spec.prune is None else partial(satisfies, "prune", watched(spec.prune), names=spec.names)
+        # The predicate goes into one of two fields, depending on whether it needs the messages in flight.
         with_messages = spec.prune is not None and reads_messages(spec.prune)
         return cls(
             timers=None if budgets is None else tuple(budgets.values()),
@@ -71,4 +72,5 @@ class Steering:
         if (sender, to) in self.failed_links:
             return False
         groups = self.groups
+        # A node with a negative number is on neither side, and keeps all its links.
         return groups is None or groups[sender] == groups[to] or groups[sender] < 0 or groups[to] < 0

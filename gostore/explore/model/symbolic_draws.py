@@ -66,6 +66,7 @@ class Draw:
     timers: set[Callable[[int], Number]] = field(default_factory=set)
     """The duration of each timer that depends on this draw, as a function of it."""
     symbols: list[weakref.ref[Symbol]] = field(default_factory=list)
+    """The symbols of this draw. The references are weak, so that they show which ones the callback has kept."""
 
     def decide(self, test: Callable[[int], bool]) -> bool:
         """Return the result of a monotone ``test``, and shrink the cell to the values that give the same result."""
@@ -92,7 +93,7 @@ class Draw:
         sign = 1 if function(self.low) <= function(self.high - 1) else -1
         low = self.low + bisect_left(values, sign * number, key=lambda value: sign * function(value))
         high = self.low + bisect_right(values, sign * number, key=lambda value: sign * function(value))
-        if low <= self.value < high:
+        if low <= self.value < high:  # Shrink the cell to these values. Both tests are true.
             return self.decide(lambda value: value >= low) and self.decide(lambda value: value < high)
         if low < high:
             self.on_split(low, high)
@@ -103,7 +104,7 @@ class Draw:
         for reference in self.symbols:
             if (symbol := reference()) is not None:
                 self.uses.add(use)
-                self.can_be_id &= isinstance(symbol, int)
+                self.can_be_id &= isinstance(symbol, int)  # A symbol passes this test if its number does.
 
 
 def _is_number(value: object) -> bool:
@@ -116,14 +117,15 @@ def _arithmetic(operation: Callable[[Any, Any], Any], *, is_monotone: bool, is_r
     If that is monotone in the symbol and the other operand is a finite number, the result is a symbol again.
     """
 
-    def apply(own: Any, other: Any) -> Any:
-        return operation(other, own) if is_reflected else operation(own, other)
+    def apply(number: Any, other: Any) -> Any:
+        """Apply the operation to the symbol's ``number``, which is the right operand of a reflected method."""
+        return operation(other, number) if is_reflected else operation(number, other)
 
     def method(self: Symbol, other: Any) -> Any:
         if is_monotone and _is_number(other) and math.isfinite(other):
-            return self.mapped(lambda own: apply(own, other))
+            return self.mapped(lambda number: apply(number, other))
         if isinstance(other, SymbolicTime):
-            return NotImplemented
+            return NotImplemented  # Python then asks the symbolic clock reading.
         return apply(self.plain(Use.COMPUTED), other)
 
     return method
@@ -134,7 +136,7 @@ def _comparison(operation: Callable[[Any, Any], bool]) -> Any:
 
     def method(self: Symbol, other: Any) -> Any:
         if isinstance(other, SymbolicTime):
-            return NotImplemented
+            return NotImplemented  # Python then asks the symbolic clock reading.
         if _is_number(other):
             return self._draw.decide(lambda value: operation(self._function(value), other))
         return operation(self.plain(Use.COMPUTED), other)
@@ -164,6 +166,7 @@ class Symbol:
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:
+        """The type of the plain number. ``isinstance`` consults it, whereas ``type`` does not."""
         return type(self._function(self._draw.value))
 
     def mapped(self, function: Callable[[Any], Number]) -> Symbol:
@@ -180,6 +183,7 @@ class Symbol:
         draw = self._draw
         function = self._function
         number = function(draw.value)
+        # The function is monotone, so its results lie between those at the two ends of the cell.
         spread = abs(function(draw.high - 1) - function(draw.low))
         has_few_draws = draw.high - draw.low <= VALUES_MAX
         has_few_results = not spread or (type(number) is int and spread < VALUES_MAX)
@@ -194,6 +198,7 @@ class Symbol:
 
     def __float__(self) -> float:
         """Return the plain number. If it becomes the duration of a timer, that timer covers the whole cell."""
+        # The module of the caller tells whether the number is about to become a duration.
         if sys._getframe(1).f_globals.get("__name__") not in TIMER_MODULES:
             return float(self.plain(Use.COMPUTED))
         if self >= 0:  # This splits off the negative durations, for which setting the timer raises an exception.

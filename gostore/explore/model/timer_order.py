@@ -21,7 +21,7 @@ TimerBounds = tuple[tuple[float, ...], ...]
 def may_expire(bounds: TimerBounds) -> Iterator[int]:
     """Yield the indexes of the timers that can be the next to expire."""
     for index in range(len(bounds)):
-        # The timer must be able to overtake every older one.
+        # The timer must be able to overtake every older one, in whose row it has the column `index - older`.
         if all(bounds[older][index - older] > 0 for older in range(index)):
             yield index
 
@@ -29,6 +29,7 @@ def may_expire(bounds: TimerBounds) -> Iterator[int]:
 def with_timer(bounds: TimerBounds, seconds: float) -> TimerBounds:
     """Return the upper bounds on the deadlines of a node's pending timers after a new timer is set."""
     # An older timer expires at most this much later than the new one: its own time left, minus the new duration.
+    # Rounding to nanoseconds keeps floating-point errors from making equal bounds differ.
     older_rows = [(*row, max(round(row[0] - shortest(seconds), 9), 0.0)) for row in bounds]
     new_row = (longest(seconds),)
     return (*older_rows, new_row)

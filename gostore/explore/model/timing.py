@@ -25,6 +25,7 @@ class Timing(ABC):
     """Whether a clock reading stands for many numbers, so that a callback or a property may have several results."""
 
     max_delay_s: float | None = None
+    """The longest time that a message may stay in flight, or None if there is no limit."""
 
     @property
     def follows_messages(self) -> bool:

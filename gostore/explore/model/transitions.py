@@ -70,7 +70,7 @@ class Event(NamedTuple):
     """An input to one node. ``kind`` is ``message``, ``timer``, ``round``, ``request``, ``crash`` or ``start``.
 
     ``what`` is the number of the message or request, or the name of the timer. ``draws`` and ``clock`` select a
-    branch, as in a step.
+    branch, as in a step. The further kind :data:`RENUMBER` runs no callback.
     """
 
     kind: str
@@ -157,6 +157,7 @@ class Outcome:
 
 
 _EFFECTS: Final = attrgetter(*(field.name for field in fields(Outcome)[1:]))
+"""Returns all fields of an outcome but its first, ``state``."""
 
 
 @dataclass(slots=True, eq=False)
@@ -175,10 +176,12 @@ class State:
     life: int
     clock_s: float
     view: Any = None
+    """Caches the result of :meth:`NodeTransitions.view`, where that stays valid."""
     bounds: TimerBounds = ()
     round_timer_s: float | None = None
     """The duration of the round timer, if it is set. It is not among the ``timers``, since only a round fires it."""
     turn: Turn = None
+    """In synchronous rounds, the messages that the node has yet to receive, or None if its round has ended."""
     watches: frozenset[WatchCrash] = frozenset()
     """The timers of ``me.watch`` that have not started, because their nodes are up."""
 
@@ -201,8 +204,8 @@ class TrackedStateParts:
     """The optional parts of a node's state that the search tracks, in addition to attributes, timers and disk.
 
     Each :class:`HiddenStateFound` adds a part. ``clock`` and ``life`` say whether the clock and the incarnation number
-    are tracked. ``shared`` names the global variables ``("", name)`` and class attributes ``(class, name)`` that
-    change.
+    are tracked. ``shared`` holds the other parts as ``HiddenStateFound.what`` names them, such as the variables
+    that change.
     """
 
     def __init__(self) -> None:
@@ -224,7 +227,9 @@ class NodeTransitions:
     """Numbers the states and messages of all nodes, and memoizes the transitions between the states.
 
     ``programs`` and ``names`` have one entry for each node. ``requests`` maps a request number to its kind and
-    arguments.
+    arguments. ``answers`` is the kind of the nodes' :class:`FixedRandom`.
+
+    Some methods call ``NodeTransitions.after(self, ...)``, which bypasses a subclass's override of :meth:`after`.
     """
 
     callbacks_type: type[LocalCallbacks] = LocalCallbacks
@@ -244,13 +249,14 @@ class NodeTransitions:
         self.check_oracle: Callable[[], None] = lambda: None
         """Is called when a node uses ``me.watch``, and raises an error if the search cannot model that."""
         self.has_watches = False
+        """Whether any node state so far has a watch from ``me.watch``."""
         self.is_fifo = False
         """Whether the order in which a callback sends to one node matters."""
         self.states: list[State] = []
         self.messages: list[Message] = []
         self.topology: Topology | None = None
         self.rounds: LockStep | None = None
-        self.callbacks = 0
+        self.callbacks = 0  # the number that have run
         self.callbacks_max = float("inf")
         self.answers = FixedRandom(answers)
         self.answers.ids = parts.ids
@@ -269,14 +275,17 @@ class NodeTransitions:
         self._parts = parts
         self._stores_clock = parts.clock
         self._numbers: dict[Any, int] = {}
+        """Maps the key of a node state to its index in ``states``; see :meth:`_remember`."""
         self._message_numbers: dict[Message, int] = {}
         self._next_copies: dict[int, int] = {}
         """Maps a message number to the number of its next copy."""
         self._known: dict[tuple[int, Event], Outcome] = {}
         """The memoized transitions, by node state and event."""
         self._restarts: dict[tuple[Draws, int, bytes | None, int, float], Outcome] = {}
+        """The memoized restarts, by the arguments of :meth:`_start`."""
         self._indexes = {name: index for index, name in enumerate(names)}
         local_runner = self.callbacks_type(programs, self.answers, parts.shared, parts.clock)
+        # A program that runs in another process has a runner of its own, which all of its nodes share.
         remote_runners = {
             id(program): program.callbacks(answers, parts.shared, parts.clock)
             for program in programs
@@ -289,7 +298,7 @@ class NodeTransitions:
         parts.life = not parts.shared.isdisjoint((LIFE, NAMES, CALLS))
         self._views: dict[tuple[int, int, bytes | None, int], Any] = {}
         """The lasting views, by (node, object, disk, incarnation). States that differ in timers or clock share one."""
-        self._later: dict[tuple[int, float, bool], int] = {}
+        self._later: dict[tuple[int, float, bool], int] = {}  # the memoized results of `later`, by its arguments
 
     def connect(self, topology: Topology | None, channels: str) -> None:
         """Give the nodes their graph and their kind of channels, before any of them starts."""
@@ -324,7 +333,7 @@ class NodeTransitions:
         if self.rounds is not None and (plain := self.rounds.without_turn(state)) != state:
             # A callback cannot see the node's turn in a round, so all turns share one transition.
             return NodeTransitions.after(self, plain, event)
-        if self.source is not None:
+        if self.source is not None:  # within `drawing_from`
             outcome = self.run(state, event._replace(draws=_fresh_draws(self.source)))
             # An outcome that depends on fresh draws must not be memoized.
             if outcome.draws:
@@ -334,7 +343,7 @@ class NodeTransitions:
             others = NodeTransitions.after(self, state, event._replace(draws=())).others
             enumerated = next((other for other in others if other.draws == event.draws), None)
             outcome = enumerated or self.run(state, event)
-        else:
+        else:  # This run computes all branches, so memoize the others too.
             outcome = self.run(state, event)
             for other in outcome.others:
                 self._known[state, event._replace(draws=other.draws)] = other
@@ -348,9 +357,10 @@ class NodeTransitions:
     def draw(self, state: int, event: Event, source: random.Random) -> Draws:
         """Return random ``draws`` for ``event`` in ``state``, without enumerating the other branches."""
         known = self._known.get((state, event))
-        if known is not None and not known.draws:
+        if known is not None and not known.draws:  # The callback is known to draw nothing.
             return ()
         outcome = self.run(state, event._replace(draws=_fresh_draws(source)))
+        # The caller can now take the event with these draws, without running the callback again.
         self._known.setdefault((state, event._replace(draws=outcome.draws)), outcome)
         return outcome.draws
 
@@ -412,12 +422,13 @@ class NodeTransitions:
     def _noticing(self, number: int, down: set[str]) -> int:
         """Return the node state ``number`` with a running timer for each of its watches of a node in ``down``."""
         state = self.states[number]
+        # The watches are a set, so sort them to set their timers in a reproducible order.
         started = sorted((watch for watch in state.watches if watch.node in down), key=repr)
         if not started:
             return number
         effects = _EffectCollector.continuing(state)
         for watch in started:
-            effects.take(SetTimer(*watch))
+            effects.take(SetTimer(*watch))  # This also removes the watch of that name.
         return self._remember(effects, state.object_id)
 
     def later(self, number: int, seconds: float, *, timers: bool = True) -> int:
@@ -432,7 +443,10 @@ class NodeTransitions:
         return self._later[number, seconds, timers]
 
     def at_clock(self, number: int, clock_s: float, left_s: Sequence[float]) -> int:
-        """Return the node state in which the clock shows ``clock_s``, and the timers have the times ``left_s``."""
+        """Return the node state in which the clock shows ``clock_s``, and the timers have the times ``left_s``.
+
+        If the clock is not tracked, that is the state ``number`` itself.
+        """
         if not self._stores_clock:
             return number
         effects = _EffectCollector.continuing(self.states[number])
@@ -443,6 +457,7 @@ class NodeTransitions:
     def has_passing_save(self, outcome: Outcome) -> bool:
         """Return whether a callback saves one value and then another, so that a crash in between leaves the first."""
         disk = self.states[outcome.state].disk
+        # In a cut at a later write than the first, one of the callback's saves is on disk.
         return any(self.states[cut.state].disk != disk for cut in outcome.cuts if cut.write > 1)
 
     def surroundings(self, number: int) -> tuple[Hashable, ...]:
@@ -459,7 +474,7 @@ class NodeTransitions:
     def run(self, number: int, event: Event) -> Outcome:
         """Run the callback of ``event`` in the node state ``number``, without memoizing its outcome."""
         if number < 0:  # the first start of the node `-1 - number`; see `start`
-            return self._start(event.draws, -1 - number, None, 1, self._clock_argument(0.0))
+            return self._start(event.draws, -1 - number, disk=None, life=1, clock_s=self._clock_argument(0.0))
         before = self.states[number]
         if event.kind == "start":
             return self._restart(before, event.draws)
@@ -508,7 +523,7 @@ class NodeTransitions:
     def _restart(self, before: State, draws: Draws) -> Outcome:
         """Return the outcome of a restart. It loads the class anew, which is slow, but depends on little of a state."""
         inputs = draws, before.node, before.disk, before.life + 1, before.clock_s
-        if self.source is not None:
+        if self.source is not None:  # Nothing is memoized within `drawing_from`.
             return self._start(*inputs)
         if inputs not in self._restarts:
             self._restarts[inputs] = self._start(*inputs)
@@ -534,9 +549,10 @@ class NodeTransitions:
             with_ranges = result._replace(batches=_with_durations(result))
             outcome = self._perform(effects.copy(), with_ranges)
             outcome.draws = result.draws
+            # Describe the draws only if others may give another outcome.
             outcome.drawn = result.drawn if ran.others or is_sampled or is_chosen else ""
             outcomes.append(outcome)
-        self.callbacks += len(ran.others)
+        self.callbacks += len(ran.others)  # The first branch has been counted already.
         self._is_random |= is_sampled or any(draw != UNIQUE for draw in ran.draws)
         first = outcomes[0]
         first.others = tuple(outcomes[1:])
@@ -586,7 +602,7 @@ class NodeTransitions:
         Only the ``effects`` collected so far take place. ``withheld`` holds the actions that were waiting for the
         write.
         """
-        outcome = effects.outcome(self._remember(effects, -1))
+        outcome = effects.outcome(self._remember(effects, object_id=-1))
         outcome.write = write
         outcome.withheld = withheld
         return outcome
@@ -605,6 +621,7 @@ class NodeTransitions:
         watches = effects.watches if is_up else frozenset()
 
         if timers and not self._stores_clock:  # without a clock, only the bounds distinguish states
+            # The first entry of a timer's row bounds the time that it has left.
             timers = tuple((name, row[0]) for (name, _), row in zip(timers, bounds, strict=True))
         if watches and not self.has_watches:
             self.check_oracle()
@@ -671,8 +688,8 @@ class NodeTransitions:
     def without_call_numbers(self, numbers: tuple[int, ...]) -> Hashable | None:
         """Return a key for the states of all nodes that ignores how many calls they have made so far.
 
-        With no message in flight, states with equal keys behave alike. The result is None while a call is open, and for
-        protocols without calls.
+        With no message in flight, states with equal keys behave alike. The result is None while a call is open or a
+        node is down, in synchronous rounds, and for protocols without calls.
         """
         if not self.has_calls or self.rounds is not None:
             return None
@@ -705,7 +722,7 @@ class NodeTransitions:
     def remote_state(self, number: int) -> dict[str, str]:
         """Return the complete text of each attribute in the state of a running node whose object is in a sandbox."""
         state = self.states[number]
-        remote: Any = self._runners[state.node]
+        remote: Any = self._runners[state.node]  # `state_texts` is no part of the interface `Callbacks`.
         return dict(remote.state_texts(state.object_id, state.disk, state.life))
 
     def source_of(self, node: int) -> PolicySource:
@@ -718,12 +735,13 @@ class NodeTransitions:
         Its ``me.now()`` is the clock of that state until the next callback or view of the same node.
         """
         state = self.states[number]
-        if state.view is not None or not state.is_up:
+        if state.view is not None or not state.is_up:  # The view of a node that is down stays None.
             return state.view
         runner = self._runners[state.node]
         key = (state.node, state.object_id, state.disk, state.life)
         view = self._views[key] if key in self._views else runner.view(state.object_id, state.disk, state.life)
         if isinstance(runner, LocalCallbacks):
+            # A property may call the view's methods, which may draw numbers and read the clock.
             runner.record_in_property = self.approximations.add
             runner.clocks_s[state.node] = state.clock_s
             if runner.has_variables(state.object_id):  # each view assigns the node's globals and class attributes anew
@@ -794,13 +812,14 @@ class _EffectCollector:
     def fire(self, name: Hashable) -> None:
         """Remove an expired timer, and advance the clock and the other timers by its remaining time."""
         index = [timer for timer, _ in self.timers].index(name)
-        _, passed = self.timers.pop(index)
-        if passed:
-            self.advance(passed)
+        _, left_s = self.timers.pop(index)
+        if left_s:
+            self.advance(left_s)
         self.bounds = after_expiry(self.bounds, index)
 
     def advance(self, seconds: float, *, timers: bool = True) -> None:
-        """Advance the clock, and shorten the time that the ``timers`` have left unless that is false."""
+        """Advance the clock by ``seconds``. If ``timers`` is true, the timers also have that much less time left."""
+        # Rounding to nanoseconds keeps floating-point errors from making equal states differ.
         self.clock_s = round(self.clock_s + seconds, 9)
         if timers:
             self.timers = [(timer, max(round(left - seconds, 9), 0.0)) for timer, left in self.timers]
@@ -810,7 +829,7 @@ class _EffectCollector:
         match action:
             case SetTimer(name, seconds) if name == ROUND_TIMER:
                 self.round_timer_s = seconds
-            case WatchCrash(name):
+            case WatchCrash(name):  # a subclass of `SetTimer`, so this case must precede the next
                 self.take(CancelTimer(name))
                 self.watches |= {action}
             case SetTimer(name, _) | CancelTimer(name):

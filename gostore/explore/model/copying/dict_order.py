@@ -21,6 +21,7 @@ LEVELS_MAX: Final = 8
 
 _DICTS: Final = (dict, defaultdict, Counter)
 _EMPTY_DEFAULTS: Final = (set, list, dict, Counter, int, frozenset, tuple)
+"""The default factories whose result is the only false value of its type."""
 _ORDERED_KEYS: Final = EXACT_ATOMS | {bool}
 
 
@@ -37,7 +38,10 @@ class DictUse(NamedTuple):
 
 @functools.lru_cache(maxsize=100)
 def unordered_dicts(*texts: str) -> Mapping[str, DictUse]:
-    """Return the attributes that a protocol's source ``texts`` never use in a way that shows a dictionary's order."""
+    """Return the attributes that a protocol's source ``texts`` never use in a way that shows a dictionary's order.
+
+    The result maps each name to its use. It is empty if the source can read attributes without naming them.
+    """
     nodes = [node for text in texts for node in ast.walk(parse(text))]
     parents = {child: node for node in nodes for child in ast.iter_child_nodes(node)}
     uses: dict[str, DictUse] = defaultdict(DictUse)
@@ -52,18 +56,21 @@ def unordered_dicts(*texts: str) -> Mapping[str, DictUse]:
                 uses[name] = DictUse(min(earlier.levels, use.levels), earlier.key_tests | use.key_tests)
             case ast.MatchClass():  # A pattern binds the attribute to a variable, whose uses are not followed.
                 uses.update(dict.fromkeys(node.kwd_attrs, DictUse(0)))
-            case ast.Name(id="__match_args__"):
+            case ast.Name(id="__match_args__"):  # A positional pattern then reads attributes without naming them.
                 return {}
     return {name: use for name, use in uses.items() if use.levels}
 
 
 def _use_of(node: ast.expr, parents: Mapping[ast.AST, ast.AST]) -> DictUse:
-    """Follow the lookups that begin with the attribute ``node`` to the expression that uses their result."""
+    """Follow the lookups that begin with the attribute ``node`` to the expression that uses their result.
+
+    Each lookup leads one level deeper. A result without ``levels`` says that this use shows no order at any level.
+    """
     key_tests = 0
     for level in range(LEVELS_MAX):
         parent = parents[node]
         this_level = 1 << level
-        call = parents.get(parent)
+        call = parents.get(parent)  # If the parent is a method, as in `d.get`, this may be its call.
         is_called = isinstance(call, ast.Call) and call.func is parent
         match parent:
             case ast.AugAssign(target=target) if target is node:  # d += x
@@ -75,6 +82,7 @@ def _use_of(node: ast.expr, parents: Mapping[ast.AST, ast.AST]) -> DictUse:
             case ast.Subscript(value=value) if value is node:  # d[k], which leads to the next level
                 node = parent
             case ast.Attribute(attr="get" | "setdefault" | "pop") if is_called and isinstance(call, ast.Call):
+                # These also lead to the next level, but behave differently for a missing key.
                 node = call
                 key_tests |= this_level
             case ast.Attribute(attr="clear") if is_called:
@@ -87,12 +95,13 @@ def _use_of(node: ast.expr, parents: Mapping[ast.AST, ast.AST]) -> DictUse:
             case ast.Compare(ops=[ast.In() | ast.NotIn()], comparators=[operand]) if operand is node:
                 return DictUse(key_tests=key_tests | this_level)
             case ast.Compare(ops=[ast.Eq() | ast.NotEq() | ast.Is() | ast.IsNot()]):
-                this_and_deeper_levels = -this_level
+                this_and_deeper_levels = -this_level  # A negative number has all higher bits set.
                 return DictUse(key_tests=key_tests | this_and_deeper_levels)
-            case ast.If() | ast.While() | ast.UnaryOp(op=ast.Not()) | ast.Expr():
+            case ast.If() | ast.While() | ast.UnaryOp(op=ast.Not()) | ast.Expr():  # a truth test, or an unused value
                 return DictUse(key_tests=key_tests | this_level)
             case _:  # Any other use may show the order, from this level on.
                 return DictUse(level, key_tests)
+    # The lookups go deeper than they are followed, so assume that they test keys there.
     last_and_deeper_levels = -1 << (LEVELS_MAX - 1)
     return DictUse(key_tests=key_tests | last_and_deeper_levels)
 
@@ -109,7 +118,8 @@ def canonical(value: Any, use: DictUse, replaced: list[Any], level: int = 0) -> 
     """Return a copy of the dictionaries in ``value`` with sorted keys, and without entries that equal the default.
 
     The mutable objects that the copy no longer refers to are appended to ``replaced``, the inner ones first. The copy
-    stands for ``value`` only if nothing else refers to these.
+    stands for ``value`` only if nothing else refers to these. ``level`` is the nesting level of ``value``, which is
+    returned as it is if it is no dictionary, or if its order may matter.
     """
     if level >= use.levels or type(value) not in _DICTS or not all(map(_is_totally_ordered, value)):
         return value
@@ -120,6 +130,7 @@ def canonical(value: Any, use: DictUse, replaced: list[Any], level: int = 0) -> 
     result.clear()
     for key in sorted(value, key=repr):
         item = value[key]
+        # A lookup would create an empty default again, so the source cannot tell that it is missing.
         is_dropped = drops_defaults and type(item) is default_type and not item
         if not is_dropped:
             result[key] = canonical(item, use, replaced, level + 1)

@@ -29,6 +29,8 @@ class _NotPlainData(Exception):
 
 
 class _PlainPickler(pickle.Pickler):
+    """Pickles plain data and requests, and raises :class:`_NotPlainData` for what it cannot copy."""
+
     def reducer_override(self, value: Any) -> Any:
         """Write a request without its core, and refuse any value that only the general copier can rebuild."""
         kind: Any = type(value)
@@ -70,7 +72,7 @@ class FastCopier:
         attributes = vars(self._core.app).copy()
         if attributes.get("me") is self._core.me:
             attributes["me"] = None
-        elif "me" in attributes:
+        elif "me" in attributes:  # `thaw` would overwrite this other value with the node's handle.
             return None
         requests = []
         for name in self._requests:
@@ -82,6 +84,7 @@ class FastCopier:
             identities = {id(getattr(self._core.app, name)) for name, *_ in requests}
             if len(identities) < len(requests):
                 return None  # two references to one request differ from two equal requests
+        # The buffer and the pickler are reused for every state, so empty them first.
         _requests_seen[0] = 0
         data = self._data
         pickler = self._pickler
@@ -108,6 +111,7 @@ class FastCopier:
             self._left = 0
             return None
         distinct_count = len(set(map(id, requests.values())))
+        # The counts agree if the pickler has met no other request, and no two attributes hold the same one.
         if len(requests) == _requests_seen[0] == distinct_count:
             self._requests = tuple(requests)
             return self.freeze()
@@ -118,12 +122,13 @@ class FastCopier:
 
         The copy belongs to the node whose runtime (:class:`Core`) is ``core``; the default is the original's node.
         """
+        # Unpickling calls `_request`, which finds the core in `_thawing`.
         core = _thawing[0] = core or self._core
         attributes, requests = pickle.loads(frozen)  # noqa: S301 - produced by freeze()
         if "me" in attributes:
             attributes["me"] = core.me
-        for name, *request in requests:
-            attributes[name] = _request(*request)
+        for name, *request_fields in requests:
+            attributes[name] = _request(*request_fields)
         node_object: Any = object.__new__(self._cls)
         vars(node_object).update(attributes)
         return node_object
@@ -132,7 +137,7 @@ class FastCopier:
 def _is_usual(cls: type) -> bool:
     """Return whether ``__dict__`` fully describes an instance of ``cls``: no slots, ``__new__`` or pickling hooks."""
     return (
-        "__new__" not in {name for base in cls.__mro__[:-1] for name in vars(base)}
+        "__new__" not in {name for base in cls.__mro__[:-1] for name in vars(base)}  # all but `object`
         and uses_default_pickling(cls)
         and not defines_slots(cls)
         and not any(hasattr(cls, name) for name in ("__setstate__", "__getnewargs__", "__getnewargs_ex__"))

@@ -33,9 +33,11 @@ _NO_FALL_THROUGH: Final = frozenset({
     "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", "RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS",
     "RERAISE",
 })  # fmt: skip
+"""The instructions after which execution never continues with the next one."""
 
 
 _HAS_LOOP_INDEXES: Final = sys.version_info >= (3, 15)
+"""Whether a loop may keep an index on the stack instead of an iterator."""
 
 _INTEGER_TAG: Final = 0b11
 """The two lowest bits of a stack slot that holds an integer instead of a reference."""
@@ -69,7 +71,10 @@ def frame_of(owner: Any) -> FrameType | None:
 
 
 def values_in(owner: Any) -> list[Any]:
-    """Return the values of the variables of a coroutine or generator, and the object that it awaits."""
+    """Return the values of the variables of a coroutine or generator, and the object that it awaits.
+
+    The list is empty if it has finished.
+    """
     frame = frame_of(owner)
     awaited = getattr(owner, "cr_await", None)
     if frame is None:
@@ -129,18 +134,24 @@ def _stack_integers(owner: Any) -> tuple[int, ...]:
     words = memoryview(memory).cast("P").tolist()
     header_words = type(owner).__basicsize__ // word_bytes
 
+    # Find the one word of the header that points into the slots, and convert that address to an index of `words`.
     stack_pointers = [word for word in words[:header_words] if slots_start <= word <= slots_end]
     if len(stack_pointers) != 1:
         raise UnreadableFrame
     stack_top = (stack_pointers[0] - id(owner)) // word_bytes
     slots = words[header_words:stack_top]
+    # An integer is stored above the two bits of its tag.
     return tuple(slot >> 2 for slot in slots if slot & _INTEGER_TAG == _INTEGER_TAG)
 
 
 def _sort_slots(
     code: CodeType, position: int, variables: Mapping[str, Any], slots: list[Any]
 ) -> tuple[list[tuple[str, Any]], list[Any], list[Any]]:
-    """Split the occupied slots of a frame into its live variables, its dead variables and the rest."""
+    """Split the occupied slots of a frame into its live variables, its dead variables and the rest.
+
+    ``position`` is the offset of the frame's instruction. The three lists are as in :class:`FrameState`. Raises
+    :class:`UnreadableFrame` if the slots do not match the ``variables``.
+    """
     names_read = _live_names(code, position)
     next_slot = 0
     live: list[tuple[str, Any]] = []
@@ -153,8 +164,10 @@ def _sort_slots(
                 assigned_names = tuple(later for later in code.co_varnames[index:] if later in variables)
                 return live, dead, [assigned_names, *slots[next_slot:]]
             continue
+        # The slot must hold the variable's value, except that a closure's variable has its cell there.
         if next_slot == len(slots) or not (is_cell or slots[next_slot] is variables[name]):
             raise UnreadableFrame
+        # A cell is always live, because an inner function may read it.
         if is_cell or name in names_read:
             live.append((name, slots[next_slot]))
         else:
@@ -167,7 +180,8 @@ def _live_names(code: CodeType, position: int) -> frozenset[str]:
     """Return the variables that may be read before they are assigned, from the instruction at ``position`` on."""
     by_offset = _liveness(code)
     while position > 0 and position not in by_offset:  # it may point into the cache behind an instruction
-        position -= 2
+        position -= 2  # Instructions and cache entries have two bytes each.
+    # Without an analysis, every variable counts as live.
     return by_offset.get(position, frozenset(code.co_varnames))
 
 
@@ -182,11 +196,11 @@ def _liveness(code: CodeType) -> dict[int, frozenset[str]]:
         return {}
     instructions = list(dis.get_instructions(code))
     live: dict[int, frozenset[str]] = {instruction.offset: frozenset() for instruction in instructions}
-    following = [instruction.offset for instruction in instructions[1:]]
+    next_offsets = [instruction.offset for instruction in instructions[1:]]
     is_changed = True
-    while is_changed:  # the sets only grow
+    while is_changed:  # Repeat until nothing changes. That happens, because the sets only grow.
         is_changed = False
-        for instruction, after in reversed(list(zip(instructions, [*following, None], strict=True))):
+        for instruction, after in reversed(list(zip(instructions, [*next_offsets, None], strict=True))):
             names = _live_before(instruction, after, live)
             for handler in handlers:
                 if handler.start <= instruction.offset < handler.end:
@@ -206,11 +220,12 @@ def _live_before(instruction: dis.Instruction, after: int | None, live: Mapping[
     names: set[str] = set()
     if after is not None and instruction.opname not in _NO_FALL_THROUGH:
         names |= live[after]
-    if instruction.opcode in dis.hasjrel:
+    if instruction.opcode in dis.hasjrel:  # a jump, whose argument is the offset of its target
         names |= live[instruction.argval]
 
     # ... unless this instruction assigns it. Any other access counts as a read.
     if instruction.opcode in dis.haslocal or instruction.opcode in dis.hasfree:
+        # A combined instruction has a tuple of two names.
         used = instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
         if instruction.opname in ("STORE_FAST", "STORE_FAST_STORE_FAST"):
             names.difference_update(used)
@@ -234,11 +249,12 @@ def is_readable() -> bool:
         """Return whether the stack ``rest`` shows that the probe's loop has ``started`` that many iterations."""
         if _HAS_LOOP_INDEXES:
             return (0, 0, 0) in rest and rest[-1] == (started,)
+        # The loop's iterator is on the stack, and knows how many of the three items are left.
         return any(type(value) is type(iter(())) and operator.length_hint(value) == 3 - started for value in rest)
 
     generator = probe(variable)
     for iterations in (1, 2):
-        next(generator)
+        next(generator)  # Run to the inner `yield`.
         try:
             state = _read(generator)
         except UnreadableFrame:
@@ -247,5 +263,5 @@ def is_readable() -> bool:
             return False
         if not shows_progress(state.rest, iterations):
             return False
-        next(generator)
+        next(generator)  # Run to the outer `yield`, which ends this iteration.
     return True

@@ -32,8 +32,9 @@ _LIBRARIES: Final = frozenset({"gostore", "typing", "types", "__future__", "re",
 """Objects whose types come from these packages are assumed to hold no state of the protocol."""
 
 _ANY_GLOBAL: Final = frozenset({"globals", "eval", "exec"})
+"""Code that uses one of these names can reach a global variable without naming it."""
 _ANY_ATTRIBUTE: Final = frozenset({"getattr", "setattr", "vars", "__dict__"})
-"""Code that uses one of these names can reach a variable without naming it."""
+"""Code that uses one of these names can reach an attribute of a module without naming it."""
 
 
 class Unset:
@@ -74,7 +75,7 @@ class Namespace(NamedTuple):
 
     def assign(self, name: str, value: Any) -> None:
         """Set a variable, or delete it if ``value`` is :class:`Unset`."""
-        if isinstance(self.holder, dict):
+        if isinstance(self.holder, dict):  # globals, or the attributes of a function
             if value is Unset:
                 self.holder.pop(name, None)
             else:
@@ -93,12 +94,14 @@ def is_immutable(value: Any) -> bool:
         return is_immutable(value.__self__)
     if isinstance(value, functools.partial):
         return is_immutable((value.func, *value.args, *value.keywords.values()))
+    # These can change, although their classes may come from one of the trusted libraries below.
     if isinstance(value, Iterator | types.SimpleNamespace | SymbolicTime):
         return False
     if sentinel_name(value) or isinstance(value, (*_IMMUTABLE, *DEFINITIONS)):
         return True
-    home = type(value).__module__
-    return home.partition(".")[0] in _LIBRARIES and not is_protocol_library(home)
+    module = type(value).__module__
+    package = module.partition(".")[0]
+    return package in _LIBRARIES and not is_protocol_library(module)
 
 
 class ReachableVariables:
@@ -110,21 +113,27 @@ class ReachableVariables:
     """
 
     def __init__(self, cls: type, modules: Iterable[types.ModuleType], changing: set[tuple[str, str]]) -> None:
+        """Visit everything that the class ``cls`` and the node's ``modules`` lead to."""
         self.variables: list[tuple[Namespace, str]] = []
         self.namespaces: dict[int, Namespace] = {}
         self.definitions: dict[str, Any] = {}
         self._main = cls.__module__
+        """The name of the module that defines the protocol class."""
         self._changing = changing
         self._labels: Counter[str] = Counter()
+        """How often each name has been used as a label."""
         self._listed: set[tuple[int, str]] = set()
+        """The variables that have been considered, as (``id`` of their namespace's holder, name)."""
         self._visited: dict[int, Any] = {}
+        """The visited values by ``id``. This ends cycles, and the references keep the ids from being reused."""
         self._names: dict[str, None] = {}
         """Every name that the reachable code uses, as a global or as an attribute."""
         self._modules: list[Namespace] = []
+        """The user's modules that were reached as values, so that code can read their attributes."""
         self._waiting: list[tuple[Any, bool]] = [(value, True) for value in (*modules, cls)]
         """Values to visit. The flag is true for a definition, and false for a value that is copied with the state."""
         while self._waiting:
-            while self._waiting:
+            while self._waiting:  # A visit may queue further values.
                 self._visit(*self._waiting.pop())
             # The code may read any name that it uses from any module. New variables lead to more code, and so to more
             # names, until nothing is left to visit.
@@ -157,6 +166,7 @@ class ReachableVariables:
             if name in namespace.values or is_changing:
                 is_definition = not is_changing  # The value of a changing variable is copied with the state.
                 self._waiting.append((namespace.values.get(name), is_definition))
+                # Python's own names are no state, except those that hold a function's defaults.
                 if not is_special(name) or isinstance(namespace.values, _Attributes):
                     self.variables.append((namespace, name))
 
@@ -170,7 +180,10 @@ class ReachableVariables:
         return self.namespaces[id(scope)]
 
     def _visit(self, value: Any, is_definition: bool) -> None:
-        """List the variables that belong to ``value``, and queue the values that it refers to."""
+        """List the variables that belong to ``value``, and queue the values that it refers to.
+
+        ``is_definition`` is true if all states share the value, and false if it is copied with each state.
+        """
         if isinstance(value, _IMMUTABLE) or id(value) in self._visited:
             return
         self._visited[id(value)] = value
@@ -200,6 +213,7 @@ class ReachableVariables:
             items = value.values()
         elif isinstance(value, list | tuple):
             items = value
+        # An instance of one of the user's classes also leads to that class and to its attributes.
         if self._is_users(type(value).__module__):
             return type(value), *items, *getattr(value, "__dict__", {}).values()
         return items
@@ -224,10 +238,12 @@ class ReachableVariables:
         names = dict.fromkeys(names_in(function.__code__))
         self._names |= names
         scope = function.__globals__
+        # Code that calls `globals`, `eval` or `exec` may use every global.
         self._add(self._globals(scope), names if _ANY_GLOBAL.isdisjoint(names) else list(scope))
         cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
         cells.pop("__classdict__", None)  # Since Python 3.14, annotations refer to their class's attributes with it.
         if not is_definition:  # Its defaults and its closure are copied with it.
+            # An empty cell gives None.
             contents = [_Attributes(cell, "cell_contents").get("cell_contents") for cell in cells.values()]
             self._waiting.append(((function.__defaults__, function.__kwdefaults__, contents), False))
             return
@@ -235,13 +251,13 @@ class ReachableVariables:
         label = self._label(function.__qualname__)
         self.definitions[label] = function
         self._add(Namespace(label, vars(function), vars(function)), list(vars(function)))
-        defaults = [part for part in ("__defaults__", "__kwdefaults__") if getattr(function, part)]
-        values = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
-        self._waiting += [(value, isinstance(value, DEFINITIONS)) for value in values]
-        if not is_immutable(values):
-            self._add(Namespace(f"{label}()", function, _Attributes(function, *defaults)), defaults)
+        default_attributes = [part for part in ("__defaults__", "__kwdefaults__") if getattr(function, part)]
+        default_values = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
+        self._waiting += [(value, isinstance(value, DEFINITIONS)) for value in default_values]
+        if not is_immutable(default_values):
+            self._add(Namespace(f"{label}()", function, _Attributes(function, *default_attributes)), default_attributes)
         for name, cell in cells.items():
-            if id(cell) not in self.namespaces:
+            if id(cell) not in self.namespaces:  # Several functions may share a cell.
                 self._add(Namespace(f"{label}.{name}", cell, _Attributes(cell, "cell_contents")), ["cell_contents"])
 
 

@@ -33,6 +33,7 @@ SEND_ORDER: Final = Approximation(Cause.SET_ORDER, f"a node sends to one peer in
 _OPERATORS: Final = ("and", "or", "sub", "xor", "rand", "ror", "rsub", "rxor")
 _DERIVING: Final = ("copy", "difference", "intersection", "symmetric_difference", "union",
                     *(f"__{name}__" for name in _OPERATORS))  # fmt: skip
+"""The methods of a set that return a new set."""
 
 
 class OrderProbe:
@@ -43,6 +44,7 @@ class OrderProbe:
     """
 
     current: ClassVar[OrderProbe]
+    """The latest probe that was applied. All watched sets follow its order."""
 
     def __init__(self, order: int, rank: Callable[[Any], str]) -> None:
         self._order = order
@@ -53,19 +55,21 @@ class OrderProbe:
         self.size = 0
 
     def arranged(self, members: Any) -> list[Any]:
-        """Return the members of a watched set in this probe's order."""
+        """Return the members of a watched set in this probe's order, and record that this order was used."""
         ascending = sorted(unwatched(members), key=self._rank)
         if len(ascending) > 1:
             self.observed = self.observed or members.where
             self.size = max(self.size, len(ascending))
         if self._order == 1:
             return ascending[::-1]
+        # Order 0 is not rotated, order 2 by one place, order 3 by two, and so on.
         rotation = max(self._order - 1, 0) % (len(ascending) or 1)
         return ascending[rotation:] + ascending[:rotation]
 
     @contextlib.contextmanager
     def applied(self, cls: type, modules: Iterable[types.ModuleType]) -> Iterator[None]:
         """Watch the sets that a node of the class ``cls`` with its ``modules`` creates or receives in this block."""
+        # Replace `set`, `frozenset`, `sorted`, `min` and `max` in the built-ins that the node's code sees.
         methods = (value for base in cls.__mro__ for value in vars(base).values() if type(value) is types.FunctionType)
         scopes: list[Any] = [getattr(method, "__builtins__", {}) for method in methods]
         scopes += [vars(module)["__builtins__"] for module in modules]
@@ -77,8 +81,8 @@ class OrderProbe:
             with self.applied_to_new_sets():
                 yield
         finally:
-            for scope, before in originals:
-                scope.update(before)
+            for scope, original_builtins in originals:
+                scope.update(original_builtins)
 
     @contextlib.contextmanager
     def applied_to_new_sets(self) -> Iterator[None]:
@@ -111,7 +115,7 @@ class _Builtin(type):
     """Lets a watched class stand for its built-in base in ``isinstance``."""
 
     def __instancecheck__(cls, instance: object) -> bool:
-        return isinstance(instance, cls.__bases__[-1])
+        return isinstance(instance, cls.__bases__[-1])  # The last base is `set` or `frozenset`.
 
 
 class _Watched:
@@ -129,7 +133,7 @@ class WatchedSet(_Watched, set[Any], metaclass=_Builtin):
     def pop(self) -> Any:
         """Remove and return the member that is first in the order of the current probe."""
         if not self:
-            return super().pop()
+            return super().pop()  # This raises the usual KeyError.
         member = OrderProbe.current.arranged(self)[0]
         self.remove(member)
         return member
@@ -178,8 +182,10 @@ def _ignoring_order(function: Callable[..., Any]) -> Callable[..., Any]:
     """
 
     def call(*args: Any, **options: Any) -> Any:
-        has_ties = len(args) != 1 or options.get("key") is not None
-        return function(*args, **options) if has_ties else function(unwatched(args[0]), **options)
+        is_one_iterable_without_key = len(args) == 1 and options.get("key") is None
+        if is_one_iterable_without_key:
+            return function(unwatched(args[0]), **options)
+        return function(*args, **options)
 
     return call
 
@@ -189,10 +195,14 @@ _BUILTINS: Final = {
     "frozenset": WatchedFrozenSet,
     **{function.__name__: _ignoring_order(function) for function in (sorted, min, max)},
 }
+"""The built-ins that a node's code gets during a probe."""
 
 
 def effects_of(batches: Sequence[Sequence[Action]]) -> list[Any]:
-    """Return a callback's effects without the order of its sends, replies and timers."""
+    """Return a callback's effects without the order of its sends, replies and timers.
+
+    The list has one entry for each batch. Of the actions on one timer, only the last has an effect.
+    """
     effects = []
     for batch in batches:
         last_by_timer = {action.name: action for action in batch if isinstance(action, SetTimer | CancelTimer)}
@@ -221,27 +231,32 @@ def order_dependence(
     """
 
     def result_of(batches: Batches) -> tuple[Any, ...]:
+        """Return (state, effects, sends by receiver) for the run that has just issued ``batches``."""
         return state_key(), effects_of(batches), _channels_of(batches)
 
     # Find the branches that use the order of a set, and their results in ascending order.
-    watched = []
+    order_users = []
     expected = []
     for run in branches:
         probe = OrderProbe(0, rank)
         batches = run(probe)
         if probe.size:
-            watched.append((run, probe))
+            order_users.append((run, probe))
             expected.append(result_of(batches))
-    if not watched:
+    if not order_users:
         return None
-    observed = watched[0][1].observed
-    size = max(probe.size for _, probe in watched)
+    _, first_probe = order_users[0]
+    observed = first_probe.observed
+    size = max(probe.size for _, probe in order_users)
     found = None
+    # Two members have only two orders. A larger set also has `size - 1` rotations, of which a few are tried.
     order_count = 2 if size == 2 else min(size + 1, ROTATIONS_MAX + 2)
     for order in range(1, order_count):
-        results = [result_of(run(OrderProbe(order, rank))) for run, _ in watched]
+        results = [result_of(run(OrderProbe(order, rank))) for run, _ in order_users]
         # Compare the states and the effects first. If only the channels differ, that matters only for FIFO.
-        if not _have_same_items([result[:2] for result in results], [result[:2] for result in expected]):
+        without_channels = [(state, effects) for state, effects, _ in results]
+        expected_without_channels = [(state, effects) for state, effects, _ in expected]
+        if not _have_same_items(without_channels, expected_without_channels):
             name = f"the set {observed}" if observed else "a set"
             return Approximation(Cause.SET_ORDER, f"on_{callback} depends on the order of {name}, {_REMEDY}")
         if not _have_same_items(results, expected):

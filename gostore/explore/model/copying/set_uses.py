@@ -17,6 +17,7 @@ REFLECTION: Final = frozenset({"getattr", "vars", "__dict__", "attrgetter", "eva
 """Code that uses one of these names can read an attribute without naming it."""
 
 _UNORDERED_METHODS: Final = ("add", "discard", "remove", "update", "clear", "issubset", "issuperset", "isdisjoint")
+"""The methods of a set whose result and effect do not depend on its order."""
 
 
 class SetUses(NamedTuple):
@@ -29,7 +30,10 @@ class SetUses(NamedTuple):
 
 @functools.lru_cache(maxsize=100)
 def set_uses(*texts: str) -> SetUses:
-    """Analyse the ``texts`` of a protocol's source and of the modules that its node has loaded."""
+    """Analyse the ``texts`` of a protocol's source and of the modules that its node has loaded.
+
+    It goes by names alone: one use that may show an order counts for all attributes or variables of that name.
+    """
     trees = [parse(text) for text in texts]
     nodes = [node for tree in trees for node in ast.walk(tree)]  # parents come before their children
     unordered = _unordered_operands(nodes)
@@ -44,26 +48,27 @@ def set_uses(*texts: str) -> SetUses:
                 (used_attributes if isinstance(node.ctx, ast.Load) else attributes).add(name)
             case ast.Name(id=name) if node not in unordered:
                 (used_variables if isinstance(node.ctx, ast.Load) else variables).add(name)
-            case ast.MatchClass():
+            case ast.MatchClass():  # A pattern binds the attribute to a variable, whose uses are not followed.
                 used_attributes.update(node.kwd_attrs)
-            case ast.alias(name, str()):
+            case ast.alias(name, str()):  # `import name as other`, after which its uses have another name
                 used_variables.add(name)
     sees_all_uses = REFLECTION.isdisjoint(used_attributes | used_variables)
     attributes = attributes - used_attributes if sees_all_uses else set()
+    # A global variable can also be read as an attribute of its module.
     variables = variables - used_attributes - used_variables if sees_all_uses else set()
     # The order of a new set is unused too if it is assigned to such a name.
     for node in nodes:
         for target, value in _assignments_in(node):
             if getattr(target, "attr", "") in attributes or getattr(target, "id", "") in variables:
                 unordered.add(value)
-    is_ordered = any(node not in unordered for tree in trees for node in set_expressions(tree))
-    return SetUses(frozenset(attributes), frozenset(variables), is_ordered)
+    orders_new_sets = any(node not in unordered for tree in trees for node in set_expressions(tree))
+    return SetUses(frozenset(attributes), frozenset(variables), orders_new_sets)
 
 
 def _assignments_in(node: ast.AST) -> Iterable[tuple[ast.expr, ast.expr | None]]:
-    """Return each target of an assignment statement with its value."""
+    """Return each target of an assignment statement with its value; nothing if they cannot be paired."""
     match node:
-        case ast.Assign([ast.Tuple(targets)], ast.Tuple(values)):
+        case ast.Assign([ast.Tuple(targets)], ast.Tuple(values)):  # a, b = x, y
             is_aligned = not any(isinstance(part, ast.Starred) for part in (*targets, *values))
             return zip(targets, values, strict=False) if is_aligned else ()
         case ast.Assign([target], value) | ast.AnnAssign(target, value=value) | ast.AugAssign(target, value=value):
@@ -72,7 +77,10 @@ def _assignments_in(node: ast.AST) -> Iterable[tuple[ast.expr, ast.expr | None]]
 
 
 def _unordered_operands(nodes: list[ast.AST]) -> set[ast.AST | None]:
-    """Return the expressions whose value is used in a way that does not depend on its order."""
+    """Return the expressions whose value is used in a way that does not depend on its order.
+
+    ``nodes`` must list each parent before its children.
+    """
     unordered: set[ast.AST | None] = set()
     for node in nodes:
         match node:

@@ -46,6 +46,7 @@ DEPTH_MAX: Final = 200
 _MUTABLE: Final = frozenset({list, dict, set})
 _SHARED: Final = (type, types.BuiltinFunctionType, types.ModuleType, types.CodeType, types.MethodDescriptorType,
                   types.WrapperDescriptorType, functools._lru_cache_wrapper, Core, Me)  # fmt: skip
+"""The types whose instances are constants, which all copies of a state share."""
 
 
 _DICT_VIEWS: Final[tuple[Any, ...]] = ({}.keys(), {}.values(), {}.items())
@@ -86,6 +87,7 @@ class Constants:
     def __init__(self, core: Core) -> None:
         self.found: list[Any] = [core, core.me]
         self._indexes: dict[int, int] = {id(value): index for index, value in enumerate(self.found)}
+        """Maps the ``id`` of each object in ``found`` to its index."""
 
     def place_of(self, value: object) -> int:
         """Return the index of ``value`` in the table of objects that all state copies share, adding it if it is new."""
@@ -132,13 +134,14 @@ class Constants:
         try:
             return _Thawer(io.BytesIO(data), constants).load()
         except MemoryError:
-            raise
+            raise  # the search has exhausted the memory; this value is not at fault
         except Exception as error:  # any class inside the user's object may raise anything
             raise PolicyError(_cannot_rebuild(error)) from None
 
 
 def _cannot_rebuild(error: Exception) -> str:
     """Return the message for an exception during unpickling, which names the user's method that has raised it."""
+    # Skip the frames of this module. The outermost remaining one is the method that unpickling has called.
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__) if frame.f_globals is not globals()]
     method = frames[0].f_code.co_qualname if frames else "a __reduce__ method"
     return (
@@ -162,21 +165,23 @@ class _Freezer(pickle.Pickler):
             if self._constants.has(value) or not _holds_values(value):
                 return constant, (self._constants.place_of(value),)
             # The function's code is shared, but its defaults, closure and attributes are copied.
-            bare = _FunctionCode.of(value, self._constants)
-            parts = (bare, value.__name__, value.__defaults__, value.__kwdefaults__, value.__closure__)
+            shared_code = _FunctionCode.of(value, self._constants)
+            parts = (shared_code, value.__name__, value.__defaults__, value.__kwdefaults__, value.__closure__)
             return _function, parts, vars(value) or None
-        if _is_bound_builtin(value):
+        if _is_bound_builtin(value):  # It has the type of a built-in function, but must not be shared like one.
             return NotImplemented
         if isinstance(value, types.CellType):
             try:
                 # The cell is filled after it has been created, because its content may refer back to it.
+                # The items are: constructor, arguments, state, list items, dictionary items, state setter.
                 return types.CellType, (), value.cell_contents, None, None, _fill
             except ValueError:  # an empty cell
                 return types.CellType, ()
-        if isinstance(value, LayerMe):  # it refers to a method of the layer's owner
+        if isinstance(value, LayerMe):  # Unlike `me`, it is copied: it refers to a method of the layer's owner.
             return NotImplemented
         if isinstance(value, _SHARED) or self._constants.has(value) or sentinel_name(value):
             return constant, (self._constants.place_of(value),)
+        # `pickle` would write a bound method as its object and its name, which would not lead back to this function.
         if type(value) is types.MethodType and not _is_found_by_name(value):
             return types.MethodType, (value.__func__, value.__self__)
         kind: Any = type(value)
@@ -205,11 +210,12 @@ def _reduce_directly(value: Any) -> Any:
     """Return a reduction for a class that :func:`defeats_pickle`, which sets the attributes without its methods."""
     if isinstance(value, BaseException):
         chain = {name: getattr(value, name) for name in ("__cause__", "__context__", "__suppress_context__")}
+        # This is the `__dict__` or None, paired with the values of the slots if there are any.
         state = object.__getstate__(value)
         attributes, slots = state if isinstance(state, tuple) else (state, {})
         return _new_exception, (type(value), value.args), (attributes, chain | slots), None, None, _set_attributes
     parts = value.__reduce_ex__(5)
-    if isinstance(parts, str):
+    if isinstance(parts, str):  # the name of a global object
         return parts
     # The sixth item of a reduction is the function that sets the state.
     padding = [None] * (5 - len(parts))
@@ -271,11 +277,13 @@ class _ReadingFreezer(_Freezer):
             if kind.__name__.startswith("dict"):  # a view, such as `dict_keys`
                 return list, (list(value),)
             return Placeholder, (f"<{kind.__name__}>",)
+        # The class `Placeholder` is written by name, so that it is not added to the table of constants.
         return NotImplemented if value is Placeholder else super().reducer_override(value)
 
 
 def _holds_values(function: types.FunctionType) -> bool:
     """Return whether a function carries values of its own: a closure, or defaults computed at run time."""
+    # GoStore's own functions are always shared, except those of its library of protocols.
     if str(function.__module__).startswith("gostore.") and not is_protocol_library(function.__module__):
         return False
     is_made_at_run_time = "<" in function.__qualname__  # as in `<lambda>` and `outer.<locals>.inner`
@@ -296,6 +304,7 @@ class _Thawer(pickle.Unpickler):
         self._constants = constants
 
     def find_class(self, module: str, name: str) -> Any:
+        """Return the global that a pickle names, with a lookup in the table in place of :func:`constant`."""
         if name == constant.__name__:
             return self._constants.__getitem__
         return super().find_class(module, name)
@@ -326,9 +335,9 @@ class _FunctionCode:
                 and known.globals is function.__globals__
             ):
                 return known
-        bare = _FunctionCode(function)
-        constants.place_of(bare)
-        return bare
+        entry = _FunctionCode(function)
+        constants.place_of(entry)
+        return entry
 
 
 def _function(bare: _FunctionCode, name: str, defaults: Any, keyword_defaults: Any, closure: Any) -> types.FunctionType:
@@ -377,8 +386,8 @@ class Frames:
         if isinstance(shared, types.ModuleType):
             return shared.__name__
         name = getattr(shared, "__qualname__", type(shared).__name__)
-        home = getattr(shared, "__module__", "")
-        return name if is_node_module(home) else f"{home}.{name}"
+        module = getattr(shared, "__module__", "")
+        return name if is_node_module(module) else f"{module}.{name}"
 
     def note_unidentified(self, what: str) -> None:
         """Record that ``what`` has no complete key, unless something else has been recorded before."""
@@ -400,8 +409,11 @@ class _Keys:
         self._frames = frames
         self._seen = {id(value): number for number, value in enumerate(opaque)}
         self._visited: list[Any] = []
+        """Keeps the temporary objects of reductions alive, so that their ids in ``_seen`` are not reused."""
         self._is_in_set = False
+        """Whether the present value lies inside a member of a set."""
         self._is_in_frame = False
+        """Whether the present value lies inside a suspended frame."""
 
     def of(self, value: Any, depth: int) -> Any:
         """Return the key of ``value``, which is nested ``depth`` levels deep in the state."""
@@ -416,13 +428,14 @@ class _Keys:
         depth += 1
         if kind is tuple:
             return "tuple", *self._items(value, depth)
-        kind = WATCHED.get(kind, kind)
+        kind = WATCHED.get(kind, kind)  # A probe's watched set has the key of an ordinary one.
         self._frames.sets += kind is set or kind is frozenset
         if kind not in _MUTABLE and (key := self._without_identity(value, kind, depth)) is not None:
             return key
-        # The value is mutable, so a second reference to it is keyed by the number of the first.
+        # The value may be mutable, so a second reference to it is keyed by the number of the first.
         if id(value) in self._seen:
             return "again", self._seen[id(value)]
+        # A record inside a set gets no number: only its value counts, as it does for the set.
         if not (self._is_in_set and _is_record(kind)):
             self._seen[id(value)] = len(self._seen)
         if kind is set:
@@ -449,6 +462,7 @@ class _Keys:
         if issubclass(kind, _SHARED):
             return "same", self._frames.name_of(value)
         if issubclass(kind, enum.Enum):
+            # A combination of flags may have no name, so its value identifies it.
             return self._frames.name_of(kind), value._value_ if issubclass(kind, enum.Flag) else value._name_
         if kind is object and (name := sentinel_name(value)):
             return "sentinel", name
@@ -469,15 +483,17 @@ class _Keys:
         seen_count = len(self._seen)
         owner_count = len(self._frames.owners)
         has_identities = False
-        keyed = []
+        keyed = []  # (key, member)
         # The number of an object must not depend on the members that happen to precede it. So key each member alone,
         # forget the objects that it has numbered, sort, and then number them in that order.
         for member in members:
             keyed.append((self.of(member, depth), member))
             while len(self._seen) > seen_count:
-                has_identities = bool(self._seen.popitem())
+                self._seen.popitem()  # This removes the newest entry.
+                has_identities = True
             del self._frames.owners[owner_count:]
         keyed.sort(key=lambda pair: repr(pair[0]))
+        # If no member has numbered an object, the keys of the first pass are final.
         keys = [self.of(member, depth) if has_identities else key for key, member in keyed]
         self._is_in_set = was_in_set
         return keys
@@ -506,6 +522,7 @@ class _Keys:
             yield function.__name__ if _is_found_by_name(value) else self.of(function, depth)
             yield self.of(value.__self__, depth)
             return
+        # Frames, waits, exceptions and some built-in iterators need a treatment of their own.
         if (parts := self._suspended(value, kind, depth)) is not None:
             yield from parts
             return
@@ -517,6 +534,7 @@ class _Keys:
                     yield name
                     yield self.of(attributes[name], depth)
                 return
+        # Any other object has state outside its `__dict__`, or defines its own pickling.
         yield from self._reduced(value, depth)
 
     def _suspended(self, value: Any, kind: type, depth: int) -> Iterable[Any] | None:
@@ -538,17 +556,22 @@ class _Keys:
 
     def _itertool(self, value: Any, depth: int) -> Iterable[Any]:
         """Return the key parts of an iterator of ``itertools``. If they are incomplete, record that."""
+        # Only its pickled form shows the whole state of such an iterator. Without that, use the incomplete parts below.
         if not isinstance(value, _TRANSPARENT_ITERTOOLS):
             try:
                 return tuple(self._reduced(value, depth))
             except UncomparableValue:
                 self._frames.note_unidentified(f"the node holds a {type(value).__name__} of itertools")
+        # `count` shows its position only in its `repr`, and `repeat` in its length hint. -1 stands for no hint.
         is_counting = isinstance(value, itertools.count)
         number = repr(value) if is_counting else operator.length_hint(value, -1)
         return number, self.of(tuple(gc.get_referents(value)), depth)
 
     def _frame(self, owner: Any, depth: int) -> Any:
-        """Return the key of a coroutine or generator. If a part of it has no key, record that instead of raising."""
+        """Return the key of a coroutine or generator, or None if it has finished.
+
+        If a part of it has no key, record that instead of raising, and return None too.
+        """
         self._frames.owners.append(owner)
         was_in_frame = self._is_in_frame
         self._is_in_frame = True
@@ -560,6 +583,7 @@ class _Keys:
             # Discarding a generator or an awaitable has effects, even if the variable that holds it is never read.
             dead = [value for value in state.dead if _has_finalizer(value)]
             parts = (*state.live, *state.rest, *dead)
+            # The first three items identify the code in every load of the protocol.
             return code.co_qualname, code.co_firstlineno, code.co_linetable, state.position, self.of(parts, depth)
         except (UnreadableFrame, UncomparableValue) as error:
             what = f"holds a {error.kind}" if isinstance(error, UncomparableValue) else str(error)
@@ -581,7 +605,7 @@ class _Keys:
             (*wait.numbers.items(),),
         )
         yield self.of(tuple(sorted(wait.replies.items())), depth)
-        if not wait.is_awaited:
+        if not wait.is_awaited:  # It has not begun, so its message and its duration still matter.
             yield self.of((wait.message, wait.seconds), depth)
         if wait.task is not None:
             yield self.of((wait.task.callback, wait.task.asker, wait.task.coroutine), depth)
@@ -597,17 +621,17 @@ class _Keys:
             raise  # the search has exhausted the memory; this value is not at fault
         except Exception as error:  # any class inside the user's object may raise anything
             raise UncomparableValue(value, str(error)) from None
-        if isinstance(parts, str):
+        if isinstance(parts, str):  # the name of a global object
             yield parts
             return
         # A reduction is (function, arguments), optionally followed by the state, list items and dictionary items.
-        function, arguments, *state = parts
+        function, arguments, *optional_parts = parts
         self._visited.append(parts)  # keep visited objects alive, so that their ids are not reused
         yield getattr(function, "__qualname__", "")
         yield self.of(tuple(arguments), depth)
-        for part in state[:1]:
-            yield self.of(part, depth)
-        for items in state[1:3]:
+        for state in optional_parts[:1]:
+            yield self.of(state, depth)
+        for items in optional_parts[1:3]:  # two iterators, each of which may be None
             for item in items or ():
                 self._visited.append(item)
                 yield self.of(item, depth)
@@ -630,6 +654,7 @@ def _has_finalizer(value: Any) -> bool:
 
 
 _CONTAINERS: Final = (dict, list, set, frozenset, tuple, int, float, str, bytes)
+"""The built-in types whose subclasses have content besides their attributes."""
 
 
 @functools.lru_cache(maxsize=10_000)

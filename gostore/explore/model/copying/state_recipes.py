@@ -28,6 +28,7 @@ class FrozenState(NamedTuple):
     data: bytes
     calls: tuple[tuple[str, int], ...] = ()
     inbox: tuple[tuple[str, bytes], ...] = ()
+    """The sender and the data of each message that the node has received in the present synchronous round."""
 
 
 class NodeInput(NamedTuple):
@@ -51,8 +52,11 @@ class SimulatedPast(NamedTuple):
     saved: bytes | None
     life: int
     rng_state: Any
+    """The result of ``getstate()`` of the node's random generator before the first input."""
     inputs: tuple[tuple[Any, ...], ...]
+    """Each input as the name of a method of the core, followed by its arguments."""
     reads: tuple[float, ...]
+    """The node's clock readings, in order."""
 
     @classmethod
     def of(cls, history: InputHistory, life: int) -> SimulatedPast:
@@ -65,15 +69,15 @@ class SimulatedPast(NamedTuple):
         core.saved = self.saved
         core.life = self.life
         answers.original = rng = _generator(self.rng_state)
-        answers.gauss_next = self.rng_state[2]
+        answers.gauss_next = self.rng_state[2]  # the spare number that `gauss` has computed, or None
         try:
             for callback, *args in self.inputs:
                 if isinstance(rng, FixedRandom):  # the simulation has replayed a counterexample
                     rng.begin()
-                if callback == "request":  # The history has the request's arguments in serialized form.
+                if callback == "request":  # `args` is (number, kind, the request's arguments in serialized form).
                     args[2] = tuple(unpack(args[2]))
                 getattr(core, callback)(*args)
-            while core.is_writing:
+            while core.is_writing:  # The model has no state in which a save is still in progress.
                 core.written()
         finally:
             answers.original = None
@@ -103,8 +107,8 @@ def checksum_of(batches: Iterable[list[Action]]) -> int:
 
 def _generator(state: Any) -> random.Random:
     """Return a random generator in the ``state`` that ``getstate()`` has returned, of either class."""
-    if state[0] == FixedRandom.STATE:
+    if state[0] == FixedRandom.STATE:  # Its state is (this tag, the arguments of its constructor, None).
         return FixedRandom(*state[1])
-    rng = random.Random(0)
+    rng = random.Random(0)  # The next line replaces this seed.
     rng.setstate(state)
     return rng

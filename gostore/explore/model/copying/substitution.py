@@ -31,20 +31,25 @@ class Substitution:
         """Maps the ``id`` of each visited object to (object, replacement). The object keeps its ``id`` in use."""
 
     def apply(self, value: Any, where: str = "") -> Any:
-        """Return ``value`` with the stand-ins in place. Mutable containers and objects are modified."""
+        """Return ``value`` with the stand-ins in place. Mutable containers and objects are modified.
+
+        ``where`` names the outermost attribute that holds the value, as ``Class.name``, or is empty.
+        """
         if type(value) in ATOMS:
             return self._stand_in(value, where)
         if id(value) not in self._replaced:
             other = self._stand_in(value, where)
             self._replaced[id(value)] = value, other  # This entry ends the recursion if the value contains itself.
-            if other is value:
+            if other is value:  # It has no stand-in itself, but its parts may have.
                 self._replaced[id(value)] = value, self._with_parts_replaced(value, type(value), where)
-        return self._replaced[id(value)][1]
+        _, replacement = self._replaced[id(value)]
+        return replacement
 
     def _with_parts_replaced(self, value: Any, kind: type, where: str) -> Any:
         """Return ``value``, of the type ``kind``, with stand-ins for its items and attributes."""
         if isinstance(value, tuple):
             parts = [self.apply(part, where) for part in value]
+            # Keep the tuple if no item has changed. `tuple.__new__` also builds a named tuple from a list.
             return value if all(map(operator.is_, parts, value)) else tuple.__new__(kind, parts)
         if isinstance(value, dict | list | deque):
             for key, part in list(value.items() if isinstance(value, dict) else enumerate(value)):
@@ -53,9 +58,10 @@ class Substitution:
         elif kind is Request:
             value.args = self.apply(value.args, where)
 
-        # Only the user's own objects have attributes that belong to the state.
+        # Only the user's own objects and the `_HOLDERS` have attributes that belong to the state.
         if kind not in _HOLDERS and (is_foreign(kind.__module__) or isinstance(value, type | enum.Enum)):
             return value
+        # This is the `__dict__` or None, paired with the values of the slots if there are any.
         state: Any = object.__getstate__(value)
         in_dict, in_slots = state if type(state) is tuple else (state, {})
         attributes = {**(in_dict or {}), **in_slots}
