@@ -34,11 +34,11 @@ class LinkRule(Mapping[tuple[str, str], LinkFault]):
 
     def covers(self, source: str, target: str) -> bool:
         """Return whether the fault affects messages from ``source`` to ``target``."""
-        sending = self.group_of(source)
-        receiving = self.group_of(target)
-        if source == target or sending is None or receiving is None:
+        source_group = self.group_of(source)
+        target_group = self.group_of(target)
+        if source == target or source_group is None or target_group is None:
             return False
-        return self._joins(sending, receiving)
+        return self._joins(source_group, target_group)
 
     def _joined_groups(self) -> Iterator[tuple[list[str], list[str]]]:
         """Yield the members of the sending and of the receiving group, for each pair of groups that the rule covers."""

@@ -158,6 +158,7 @@ class ProtocolService:
         """
         node = self._node
         addresses = {name: Address.from_wire(wire) for name, wire in peers.items()}
+        # This only stores the addresses, because the protocol has not started.
         node.meet(addresses, ())
         # Any call needs the handshake, and this one has no effect.
         calls = [node.endpoint.call(name, "admin", "statistics") for name in peers_from_wire(neighbourhood)]
@@ -178,7 +179,11 @@ class ProtocolService:
 
     @remote
     async def activity(self, call: Call, timers: bool) -> dict[str, Any]:
-        """Return what keeps this node from being quiescent, and its counts of messages."""
+        """Return what keeps this node from being quiescent, and its counts of messages.
+
+        Pending timers count only if ``timers`` is true. ``receivers`` are the peers that have yet to acknowledge a
+        message.
+        """
         node = self._node
         driver = self._node.driver
         if driver is None:
@@ -196,7 +201,10 @@ class ProtocolService:
 
     @remote
     def take(self, call: Call, number: int, stamp: int, sent_s: float, label: str) -> None:
-        """Receive one message of the user's protocol from a peer. The RPC's payload is the serialized message."""
+        """Receive one message of the user's protocol from a peer. The RPC's payload is the serialized message.
+
+        The other arguments are the fields of a :data:`Take`.
+        """
         # The endpoint's events must not appear as causes of the protocol's events.
         token = current_cause.set(None)
         self._node.take((call.source, number, stamp, sent_s, label, bytes(call.data)))
@@ -204,7 +212,10 @@ class ProtocolService:
 
     @remote
     def take_all(self, call: Call, life: int, first: int, messages: list) -> None:  # type: ignore[type-arg]
-        """Receive a batch of messages from a FIFO channel. ``first`` is the sequence number of the first one."""
+        """Receive a batch of messages from a FIFO channel. ``first`` is the sequence number of the first one.
+
+        ``life`` is the sender's incarnation number.
+        """
         current_cause.set(None)
         new_messages = self._node.ordered.fresh(call.source, life, first, messages)
         for number, stamp, sent_s, label, data in new_messages:
@@ -213,6 +224,7 @@ class ProtocolService:
     @remote
     async def ask(self, call: Call, operation: int, kind: str) -> Reply:
         """Pass on the request of a client of an earlier release, which does not say who it is."""
+        # The client gets an empty name, and the operation's number serves as the count of its requests.
         return await self.ask_as(call, "", operation, operation, kind)
 
     @remote
@@ -242,19 +254,25 @@ class ProtocolNode(StoppableNode):
         self.config = config
         self.env = env
         self.status_code = 0
+        """The exit status of the process: 0, or :data:`EXIT_FAILED` once the protocol has raised an exception."""
         self.driver: Driver | None = None
         self._noted: RecordingProtocol
         """The protocol, wrapped to record its inputs. Like the driver, it is set when the protocol starts."""
         self.ordered: FifoChannelEndpoint
+        """The FIFO channels to and from the peers. They are created in :meth:`start`."""
         source = PolicySource.from_wire(config.policies["protocol"])
         self._program = runnable_of(source, os.path.join(config.data_dir, "program"))
         self._peers = Peers()
         self._early: deque[Take] = deque(maxlen=EARLY_MAX)
+        """The messages that wait for the start of the protocol, or for the change of a link."""
         self._asked: dict[int, asyncio.Future[tuple[bool, bytes]]] = {}
+        """The future of each open client request, by its number. Its result is that of :meth:`ask`."""
         self._last_request = 0
         self._begun_s = 0.0
+        """The machine's monotonic time at the cluster's time 0."""
         self._channels = "lossy"
         self._latest_stamps: dict[str, int] = {}
+        """The highest logical timestamp from each sender, by which ``lossy-fifo`` channels find late datagrams."""
         self.rounds = NodeRounds(self)
         self.held_since_s: float | None = None
         """The time since which arriving messages wait for the change of a link, or None."""
@@ -274,11 +292,11 @@ class ProtocolNode(StoppableNode):
         )
         self.life = await begin_incarnation(env.disk)
         # The endpoint's own traffic is not part of the protocol, so it is published on a separate bus.
-        quiet = copy.copy(env)
-        quiet.events = Events(env.name, stamp=lambda: 0, time_s=asyncio.get_running_loop().time)
-        quiet.events.subscribe(self._on_comm, ["message"])
+        endpoint_env = copy.copy(env)
+        endpoint_env.events = Events(env.name, stamp=lambda: 0, time_s=asyncio.get_running_loop().time)
+        endpoint_env.events.subscribe(self._on_comm, ["message"])
         self.endpoint = Endpoint(
-            quiet,
+            endpoint_env,
             cluster=config.cluster,
             secret=config.secret,
             host=config.host,
@@ -361,7 +379,10 @@ class ProtocolNode(StoppableNode):
             self.handle(message)
 
     def _is_overtaken(self, message: Take) -> bool:
-        """Return whether a datagram is a duplicate, or older than one that has arrived. Timestamps only increase."""
+        """Return whether a datagram is a duplicate, or older than one that has arrived. Timestamps only increase.
+
+        The drop of such a datagram is published. The timestamp of any other one is recorded as its sender's latest.
+        """
         sender, _, stamp, _, _, data = message
         if stamp <= self._latest_stamps.get(sender, -1):
             self.env.events.publish("drop", peer=sender, reason="fault", bytes=len(data))
@@ -380,6 +401,7 @@ class ProtocolNode(StoppableNode):
         sender, _, _, sent_s, _, data = message
         graph = on_graph(self.driver.core.given_peers)
         is_linked = graph is None or sender == self.env.name or sender in graph.predecessors
+        # A link that has returned does not carry the messages that were sent before that.
         if not is_linked or sent_s < self._works_since_s.get(sender, 0.0):
             self.env.events.publish("drop", peer=sender, reason="fault", bytes=len(data))
             return False
@@ -389,6 +411,7 @@ class ProtocolNode(StoppableNode):
         """Pass a message to the protocol's driver."""
         assert self.driver is not None
         sender, number, stamp, sent_s, label, data = message
+        # The core does not get the message's number, so the input log is told separately.
         self._noted.number = number
         delay_s = max(0.0, self.env.clock.wall_s() - sent_s)  # the two clocks may differ
         self.driver.on_message(sender, number, stamp, delay_s, label, data)
@@ -462,6 +485,7 @@ class ProtocolNode(StoppableNode):
         if self._channels == SYNCHRONOUS:
             return self.rounds.call_later(seconds, function, name)
         loop = asyncio.get_running_loop()
+        # A timer without a delay cannot be early.
         if not seconds:
             return loop.call_later(seconds, function, name)
         left_s = partial(_left_s, time.monotonic() + seconds, time.time() + seconds)

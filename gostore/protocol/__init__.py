@@ -53,6 +53,7 @@ def prepare(protocol: type | Role | PolicySource | Runnable) -> Runnable:
                 f"{protocol!r:.100} has a node count, so it needs a name: pass {{'server': gs.role(...)}}"
             )
         return prepare_role(protocol)
+    # A user's class may have a method `core` too, so only other objects are recognized by that method.
     if not isinstance(protocol, type | PolicySource) and callable(getattr(protocol, "core", None)):
         return protocol  # a Runnable
     if isinstance(protocol, PolicySource):
@@ -101,6 +102,7 @@ def _check_network(program: Runnable, channels: str, names: Sequence[str] | None
     if isinstance(program, Program):
         program.check_network(callbacks)
         program.warn_of_weak_channels(channels)
+    # Only an external program has a command.
     elif callbacks and hasattr(program, "command"):
         raise ConfigError(
             f"{program.name} is an external program, whose interface has no graphs or rounds; write a protocol class, "
@@ -118,6 +120,7 @@ def _prepare_classes(protocol: Any, others: Any, channels: str, names: Sequence[
     programs(None if isinstance(others, Mapping) else others, channels)
     roles = RolePrograms(protocol, others, names)
     overrides = {name: roles.others.get(name) or roles.program_of(name) for name in roles.names}
+    # Every node has an override, so any program can serve as the default.
     first_program = next(iter(overrides.values()))
     return NodePrograms(first_program, overrides | roles.others, roles)
 
@@ -154,6 +157,7 @@ def names_of(program: Runnable, nodes: int | Sequence[str]) -> list[str]:
     """Return the given names, or those of ``nodes`` nodes: n1, n2, ..., unless the program has a naming scheme."""
     if not isinstance(nodes, int):
         return list(nodes)
+    # A program may list its own names, or begin the numbering at another number than 1.
     if (names := getattr(program, "names", None)) is not None:
         return list(names)
     first = getattr(program, "first", 1)

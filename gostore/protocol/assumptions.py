@@ -112,6 +112,7 @@ class Assumptions:
         if self.faults == "none":
             return 0
         if isinstance(self.tolerance, int):
+            # At least one node stays correct.
             return min(self.tolerance, nodes - 1)
         return _TOLERANCES[self.tolerance](nodes)
 
@@ -124,6 +125,7 @@ class Assumptions:
         if self.topology not in SPARSE_SHAPES:
             return nodes
         if not isinstance(nodes, list | tuple):
+            # The roles determine the names. Without roles, `nodes` stays as it was given.
             nodes = node_names(roles_in(protocol)) or nodes
         return with_shape(nodes, self.topology)
 
@@ -169,7 +171,10 @@ class Assumptions:
 
 
 def _check_choice(name: str, value: object, choices: Sequence[str], alternative: str = "") -> None:
-    """Raise :class:`ConfigError` unless ``value`` is None or one of ``choices``. Its text offers ``alternative``."""
+    """Raise :class:`ConfigError` unless the ``value`` of the argument ``name`` is None or one of ``choices``.
+
+    ``alternative`` describes further valid values in the error message, and ends with "or ".
+    """
     if value is None or (isinstance(value, str) and value in choices):
         return
     listed = ", ".join(map(repr, choices))
@@ -226,6 +231,7 @@ def assumes(
     def declare(cls: C) -> C:
         if not isinstance(cls, type):
             raise ConfigError(f"gs.assumes decorates a protocol class, got {cls!r:.60}")
+        # The class starts with the assumptions of its base, and the given ones replace these.
         declared = dict(getattr(cls, _ATTRIBUTE, ()))
         declared |= {name: value for name, value in given.items() if value is not None}
         Assumptions(**declared)  # validates them, together with the inherited ones

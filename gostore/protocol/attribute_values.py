@@ -48,8 +48,10 @@ _CONTAINERS: Final[dict[str, Any]] = {
 """The built-in containers, each before its base class."""
 
 _FACTORIES: Final = _CONTAINERS | {kind.__name__: kind for kind in ATOMS}
+"""The built-in types that the reader finds by name, for instance as the factory of a ``defaultdict``."""
 _OF_ME: Final = ("name", "peers", "life", "label", "data", "predecessors")
 _OF_REQUEST: Final = ("kind", "args", "number", "id", "answered")
+"""The attributes of ``me`` and of a request that are copied."""
 
 Fields = dict[str, list[Any]]
 """Maps each attribute to ``[reference]``, or to ``[None, reason]`` if it cannot be copied."""
@@ -59,6 +61,7 @@ def pack_attributes(holder: Any) -> dict[str, Any]:
     """Return the state of ``holder`` in a form that can be sent."""
     attributes = _attributes_to_copy(holder)
     writer = _TableWriter(holder)
+    # A plain value arrives unchanged, so only the others need the table.
     fields = writer.fields({name: value for name, value in attributes.items() if not is_plain_value(value)})
     # A constant of the class, such as a compiled pattern, is equal in the reader's class.
     of_class = fields.keys() - own_attributes(holder)
@@ -84,7 +87,11 @@ def _attributes_to_copy(holder: Any) -> dict[str, Any]:
 
 
 def _packed(value: Any, depth: int) -> bytes | dict[str, Any] | None:
-    """Return the packed value, a map of the packed attributes of an object, or None."""
+    """Return an attribute in the form that earlier releases read, or None if it has none.
+
+    That is the serialized value or, for an object that cannot be sent, a dictionary of its attributes in this form.
+    ``depth`` is the number of nested objects that may still be opened.
+    """
     try:
         return pack(list(value) if isinstance(value, deque) else value)
     except (TypeError, ValueError):
@@ -107,6 +114,7 @@ class _TableWriter:
     def __init__(self, root: object) -> None:
         self.rows: list[Any] = [None]
         self._indexes = {id(root): 0}
+        """The row of each visited object, by its ``id``."""
         self._visited: list[Any] = []
         """Keeps the visited objects alive, so that their ``id`` is not reused."""
 
@@ -151,8 +159,10 @@ class _TableWriter:
         if isinstance(value, Storage):
             return self._row(dict(value))
         cls = type(value)
+        # A class, function, method or partial travels only as its name. A user's callable object has state to copy.
         if callable(value) and (isinstance(value, type) or cls.__module__ in ("builtins", "functools")):
             return ["function", getattr(value, "__name__", cls.__name__)]
+        # The name of the built-in container that the value is or extends, or None.
         base = next((name for name, kind in _CONTAINERS.items() if isinstance(value, kind)), None)
         has_attributes = hasattr(value, "__dict__") or hasattr(value, "__slots__")
         has_parts = base is not None or has_attributes
@@ -165,6 +175,7 @@ class _TableWriter:
                     raise _UncopyableError(f"a {cls.__name__}") from None
         if is_of_runtime and not base and not dataclasses.is_dataclass(value):
             raise _UncopyableError(f"a {cls.__name__}")
+        # A container has items, and an instance of any other class than the built-in ones has attributes.
         items, option = _contents_of(value) if base else ([], None)
         fields = {} if cls in _CONTAINERS.values() else self.fields(_attributes_to_copy(value))
         # The reader's class may not lead to that of a layer, which can be a parameter.
@@ -196,7 +207,7 @@ def unpack_attributes(packed: dict[str, Any], classes: ClassTable, cls: type = o
     """
     from gostore.usercode.copied_names import definitions_seen_by  # only clients need it
 
-    known = {one.__name__: one for _, one in definitions_seen_by(cls) if isinstance(one, type)}
+    known = {defined.__name__: defined for _, defined in definitions_seen_by(cls) if isinstance(defined, type)}
     return _TableReader(classes, known).root(packed, cls)
 
 
@@ -208,6 +219,7 @@ class _TableReader:
         self._known = known
         self._rows: list[Any] = []
         self._objects: dict[int, Any] = {}
+        """The object for each row that has been built, so that aliases and cycles lead to the same one."""
 
     def root(self, packed: dict[str, Any], cls: type) -> Any:
         """Rebuild the object that :func:`pack_attributes` has described, as an instance of ``cls``.
@@ -217,6 +229,7 @@ class _TableReader:
         fields: Fields = {}
         if _EXACT in packed:
             fields, self._rows = unpack(packed[_EXACT])
+        # The attributes that the table does not describe. For one that could not be serialized, the data is None.
         plain = {
             name: data for name, data in packed.items() if name not in fields and name not in (_EXACT, _CLASS_NAME)
         }
@@ -224,6 +237,7 @@ class _TableReader:
         copy = _empty_instance(cls, object, missing | fields, [*plain, *fields])
         self._objects[0] = copy
         for name, data in packed.items():
+            # An entry of one item is a reference. For an attribute that was not copied, the class has a descriptor.
             if name in fields and len(fields[name]) == 1:
                 (reference,) = fields[name]
                 object.__setattr__(copy, name, self._value(reference))
@@ -259,6 +273,7 @@ class _TableReader:
         """Build the object of the row ``index``, whose parts are the other arguments, and register it."""
         base = _CONTAINERS[base_name] if base_name else object
         cls = base if name == base_name else self._class_named(name, base)
+        # An immutable container cannot be filled later, so its items are built first.
         if base in (tuple, frozenset):
             copy = self._objects[index] = base.__new__(cls, map(self._value, items))
         else:
@@ -304,6 +319,7 @@ def _stand_in_class(name: str, base: type) -> type:
 def _empty_instance(cls: type, base: Any, fields: Fields, names: list[str]) -> Any:
     """Return an instance that can hold the attributes ``names``, and that reports those of ``fields`` that it lacks."""
     uncopied = {name: UncopiedAttribute(name, field[1]) for name, field in fields.items() if _is_uncopied(field)}
+    # An instance has room for the attributes if it has a __dict__, or a slot for each.
     has_room = cls.__dictoffset__ != 0 or set(names) <= set(slots_of(cls))
     try:
         if has_room and not uncopied and cls is not object:

@@ -52,6 +52,7 @@ def is_byzantine(program: Any) -> bool:
 
 def byzantine_nodes(programs: Mapping[str, Runnable]) -> tuple[str, ...]:
     """Return the names of the Byzantine nodes, given the prepared class of each node."""
+    # Many nodes share a program, so each source is searched only once.
     distinct = {id(program): program for program in programs.values()}
     marked = {key for key, program in distinct.items() if is_byzantine(program)}
     return tuple(name for name, program in programs.items() if id(program) in marked)
@@ -82,6 +83,7 @@ def with_byzantine(protocol: Any, nodes: int | Sequence[str] | None, others: Any
             raise ConfigError(f"byzantine[{node!r}] = {behaviour!r:.100}: expected {_EXPECTED}")
     # Twins and marks extend a class's source, which exists only once the class is prepared.
     program, overrides, roles = prepare_nodes(protocol, others, channels, names)
+    # The names of the nodes are unknown, and go unchecked, if there are neither roles nor `nodes`.
     existing = roles.names if roles else nodes and names_of(program, nodes)
     for node, behaviour in faulty.items():
         if existing and node not in existing:

@@ -29,8 +29,10 @@ PREFIXES: Final = (b"\x94\xc4\x05" + CALL, b"\x95\xc4\x05" + REPLY, b"\x95\xc4\x
 """The first bytes of the serialized messages: the msgpack headers of the list and of its marker, and the marker."""
 
 _TWO_INTEGERS_BYTES: Final = 18
+"""The longest encoding of two integers in msgpack: a type byte and eight bytes for each."""
 _LABEL_CHARACTERS_MAX: Final = 200
 _LENGTHS: Final = {CALL: 4, REPLY: 5, REFUSE: 5}
+"""The number of items in the list that begins with each marker."""
 
 
 def is_call_message(message: Any) -> bool:
@@ -75,6 +77,7 @@ def with_call_number(data: bytes, number: int) -> bytes:
     """Return a serialized call or reply with another number."""
     call = call_id(data)
     assert call is not None, "the message belongs to a call"
+    # The number follows the prefix and the life. Only its bytes are replaced, so the value is never decoded.
     start = len(PREFIXES[0]) + len(msgpack.packb(call.life))
     end = start + len(msgpack.packb(call.number))
     return data[:start] + bytes(msgpack.packb(number)) + data[end:]

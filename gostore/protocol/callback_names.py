@@ -64,6 +64,7 @@ def layer_classes(
             layer = candidate.protocol if isinstance(candidate, Role) else candidate
             if isinstance(layer, type) and layer not in found and is_protocol_class(layer):
                 found.append(layer)
+    # The first entry is `cls` itself.
     return found[1:]
 
 
@@ -90,9 +91,9 @@ def misspelled(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]) -> t
     for name in _methods(tree, cls):
         if name in CALLBACKS or name in NETWORK_CALLBACKS or not name.startswith(_PREFIX):
             continue
-        meant = get_close_matches(name.removeprefix(_PREFIX), missing, 1)
-        if meant and not _may_be_used(name, tree):
-            return name, _PREFIX + meant[0]
+        similar = get_close_matches(name.removeprefix(_PREFIX), missing, 1)
+        if similar and not _may_be_used(name, tree):
+            return name, _PREFIX + similar[0]
     return None
 
 

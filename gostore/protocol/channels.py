@@ -33,9 +33,11 @@ class FifoChannelEndpoint:
         self._endpoint = endpoint
         self._life = life
         self._waiting: dict[str, deque[tuple[Any, ...]]] = {}
+        """The unacknowledged messages for each peer, oldest first."""
         self._first: dict[str, int] = {}
         """The sequence number of the first queued message for each peer."""
         self._sending: dict[str, None] = {}
+        """The peers for which a :meth:`_pump` is running. The dictionary serves as a set."""
         self._next: dict[str, tuple[int, int]] = {}
         """Maps each peer to its incarnation and the next sequence number expected from it."""
 
@@ -58,6 +60,7 @@ class FifoChannelEndpoint:
     def discard(self, to: str) -> None:
         """Give up the unacknowledged messages for a peer."""
         waiting = self._waiting.get(to, deque())
+        # The sequence numbers of these messages stay used, or the receiver might take later ones for duplicates.
         self._first[to] = self._first.get(to, 0) + len(waiting)
         waiting.clear()
 
@@ -74,6 +77,7 @@ class FifoChannelEndpoint:
                 except Forgotten:
                     pass  # the peer has restarted, so the batch is lost with its previous incarnation
                 except GoStoreError:
+                    # The batch may or may not have arrived. Sending it again is safe, as the receiver skips duplicates.
                     await asyncio.sleep(RETRY_S)
                     continue
                 # During the call, an overflow or `discard` may have removed some or all of the batch from the queue.
@@ -91,6 +95,7 @@ class FifoChannelEndpoint:
         ``first`` is the sequence number of the batch's first message. A batch from an older incarnation (``life``) of
         the sender is discarded.
         """
+        # The first batch from a sender defines where its sequence starts for this node.
         known_life, expected = self._next.get(sender, (life, first))
         if life < known_life:
             return []

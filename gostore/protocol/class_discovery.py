@@ -51,5 +51,6 @@ def _installed_module(value: Any) -> types.ModuleType | None:
     else:
         return None
     module = sys.modules.get(name)
+    # An installed module has a file. A name that is not imported gives None, which has none.
     is_installed = name != "__main__" and hasattr(module, "__file__") and not is_standard(name)
     return module if is_installed and not is_protocol_code(name) else None

@@ -100,14 +100,18 @@ class Program:
         self._imported = imported_code(source.source)
         """The text of each module of protocol code that the source imports, by name."""
         self._texts = (source.source, *self._imported.values())
+        """All of the protocol's code: its source, and the modules that this imports."""
         self._libraries = [name for name in self._imported if name.startswith(f"{LIBRARY}.")]
+        """The imported modules that belong to GoStore's library of algorithms."""
         self._may_suspend = any(map(may_suspend, self._texts))
         self._definitions: Mapping[str, object] = {}
         """The objects of the user's program from which the source was captured, by name."""
         self._originals: Mapping[str, object] = {}
+        """The value of :attr:`shared_classes`."""
         self._copied: dict[str, type] = {}
         """The classes of the user's program that the source defines, by name."""
         self._in_roles: dict[bytes, Program] = {}
+        """Caches the results of :meth:`in_role`, by serialized role."""
         self._checked_classes: dict[str, type] = {}
         """The class and those of its layers as :meth:`check` has loaded them, by name."""
 
@@ -163,6 +167,7 @@ class Program:
 
     def user_classes(self) -> list[type]:
         """Return the classes of typed values as the user's program has them; only imported ones for a source."""
+        # A program without definitions was given as source, so only the library's classes are the user's too.
         names = self._imported if self._definitions else self._libraries
         modules = [sys.modules[name] for name in names if name in sys.modules]
         return value_classes_in(self._definitions.values(), modules)
@@ -174,7 +179,11 @@ class Program:
         return SharedCodecs([*self._originals.values(), *in_modules])
 
     def _node_classes(self, names: dict[str, Any], modules: IsolatedModules, loads_modules: bool) -> list[type]:
-        """Return the classes of typed values in one node's copy of the source and of the user's modules."""
+        """Return the classes of typed values in one node's copy of the source and of the user's modules.
+
+        ``names`` are the globals of that copy. With ``loads_modules``, the modules that the node has not imported yet
+        are loaded first.
+        """
         if loads_modules:
             for name in self._imported:
                 with contextlib.suppress(ImportError):  # the protocol may never get to its own import
@@ -204,6 +213,7 @@ class Program:
         )
         if history is not None:
             cast(SuspendingCore, core).history = history
+        # From now on, printed text becomes an action of the running callback.
         outside.note = core.note
         core.routing = ROUTING
         core.modules = outside.modules
@@ -220,6 +230,7 @@ class Program:
 
         Exceptions raised by the source propagate.
         """
+        # The top-level statements get the step budget of one callback, so an endless loop there is stopped too.
         outside.steps.allow()
         outside.is_loading = True
         outside.modules.known = self._code.modules
@@ -233,6 +244,7 @@ class Program:
                     outside.modules.find(module, fromlist=["*"])
         finally:
             outside.is_loading = False
+        # The node has its own copy of these classes, whose instances must still compare equal to the user's.
         for name, original in self._copied.items():
             loaded = self._code.latest.get(name)
             if isinstance(loaded, type):
@@ -261,6 +273,7 @@ class Program:
             self._checked_classes |= {layer.__name__: layer for layer in layers if layer.__name__ != self.name}
         self._check_callbacks(checked_callbacks(self._texts))
         has_callback = any(callable(getattr(cls, name, None)) for name in (*CALLBACKS, *NETWORK_CALLBACKS))
+        # A class without callbacks is valid if its layers may do the work.
         if not has_callback and not uses_layers(self._texts):
             raise PolicyError(f"{self.name} has no callback; define at least one of {', '.join(CALLBACKS)}")
         if parameters:
@@ -287,6 +300,7 @@ class Program:
 
     def warn_of_weak_channels(self, channels: str) -> None:
         """Warn if a layer assumes more than these channels guarantee, and the class says nothing about channels."""
+        # The first entry is the class itself, and any others are its layers.
         if len(self._checked_classes) < 2:
             return
         cls, *layers = self._checked_classes.values()
@@ -294,6 +308,7 @@ class Program:
             return
         for layer in layers:
             assumed = assumptions_of(layer).channels
+            # Only the channels are compared, so the number of nodes is arbitrary.
             if Assumptions(channels=assumed).broken_by_network(1, channels):
                 text = (
                     f"the layer {layer.__name__} assumes {assumed} channels, but these are {channels}; "
@@ -350,6 +365,7 @@ def _check_parameters(owner: str, cls: type, parameters: list[str]) -> None:
     expected = f"def __init__(self, me, {', '.join(parameters)})"
     if not has_constructor(cls):
         raise PolicyError(f"{owner} gets parameters, but has no __init__; write `{expected}`")
+    # In the trial calls below, None stands for `me` and for each value.
     signature = inspect.signature(cls)
     try:
         signature.bind_partial(None, **dict.fromkeys(parameters))  # name a misspelled keyword, not the missing one
@@ -365,5 +381,6 @@ def _check_callback(owner: str, name: str, function: Any) -> None:
     """Raise :class:`PolicyError` unless ``function`` can serve as the callback ``name`` of the class ``owner``."""
     arguments_by_callback = {"on_start": "", "on_timer": "name", "on_request": "request", "on_unknown_layer": "name"}
     arguments = arguments_by_callback.get(name, "sender, message")
+    # The expected parameter list, such as "self, name", or just "self" for on_start.
     parameters = NETWORK_CALLBACKS.get(name, f"self, {arguments}".rstrip(", "))
     check_callback(owner, name, function, parameters, "use me.timer to continue later, or `async def` and `await`")

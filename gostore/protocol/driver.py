@@ -57,6 +57,7 @@ CIRCLE_PER_NODE_MAX: Final = 100
 """In a large cluster, that limit is this many for each node, so that a leader can send heartbeats to all."""
 
 DELIVERED_SHOWN: Final = 5
+"""The number of its latest deliveries that a node's status shows."""
 
 
 class Timer(Protocol):
@@ -138,6 +139,7 @@ class NodeCounters:
         self.bytes_max = 0
         """The size of the largest message sent."""
         self.recent: list[str] = []
+        """The texts of the latest deliveries, oldest first."""
         self.sent_to: dict[str, int] = {}
         """The number of messages to each neighbour. They are counted only on a graph."""
 
@@ -183,6 +185,7 @@ class MessageStamper:
         events = self._env.events
         if events.messages:
             parts = (sender, number, label, size_bytes)
+            # The cause is the sender's `send` event. The sign tells the message's number from that of an event.
             events.publish_message("recv", (sender, -number), merged, fields_received, parts)
 
 
@@ -228,6 +231,7 @@ class Driver:
         self._loop = asyncio.get_running_loop()
         self._postmark = postmark or MessageStamper(env)
         self._timers: dict[Hashable, Timer] = {}
+        """The running timers by name, in the order in which they were set."""
         self.watches: tuple[WatchCrash, ...] = ()
         """The timers that wait for the crash of another node."""
         self.sent = 0
@@ -238,6 +242,7 @@ class Driver:
         self._last_check = (0, 0.0)
         """The count of client requests, and the time, at the last flood check."""
         self._requests: dict[int, tuple[int, str]] = {}
+        """The unanswered requests, as :meth:`open_requests` returns them."""
         self._saved = SavedValue(env.disk)
 
     def start(self, seed: int | None = None, *, has_disk: bool = True) -> None:
@@ -255,6 +260,7 @@ class Driver:
                 clock=self._clock, saved=self._saved.open() if has_disk else None, note=self._note,
             )  # fmt: skip
             if self._names is not None and not self._is_on_graph:
+                # Every node is a valid destination, so the cores share one set instead of filling a cache each.
                 self.core.known = self._names
         except KeyboardInterrupt:
             raise
@@ -302,6 +308,7 @@ class Driver:
         """
         if self.core.failed:
             return
+        # The number may be a RequestNumber, whose identity is not needed here.
         self._requests[int(request)] = (operation, kind)
         self.figures.requests[kind] = self.figures.requests.get(kind, 0) + 1
         if self._env.events.active:
@@ -314,7 +321,7 @@ class Driver:
         return [(name, max(timer.when() - now, 0.0)) for name, timer in self._timers.items()]
 
     def has_timer(self) -> bool:
-        """Return whether a timer of the protocol is pending. The end of a round is none."""
+        """Return whether a timer of the protocol is pending. The timer for the end of a round does not count."""
         round_timers = 1 if ROUND_TIMER in self._timers else 0
         return len(self._timers) > round_timers
 
@@ -347,6 +354,7 @@ class Driver:
 
     def _watch(self, watch: WatchCrash) -> None:
         """Perform ``me.watch``: keep its timer until the node is down. This fails on real processes."""
+        # None means that the engine cannot know of crashes.
         if self._wire.is_down(watch.node) is None:
             self._fail(Failed("me.watch", NotSupported(NO_ORACLE)))
             return
@@ -426,6 +434,8 @@ class Driver:
 
         This catches nodes that answer each other with ever more messages. They never become idle, although each
         callback is short.
+
+        It is called whenever the node has used up its allowance of actions, and grants a new one.
         """
         requests_before, checked_s = self._last_check
         requests = self._wire.asked()
@@ -503,6 +513,7 @@ class Driver:
         """Count and publish a delivery. The latest :data:`DELIVERED_SHOWN` are kept for the node's status."""
         figures = self.figures
         figures.delivered += 1
+        # The last DELIVERED_SHOWN - 1 entries stay, which leaves room for the new one.
         earlier = figures.recent[1 - DELIVERED_SHOWN :]
         figures.recent = [*earlier, short(unpack(data))]
         self._env.events.publish("deliver", value=self._wire.delivered(data))

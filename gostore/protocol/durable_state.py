@@ -38,6 +38,7 @@ _MARK: Final = pack("\0entries")
 _PAIR: Final = b"\x92"
 _TRIPLE: Final = b"\x93"
 _ARRAY_32: Final = b"\xdd"
+"""The first bytes of MessagePack arrays: of two items, of three, and of a number that follows in four bytes."""
 _HEAD_BYTES: Final = 5
 """The longest header of a MessagePack array."""
 
@@ -81,9 +82,11 @@ def unpack_changes(data: bytes) -> Changes:
 
     changes: Changes = {}
     try:
+        # The first item of the list is the mark, and each further one is an entry.
         count = reader.read_array_header() - 1
         next_part()  # the mark
         for _ in range(count):
+            # An entry is [scope, key, value], or [scope, key] for a deletion.
             has_value = reader.read_array_header() == 3
             address = (next_part(), next_part())
             changes[address] = next_part() if has_value else None
@@ -137,6 +140,7 @@ class DurableState:
 
     def __init__(self, data: bytes | None) -> None:
         self._scopes: dict[bytes, dict[bytes, bytes]] = {}
+        """The serialized values, by scope and then by key."""
         if data is not None:
             self.apply(unpack_changes(data))
 

@@ -67,6 +67,7 @@ def pack_sendable(attributes: Attributes) -> bytes:
 def warn_of_unsendable(attributes: Iterable[Attributes]) -> None:
     """Warn of the attributes that the nodes cannot read, unless they are meant for the simulator."""
     reasons: dict[Any, str] = {}
+    # Each key is reported once, however many nodes or edges have that attribute.
     for data in filter(None, attributes):
         left_out = _select(data).left_out
         reasons |= {key: reason for key, reason in left_out.items() if key not in EDGE_ATTRIBUTES}

@@ -46,6 +46,7 @@ def convert_graph(graph: NetworkxGraph) -> Topology:
     """
     if not 1 <= len(graph.nodes) <= NODES_MAX:
         raise ConfigError(f"the graph has {len(graph.nodes):,} nodes, but must have between 1 and {NODES_MAX:,}")
+    # An edge is (source, target, attributes).
     links = [edge for edge in graph.edges(data=True) if edge[0] != edge[1]]
     if graph.is_multigraph():
         _refuse_parallel_edges(graph, links)
@@ -126,6 +127,7 @@ def _name_for(label: Hashable) -> str:
 
         text = anyascii(text)
     text = "_".join(re.findall(r"[A-Za-z0-9_-]+", text))[:NAME_CHARACTERS]
+    # A name must begin with a letter.
     return text if text[:1].isalpha() else f"n{text}"
 
 
@@ -147,11 +149,12 @@ def _with_roles(topology: Topology, roles: Mapping[str, Role]) -> Topology:
         numbers[role] += 1
         # A number keeps the attribute's value, which a protocol may store, apart from the name of its node.
         is_single = counts[role] == 1 and roles[role].count is None and "role" not in topology.data[name]
-        new = role if is_single else f"{role}{numbers[role]}"
-        names[name] = new
-        if new != name and topology.labels.get(new) == new:
+        new_name = role if is_single else f"{role}{numbers[role]}"
+        names[name] = new_name
+        # An argument may give a name or a label, so the new name must not be the label of another node.
+        if new_name != name and topology.labels.get(new_name) == new_name:
             raise ConfigError(
-                f"the node {topology.labels[name]!r} would be called {new} after its role, which is the label of "
+                f"the node {topology.labels[name]!r} would be called {new_name} after its role, which is the label of "
                 "another node; label all nodes after their roles, or none"
             )
     return topology.renamed(names)
@@ -161,6 +164,7 @@ def _assign_roles(topology: Topology, roles: Mapping[str, Role]) -> dict[str, st
     """Return each node's role: by its attribute "role", by its name, or by the counts in the order of the nodes."""
     known = tuple(roles)
     assigned = {name: topology.data[name].get("role", role_of(name, known)) for name in topology}
+    # The role at each position, as the counts give it. It applies only if no node has a role of its own.
     in_order: list[str] = []
     for role_name, given in roles.items():
         count = 1 if given.count is None else given.count

@@ -24,8 +24,11 @@ LAYER_PREFIX: Final = b"\x94\xc4\x05" + LAYER
 
 _NAMED: Final = "[]"
 _TIMER: Final = "layer "
+"""The prefix of the first part of a layer's timer name."""
 _MARKS: Final = re.compile(r"\[\]|#\d+")
+"""Matches the marks ``[]`` and ``#2`` in the ``classes`` of an address."""
 _LAYERS_OF_LABEL: Final = re.compile(r"^(?:[A-Z_]\w*/)+")
+"""Matches the classes at the beginning of a label, such as ``Log/Paxos/``."""
 
 LayerPath = tuple[Hashable, ...]
 """Identifies a layer on every node. A step is the layer's name or, as bytes, the step of an unnamed one's address."""
@@ -72,6 +75,7 @@ def _steps_of(classes: str) -> tuple[bytes | None, ...]:
 
 def path_of_timer(name: Hashable) -> LayerPath | None:
     """Return the layer of a result of :meth:`LayerAddress.timer_name`, or None for any other timer."""
+    # A layer's timer is named ("layer " + classes, *names of the layers, the layer's own name for the timer).
     if type(name) is tuple and len(name) > 1 and type(name[0]) is str and name[0].startswith(_TIMER):
         classes = name[0].removeprefix(_TIMER)
         layer_names = name[1:-1]
@@ -119,6 +123,7 @@ def label_prefix(classes: str) -> str:
 def sender_text(message: list[Any]) -> str:
     """Describe the layer that has sent a message, without its owners: ``Links``, or ``Paxos[7]`` if it has a name."""
     _, classes, names, _ = message
+    # The last step is that of the layer itself.
     step: str = classes.rpartition("/")[2]
     if step.endswith(_NAMED) and names:
         return f"{step.removesuffix(_NAMED)}[{names[-1]}]"

@@ -114,6 +114,7 @@ def is_layer(value: Any, wrappers: int = _WRAPPERS_MAX) -> bool:
     if not kinds.isdisjoint(_LAYER_HANDLES):
         return True
     holds_node_handle = not kinds.isdisjoint(_NODE_HANDLES)
+    # An object with a node's `me` is the node's own class or its helper, even if it holds layers.
     if not wrappers or holds_node_handle:
         return False
     return any(is_layer(attribute, wrappers - 1) for attribute in attributes.values())
@@ -126,6 +127,7 @@ class LayerFlattener:
         self._read = read
         self._hidden = hidden
         self._owners: list[Any] = []
+        """The objects whose attributes are being listed, the outermost first. This guards against cycles."""
 
     def attributes(self, holder: Any) -> dict[str, Any]:
         """Return the attributes by dotted name, such as ``detector.suspected``, without any ``me``.

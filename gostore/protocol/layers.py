@@ -152,7 +152,9 @@ class LayerStack:
         self.early: dict[LayerPath, list[Received]] = {}
         """The messages and calls that wait, by the outermost layer of their address that does not exist."""
         self.early_count = 0
+        """The total number of messages and calls in :attr:`early`."""
         self._unstarted: list[LayerPath] = []
+        """The layers that have been constructed, but whose ``on_start`` has not run."""
         self._constructors = 0
         """The number of layers whose ``__init__`` is running."""
 
@@ -192,6 +194,7 @@ class LayerStack:
             key = (path_of(*owner), cls)
             self.unnamed[key] = self.unnamed.get(key, 0) + 1
             return owner.below(cls, None, self.unnamed[key])
+        # The number is ignored for a layer that has a name.
         address = owner.below(cls, _plain_name(name), 1)
         if path_of(*address) in self.layers:
             raise ValueError(
@@ -206,6 +209,7 @@ class LayerStack:
 
     def start(self) -> None:
         """Start the layers that have been constructed, and let them receive the messages that have waited for them."""
+        # An on_start may create and start further layers, so this call takes its own list.
         unstarted = self._unstarted
         self._unstarted = []
         for path in unstarted:
@@ -222,6 +226,7 @@ class LayerStack:
 
     def _release(self, sender: str, message: Any) -> None:
         """Dispatch a message after the running callback, or keep it for a layer further down that is still missing."""
+        # A call has the layer's message as its last item.
         path = path_of_message(message[-1] if is_call_message(message) else message)
         if path in self.layers:
             self.core.scheduler().spawn("on_message", self._receive_again(sender, message), None)
@@ -251,6 +256,7 @@ class LayerStack:
         header_size = data.find(_NO_NAMES) + 1
         path = _paths_by_header.get(data[:header_size], ())
         layer = self.layers.get(path)
+        # The general path finds named layers, keeps early messages, and fills the inbox of a round.
         if layer is None or core.is_synchronous:
             self.receive(sender, unpack(data, core.classes))
             return
@@ -322,6 +328,7 @@ class LayerStack:
 
     def change_link(self, peer: str, is_up: bool) -> None:
         """Tell each layer that a link has failed or works again."""
+        # The loop runs over a copy, because a callback may create a layer.
         for layer in list(self.layers.values()):
             self._call(layer, "on_link", peer, is_up)
 
@@ -381,7 +388,11 @@ def _plain_name(name: Any) -> Hashable:
 
 
 def _is_immutable(value: Any, classes: ClassTable, depth: int) -> bool:
-    """Return whether a value can certainly be sent and cannot change, so that a copy of it would serve no purpose."""
+    """Return whether a value can certainly be sent and cannot change, so that a copy of it would serve no purpose.
+
+    False is always safe, as it only costs a copy. It is also the result for a value with more than ``depth`` levels of
+    nested containers.
+    """
     kind = type(value)
     if kind in ATOMS:
         return True

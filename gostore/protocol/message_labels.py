@@ -23,12 +23,14 @@ ARGUMENTS_CHARACTERS: Final = 10_000
 CHARACTERS: Final = 80
 LABEL_CHARACTERS: Final = 40
 LARGE_BYTES: Final = 500
+"""The journal stores a larger message only as its description."""
 ATTRIBUTES_MAX: Final = 40
 PARTS_MAX: Final = 30
 """The number of items of each list and dictionary that are considered when a large message is described."""
 
 _LABELLED_BY_CONTENT: Final[tuple[type, ...]] = (dict, tuple, list, str)
 _QUOTED: Final = re.compile(r"""'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)\"""")
+"""Matches a string literal. Its content is group 1 if it has single quotes, and group 2 if it has double ones."""
 
 
 def label_of(message: Any) -> str:
@@ -44,6 +46,7 @@ def label_of(message: Any) -> str:
     if is_call_message(message):
         return call_label(message, label_of)
     if is_layer_message(message):
+        # The message is [marker, classes, names, value].
         return label_prefix(message[1]) + label_of(message[-1])
     # A sequence such as ("ask", 7) is labelled by its first item.
     is_sequence = isinstance(message, list | tuple) and not hasattr(message, "_fields")
@@ -54,6 +57,7 @@ def label_of(message: Any) -> str:
 
 def _word_of(value: Any) -> str:
     """Return the label for the ``type`` or first item of a message. An enum member is shown as ``Kind.PING``."""
+    # Fast path: a short word needs no formatting.
     if type(value) is str and len(value) <= LABEL_CHARACTERS and value.isidentifier():
         return value
     is_member = isinstance(value, enum.Enum | EnumStandIn) and not isinstance(value, str)
@@ -95,6 +99,7 @@ def text_of(message: Any, *, large: bool = False) -> str:
         message = {"type": message["type"], **message}
     if large:
         message = _Beginning().of(message)
+    # More characters are formatted than will be shown, because removing quotes and brackets shortens the text.
     text = _without_quotes(stable_repr(message, 4 * CHARACTERS))
     # The outer brackets go, and so does the comma after the word that names the message.
     if has_type:

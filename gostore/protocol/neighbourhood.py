@@ -100,6 +100,7 @@ def peers_to_log(peers: Sequence[str]) -> list[str] | dict[str, Any]:
     if type(peers) is not Neighbourhood:
         return list(peers)
     values = {attribute.name: getattr(peers, attribute.name) for attribute in fields(peers)}
+    # The labels travel among the edges; see _LABELS.
     values["edges"] = {**peers.edges, _LABELS: values.pop("labels")}
     return values | {name: list(values[name]) for name in ("peers", "predecessors", "unreachable", "nodes")}
 
@@ -109,6 +110,7 @@ def peers_from_wire(wire: Any) -> tuple[str, ...]:
     if not isinstance(wire, dict):
         return tuple(wire)
     values: dict[str, Any] = {name: tuple(value) if type(value) is list else value for name, value in wire.items()}
+    # The labels travel among the edges, and move back to their own field; see _LABELS.
     edges = dict(values.get("edges", ()))
     values["edges"] = edges
     values["labels"] = edges.pop(_LABELS, {})

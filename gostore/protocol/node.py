@@ -233,6 +233,7 @@ class Me(Handle):
     def peers(self) -> tuple[str, ...]:
         """The names of all other nodes or, on a graph, of the neighbours to which this node has a working link."""
         core = self._core
+        # In a large cluster, a node learns of joins and departures only when it reads its peers.
         if core.update_peers is not None:
             core.update_peers()
         return core.peers
@@ -303,6 +304,7 @@ class Me(Handle):
         """
         graph = on_graph(self._core.given_peers)
         peer = self._core.name_of(peer)
+        # The table lists only the edges that have attributes.
         if graph is not None and peer in graph.edges:
             return dict(unpack(graph.edges[peer], self._core.classes))
         if peer not in self.peers and peer not in self.predecessors:
@@ -724,6 +726,7 @@ class Core:
     """Leads what the callbacks write to the standard streams to :meth:`write_output`."""
 
     _unfinished_line: Note | None = None
+    """The latest note that has no line break yet; see :meth:`write_output`."""
 
     on_life_read: Callable[[], None] | None = None
     """Is called when the protocol reads its incarnation number, which the model checker tracks only then."""
@@ -762,9 +765,11 @@ class Core:
         self.clock = clock
         self.saved = saved
         self._open_write: _OpenWrite | None = None
+        """The write that collects the running callback's changes of ``me.storage``, or None if it has made none."""
         self.app: Any = None
         """The instance of the user's protocol class."""
         self.failed = False
+        """Whether a callback has raised an exception. No callback runs after that."""
         self.me = Me(self)
         self.cls = cls
         self.classes: ClassTable = NO_CLASSES
@@ -783,6 +788,7 @@ class Core:
         self.flood = ""
         """The reason why the node may issue no more actions, or an empty string if it is not flooding."""
         self._waiting: list[Action] = []
+        """The actions that are held back until the write in progress is durable, including further writes."""
         self.is_writing = False
         """Whether a write of the saved value is in progress."""
 
@@ -804,6 +810,7 @@ class Core:
     def message(self, sender: str, data: bytes) -> list[Action]:
         """Handle a serialized message: pass it to its layer, to the task that it concerns, or to ``on_message``."""
         if data[0] >> 1 == _CALL_HEADERS:  # one byte rules out most ordinary messages
+            # A class that relays the messages of layers gets them in on_message, unless the core has layers itself.
             if data.startswith(LAYER_PREFIX) and (self.layers is not None or not relays_layers(self.app)):
                 return self._run("on_message", self.layer_stack().receive_packed, sender, data)
             if data.startswith(PREFIXES):  # a call or a reply
@@ -874,7 +881,10 @@ class Core:
                 raise self.unsendable_result("on_request", value, error) from None
 
     def unsendable_result(self, callback: str, value: Any, error: Exception) -> Exception:
-        """Return the exception for a callback whose result ``value`` could not be serialized because of ``error``."""
+        """Return the exception for a callback whose result ``value`` could not be serialized because of ``error``.
+
+        The callback has returned already, so the exception is made to point to its first line.
+        """
         described = type(error)(f"{callback} returned {short(value, 40)}: {error}")
         if self.layers is not None:
             return described  # the callback that has returned may be a layer's, so its line is unknown
@@ -939,6 +949,7 @@ class Core:
         self.peers = peers.peers if type(peers) is Neighbourhood else self.given_peers
         self.is_synchronous = type(peers) is Neighbourhood and peers.is_synchronous
         self._names_by_label: dict[Hashable, str] | None = None
+        """Caches the names of this node and its neighbours by label; :meth:`name_of` fills it on first use."""
 
     def refuse(self, why: str) -> None:
         """Mark the node as sending without end, so that its next action raises :class:`Flood` and terminates it."""
@@ -954,12 +965,16 @@ class Core:
         if self.flood:
             raise Flood(self.flood)
         count = len(self.actions)
+        # The limit is the larger of the two, so that a node with many peers can still broadcast.
         if count >= ACTIONS_MAX and count >= ACTIONS_PER_PEER_MAX * len(self.peers):
             raise Flood(f"more than {count:,} actions, such as messages and timers, in one callback")
         self.actions.append(action)
 
     def do_later(self, action: Action) -> None:
-        """Issue a send, reply or delivery, holding it back until any pending ``me.save`` is on disk."""
+        """Issue a send, reply or delivery, holding it back until any pending ``me.save`` is on disk.
+
+        Raises :class:`Flood` if too many actions are issued or held back.
+        """
         if not self.is_writing:
             self.do(action)
         elif len(self._waiting) < max(WAITING_MAX, ACTIONS_PER_PEER_MAX * len(self.peers)):
@@ -1035,6 +1050,7 @@ class Core:
     @property
     def saved(self) -> bytes | None:
         """The serialized state of the node's disk, as it will be once all writes are complete."""
+        # Until the state has been parsed, nothing can have changed it.
         return self._first_saved if self._durable is None else self._durable.serialized()
 
     @saved.setter
@@ -1062,6 +1078,7 @@ class Core:
 
     def change(self, changes: Changes) -> None:
         """Add changes of ``me.storage`` to the one write of the running callback."""
+        # That list is in place between callbacks, where no write would be issued.
         if self.actions is _IGNORED:
             raise RuntimeError("me.storage can only be changed in a callback of its node; send the node a request")
         if self._open_write is None:
@@ -1104,6 +1121,7 @@ class Core:
         if self.layers is None and self.tasks is None and (on_round := self._on_round()) is not None:
             packed = self.inbox
             self.inbox = ()
+            # This comes first, so that a request for another round, which sets the same timer, replaces it.
             self.do(_TAKES_PART)
             self._finish_round(on_round(unpack_pairs(packed, self.classes)))
             return
@@ -1193,6 +1211,7 @@ class Core:
         except KeyboardInterrupt:
             raise
         except BaseException as error:
+            # Whatever the code has raised after it ran out of steps, the cause is the endless loop.
             if self.steps.exhausted:
                 error = EndlessLoop(ENDLESS).with_traceback(error.__traceback__)
             self.failed = True
@@ -1200,6 +1219,7 @@ class Core:
                 self.app = None  # free its memory for the other nodes in this process
             running_task = "" if self.tasks is None else self.tasks.running
             actions.append(Failed(running_task or name, error))
+        # The reserved Write is filled in even after a failure, so that no empty one is left among the actions.
         if self._open_write is not None:
             self.finish_changes()
         self.actions = _IGNORED  # freeing the actions now, while they are in the CPU's cache, is much faster

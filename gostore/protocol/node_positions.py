@@ -31,9 +31,11 @@ class NodePositions:
 
     def __init__(self, topology: Topology) -> None:
         self._positions: dict[str, _Position] = {}
+        """The position of each node that has left or has been the neighbour of one, by its latest name."""
         labels: list[Any] = [*topology.labels.values(), *topology.departed.values()]
         # Protocols compare and compute with numeric labels, so a successor gets one too.
         self._numbers: Iterator[int] | None = None
+        """The candidates for the labels of successors, or None if not all labels are integers."""
         if all(type(label) is int for label in labels):
             self._numbers = count(max(labels) + 1)
 
@@ -67,13 +69,13 @@ class NodePositions:
         position = self._positions.pop(name)
         self._positions[successor] = position
         position.name = successor
-        waiting = position.links
+        waiting_links = position.links
         position.links = []
         links = {}
-        for link in waiting:
-            other = link.target if link.source is position else link.source
-            if other.name in topology:
+        for link in waiting_links:
+            other_end = link.target if link.source is position else link.source
+            if other_end.name in topology:
                 links[link.source.name, link.target.name] = link.attributes
             else:  # that position is vacant too, and its successor makes the link
-                other.links.append(link)
+                other_end.links.append(link)
         return links

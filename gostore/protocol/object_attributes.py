@@ -14,8 +14,10 @@ from gostore.usercode.protocol_code import is_protocol_library
 
 _OPAQUE_PACKAGES: Final = frozenset({"gostore", "random", "asyncio", "_asyncio", "logging"})
 _CLASS_INTERNALS: Final = ("__", "_abc_", "_gostore_", "_is_protocol", "_is_runtime_protocol")
+"""The prefixes of the names that Python, ``abc``, ``typing`` and GoStore add to a class."""
 
 _slots: Final[WeakKeyDictionary[type, tuple[str, ...]]] = WeakKeyDictionary()
+"""Caches :func:`slots_of`. The keys are weak, because each start of a node loads new classes."""
 
 
 class Handle:
@@ -87,5 +89,6 @@ def uncopied_attributes(copy: object) -> list[UncopiedAttribute]:
 
 def _members_of(cls: type) -> dict[str, Any]:
     """Return all that a class and its bases define, except for the bases that belong to a runtime."""
+    # The slice leaves out `object`. Bases come first, so that a subclass overrides them.
     owners = [owner for owner in reversed(cls.__mro__[:-1]) if not is_opaque(owner)]
     return {name: value for owner in owners for name, value in vars(owner).items()}

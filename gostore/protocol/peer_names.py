@@ -27,6 +27,7 @@ class NodeTable:
         """The valid destinations of messages, which all nodes share. A message to a node that has left is lost."""
         self.roster = Roster(self, array("i"))
         self._present: tuple[str, ...] = ()
+        """Caches the result of :meth:`present`. A change empties it."""
         self._taken = range(0)
         """Numbers whose default names are known to be taken."""
 
@@ -84,6 +85,7 @@ class Roster:
         self.names = table.names
         self._rows = table.rows
         self._end = len(table.names)
+        """The number of rows that the table had at this time. The nodes of later rows had not joined yet."""
         self.left = left
         self.size = self._end - len(left)
 
@@ -94,6 +96,7 @@ class Roster:
 
     def place_of(self, name: str) -> int | None:
         """Return the index of a node among the present ones, or None if it is not present."""
+        # An unknown name is treated like a node that has joined later.
         row = self._rows.get(name, self._end)
         left = self.left
         left_before = bisect_left(left, row)
@@ -122,6 +125,7 @@ class OtherNodes(Sequence[str]):
         assert place is not None, "only a present node has peers"
         self.roster = roster
         self._place = place
+        """The index of the node ``own`` in the roster."""
         self._count = roster.size - 1
 
     def __len__(self) -> int:
@@ -142,6 +146,7 @@ class OtherNodes(Sequence[str]):
             raise IndexError("tuple index out of range")
         if index >= self._place:  # skip the node itself
             index += 1
+        # As long as no node has left, an index is the same as a row.
         return roster.names[roster.row_at(index) if roster.left else index]
 
     def __iter__(self) -> Iterator[str]:

@@ -10,7 +10,9 @@ from gostore.usercode.imported_code import texts_of
 from gostore.usercode.syntax_trees import parse
 
 PAIRS: Final = {"enter": "leave", "acquire": "release", "lock": "unlock"}
+"""Requests that belong together: each kind that begins something, and the kind that ends it."""
 ROUNDS: Final = 3
+"""How often each node gets the requests that were found, unless the user of the game lists others."""
 
 
 def find_request_kinds(source: str) -> list[str]:

@@ -73,7 +73,11 @@ class RolePrograms:
         """The nodes that run another class than that of their role."""
 
     def _instead(self, node: str, other: Any) -> Any:
-        """Return the role for an entry of ``others``, whose class gets those parameters of the node that it accepts."""
+        """Return what ``node`` runs in place of its role's class, given its entry ``other`` in ``others``.
+
+        The result is a prepared program, or a role that has yet to be prepared. A class inherits those parameters of
+        the node's role that its ``__init__`` accepts.
+        """
         # A prepared program stays as it is if it cannot take a role, or has one. prepare_role rejects other values.
         if not isinstance(other, Role | type | PolicySource) and (not hasattr(other, "in_role") or has_role(other)):
             return other if callable(getattr(other, "core", None)) else Role(other)
@@ -117,6 +121,7 @@ class RolePrograms:
             raise ConfigError(
                 f"add_node needs one of the roles {', '.join(self.roles)}: add_node(role={self.roles[0]!r})"
             )
+        # The new node's number follows the highest one that its role has ever had, so no name is used twice.
         role = role or self.roles[0]
         members = [node for node in used if role_of(node, self.roles) == role]
         numbers = [int(node.removeprefix(role) or 1) for node in members]  # a node without a number is the first
@@ -125,6 +130,7 @@ class RolePrograms:
 
 def _value_classes(roles: list[Role]) -> tuple[type, ...]:
     """Return the classes that define the typed values of any of the roles, so that all roles can receive them."""
+    # A single role has its own classes in its source already.
     if len(roles) < 2:
         return ()
     found: dict[type, None] = {}

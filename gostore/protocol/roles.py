@@ -23,6 +23,7 @@ NODES_MAX: Final = 100_000
 
 _ROLE_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_-]{0,31}")
 _NUMBER: Final = re.compile(r"(?:[1-9][0-9]*)?")
+"""Matches what follows the role in a node's name: a number without a leading zero, or nothing."""
 _RESERVED: Final = ("testbed",)
 """The name under which the journal records injected faults."""
 _EXAMPLE: Final = "{'server': gs.role(Server, 3), 'client': Client}"
@@ -122,6 +123,7 @@ def _check_role(name: object, given: object) -> None:
 def _check_name_clashes(names: Iterable[str]) -> None:
     """Raise :class:`ConfigError` if one role's name could be that of a node of another, as ``db`` and ``db1`` do."""
     by_lowercase: dict[str, str] = {}  # the folders of real nodes would be the same on Windows and macOS
+    # A node's name begins with that of its role, so each name is tested against the shorter ones.
     for name in sorted(names, key=len):
         shorter = role_of(name.lower(), tuple(by_lowercase))
         if shorter is not None:
@@ -187,6 +189,7 @@ def _in_order(nodes: Iterable[str], roles: tuple[str, ...], name: str | None) ->
     for node in nodes:
         role_name = role_of(node, roles) or ""
         if name in (None, role_name):
+            # Nodes without a role come last.
             place = places.get(role_name, len(roles))
             sort_keys.append((place, len(node), node))  # the length puts n9 before n10
     return tuple(node for _, _, node in sorted(sort_keys))
@@ -194,4 +197,6 @@ def _in_order(nodes: Iterable[str], roles: tuple[str, ...], name: str | None) ->
 
 def with_protocol(roles: Mapping[str, Role], protocol: Any) -> dict[str, Role]:
     """Return ``roles`` with ``protocol`` as the class of each role that has none."""
-    return {name: replace(one, protocol=protocol) if one.protocol is None else one for name, one in roles.items()}
+    return {
+        name: replace(given, protocol=protocol) if given.protocol is None else given for name, given in roles.items()
+    }

@@ -20,12 +20,16 @@ from gostore.protocol.durable_state import has_entries, state_after
 
 FILE: Final = "saved"
 LIFE: Final = "life"
+"""The names of the files with the saved state and with the incarnation number."""
 
 MAGIC: Final = b"GSPV"
 VERSION: Final = 2
 _VALUES_ONLY: Final = 1
+"""The format version of a file in which each record is a whole value."""
 _HEAD: Final = struct.Struct("<4sI")
+"""The beginning of the file: :data:`MAGIC` and the format version."""
 _RECORD: Final = struct.Struct("<II")
+"""The beginning of a record: the length and the CRC-32 of its data."""
 
 FILE_SIZE_BYTES: Final = 256 * 1024
 """The file is rewritten once it is larger than both this size and eight times the state."""
@@ -47,13 +51,14 @@ async def begin_incarnation(disk: Disk) -> int:
 
 async def _replace(disk: Disk, name: str, parts: list[bytes]) -> File:
     """Atomically replace the file ``name`` with a new file that contains ``parts``, and return the open file."""
-    new = f"{name}.next"
-    if disk.exists(new):
-        disk.remove(new)
-    file = disk.open(new, create=True)
+    temporary_name = f"{name}.next"
+    if disk.exists(temporary_name):
+        disk.remove(temporary_name)
+    file = disk.open(temporary_name, create=True)
     # The content is durable before the rename, so a crash leaves either the old file or the complete new one.
     await file.write(parts, sync=True)
-    disk.rename(new, name)
+    disk.rename(temporary_name, name)
+    # The rename is durable only when the directory that holds the file is.
     await disk.sync_dir(name.rpartition("/")[0])
     return file
 
@@ -70,6 +75,7 @@ class SavedValue:
         self._directory = directory
         self._name = f"{directory}/{FILE}" if directory else FILE
         self._file: File | None = None
+        """The open file, or None if the next write must start a new one."""
         self._version = _VALUES_ONLY
         self._state_bytes = 0
         """The size of the state when it was last read or written as a whole."""
@@ -98,6 +104,7 @@ class SavedValue:
 
     async def write(self, data: bytes) -> None:
         """Save ``data`` and return once it is on stable storage. Raises ``OSError``, after which the node must stop."""
+        # As long as the protocol has used only `me.save`, the file keeps the old format.
         if self._version == _VALUES_ONLY and not has_entries(data):
             self._state_bytes = len(data)
             if not await self._append(data):
@@ -131,6 +138,7 @@ class SavedValue:
         """Atomically replace the file with one of the format ``version`` whose only record is ``state``, if any."""
         if self._directory and not self._disk.exists(self._directory):
             self._disk.mkdir(self._directory)
+            # A new directory survives a crash only if the directories above it have been synced.
             for parent in ("", self._directory.rpartition("/")[0]):
                 await self._disk.sync_dir(parent)
         if self._file is not None:

@@ -70,6 +70,7 @@ class _Dataclass(_Unordered):
         is_dataclass = isinstance(other, _Dataclass) or code_of(kind) == DATACLASS
         if not is_dataclass or name_of(kind) != self.__header__.name:
             return NotImplemented
+        # This stand-in's header selects the fields on both sides, because `other` may be a real dataclass.
         return _compared(self, self) == _compared(self, other)
 
     def __hash__(self) -> int:
@@ -88,6 +89,7 @@ class _Dataclass(_Unordered):
 def _compared(model: StandIn, value: object) -> tuple[Any, ...]:
     """Return the values that ``value`` has for the fields which take part in comparisons of ``model``."""
     header = model.__header__
+    # A field is compared if it has no mark. The ellipsis stands for a field that `value` lacks.
     return tuple(getattr(value, name, ...) for name, mark in zip(header.fields, header.marks, strict=True) if not mark)
 
 
@@ -124,6 +126,7 @@ def stand_in(code: int, text: str, values: Sequence[Any]) -> Any:
     """
     if code in (ENUM, MIXED_ENUM):
         (value,) = values
+        # A member of a mixed enum is also an instance of its value's type, so that it equals the plain value.
         base: Any = type(value) if code == MIXED_ENUM else object
         if code == MIXED_ENUM and base not in ENUM_BASES:
             raise ValueError(f"a member of {text!r:.100} cannot be a {base.__name__}")
@@ -143,6 +146,7 @@ def stand_in(code: int, text: str, values: Sequence[Any]) -> Any:
 
 def values_of(value: StandIn) -> list[Any]:
     """Return the values from which :func:`stand_in` has created ``value``."""
+    # A named tuple holds its values as items, and all other stand-ins as attributes.
     return list(value) if value.__wire__[0] == NAMED_TUPLE else list(vars(value).values())
 
 

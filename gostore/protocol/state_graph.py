@@ -68,6 +68,7 @@ def pointer_graph(
         where = f"{name}.{edges}" if isinstance(edges, str) else f"the result for {name}"
         for target in _targets(topology, where, value):
             if target != name:  # a root often names itself as its parent
+                # The edge gets the attributes of the link between the two nodes in either direction, if there is one.
                 data = topology.successors[name].get(target) or topology.predecessors[name].get(target, {})
                 graph.add_edges_from([(topology.labels[name], topology.labels[target], data)])
     return graph
@@ -143,6 +144,7 @@ def shown_state(instance: Any, hidden: HiddenLayers = NOTHING_HIDDEN) -> dict[st
 
 def _attributes_of(instance: Any) -> dict[str, Any]:
     """Return the attributes of a protocol object, including the defaults in its class. A reply to ``peek`` is one."""
+    # None stands for a node that is not running, and any other built-in value is the reply to `peek`.
     if type(instance).__module__ == "builtins":
         return {} if instance is None else {"reply": instance}
     of_instance = own_attributes(instance)
@@ -152,7 +154,10 @@ def _attributes_of(instance: Any) -> dict[str, Any]:
 
 
 def _labelled(value: Any, topology: Topology, depth: int = DEPTH_MAX) -> Any:
-    """Return a copy of built-in collections in which each node name is replaced by the node's label."""
+    """Return a copy of built-in collections in which each node name is replaced by the node's label.
+
+    Collections that are nested more than ``depth`` levels deep are not copied.
+    """
     if type(value) is str:
         return topology.labels.get(value, value)
     if not depth:
@@ -161,6 +166,7 @@ def _labelled(value: Any, topology: Topology, depth: int = DEPTH_MAX) -> Any:
         return {_labelled(key, topology): _labelled(item, topology, depth - 1) for key, item in value.items()}
     if type(value) is deque:
         return deque((_labelled(item, topology, depth - 1) for item in value), value.maxlen)
+    # A named tuple is left as it is, because a copy would lose its class.
     for kind in _COLLECTIONS:
         if isinstance(value, kind) and not hasattr(value, "_fields"):
             return kind(_labelled(item, topology, depth - 1) for item in value)

@@ -54,6 +54,7 @@ _CONTAINERS: Final = (list, dict, set, deque)
 _ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+")
 
 _shared: Final[WeakKeyDictionary[type, tuple[str, ...]]] = WeakKeyDictionary()
+"""Caches the results of :func:`_shared_containers`."""
 
 
 class Observation(NamedTuple):
@@ -76,8 +77,10 @@ class StateTracker:
 
     def __init__(self) -> None:
         self._attributes: dict[str, _Shadow] = {}
+        """The copy of each attribute that has been reported, as it was at the latest call."""
         self._saved: tuple[bytes | None, Any] = None, None
         self._constants: dict[str, Any] = {}
+        """The first value of each immutable class attribute, by which a later change is noticed."""
 
     def observe(
         self, app: Any, saved: bytes | None, timers: list[str], suspended: Mapping[str, Any] | None = None
@@ -124,6 +127,7 @@ class StateTracker:
     def _is_constant(self, name: str, value: Any) -> bool:
         """Return whether a class attribute is named like a constant, is immutable, and has kept its first value."""
         is_immutable = type(value) in ATOMS or (type(value) is tuple and all(type(part) in ATOMS for part in value))
+        # An attribute that has been reported once stays listed, even if it gets its first value back.
         if not is_immutable or name in self._attributes:
             return False
         first_value = self._constants.setdefault(name, value)
@@ -143,7 +147,9 @@ class CallbackObserver:
         self._filename = filename
         self._tracker = StateTracker()
         self._timers: dict[Hashable, str] = {}
+        """The text of each pending timer, by its name."""
         self._writing = b""
+        """The data of the latest write, which the step that completes the write quotes."""
         for name in CALLBACKS:
             setattr(core, name, partial(self._call, name, getattr(core, name)))
 
@@ -153,6 +159,7 @@ class CallbackObserver:
 
     def _call(self, name: str, callback: Callable[..., list[Action]], *args: Any) -> list[Action]:
         """Run the core's event method ``name``, record its :class:`Observation`, and return its actions."""
+        # The only argument of the event `timer` is the timer's name.
         expired = self._timers.pop(args[0], "") if name == "timer" else ""
         written = ""
         if name == "written" and 0 < len(self._writing) <= WRITTEN_BYTES_MAX:
@@ -185,6 +192,7 @@ def _suspended(core: Core) -> dict[str, Any]:
         description = f"{wait.task.callback} awaits {wait!r}"
         if wait.numbers:
             description += f" from {' '.join(wait.numbers)}"
+        # Several callbacks may wait for the same thing, so a number keeps their keys apart.
         if description in waiting:
             description += f" ({len(waiting) + 1})"
         waiting[description] = {name: value for name, value in frame.f_locals.items() if value is not core.app}
@@ -203,6 +211,7 @@ def trace_lines(function: Callable[[], T], filename: str) -> tuple[T, list[int]]
         return on_line
 
     previous = sys.gettrace()
+    # Python calls this function for each new frame, and traces the frame's lines only if it returns a tracer.
     sys.settrace(lambda frame, *_: on_line if frame.f_code.co_filename == filename else None)
     try:
         result = function()
@@ -255,6 +264,7 @@ class _Shadow:
         """
         kind = type(value)
         before = self.text
+        # A value of another type starts from an empty shadow, even if it is equal, as 1 and True are.
         if kind is not self.kind:
             self.kind = kind
             self.items = []
@@ -281,6 +291,7 @@ class _Shadow:
         known only by its ``repr``. A container with fields of its own counts as an object.
         """
         kind = type(value)
+        # The built-in sequence type that the value is or extends, or None.
         base = next((base for base in _BRACKETS if isinstance(value, base)), None)
         is_extended = _is_extended(value)
         is_named_tuple = base is not None and hasattr(kind, "_fields")
@@ -313,6 +324,7 @@ class _Shadow:
     def _update_set(self, members: set[Any] | frozenset[Any], above: tuple[int, ...]) -> None:
         """Set the copy and the text for a set. Its members are sorted by their texts, the shorter ones first."""
         texts = sorted((text_of_value(member, above) for member in members), key=lambda text: (len(text), text))
+        # A copy of the set would hold the same mutable objects, and so would not reveal their changes.
         may_change = any(map(_is_hashed_by_identity, members))
         self.copy = _DIFFERENT if may_change else frozenset(members)
         self.text = "{" + ", ".join(texts) + "}" if texts else "set()"
@@ -328,6 +340,7 @@ class _Shadow:
         are_lists = type(values) is list and type(self.copy) is list
         has_only_grown = are_lists and _equal(self.copy, values[: len(items)])
         kept = len(items) if has_only_grown else 0
+        # One shadow remains for each value: the surplus ones are removed, and missing ones are added.
         del items[len(values) :]
         items += [_Shadow() for _ in range(len(values) - len(items))]
         for index in range(kept, len(values)):
@@ -350,10 +363,10 @@ class _Shadow:
         self, values: Mapping[Any, Any], are_fields: bool, path: str, above: tuple[int, ...], removed: dict[str, int]
     ) -> tuple[dict[Any, Any], str]:
         """Update the shadows of a mapping's values or an object's fields; return their copies and their joined text."""
-        known = self.members
+        old_members = self.members
         members = {}
         for key, value in values.items():
-            member = known.get(key)
+            member = old_members.get(key)
             if member is None:
                 label = f"{key}=" if are_fields else f"{text_of_value(key, above)}: "
                 member = label, _Shadow()
@@ -405,6 +418,7 @@ def _fields_of(value: Any) -> dict[str, Any] | None:
     fields = own_attributes(value)
     if not fields and not hasattr(value, "__dict__"):
         return None
+    # The handle of a layer is no part of its state.
     if isinstance(fields.get("me"), LayerMe):
         fields = {name: field for name, field in fields.items() if name != "me"}
     shared = {name: getattr(kind, name) for name in _shared_containers(kind)}

@@ -98,6 +98,7 @@ def _restored_field(path: str, kind: str, text: str, node: str, size: int, cells
 
 def outline_of(driver: Driver, fields: tuple[Field, ...]) -> Outline:
     """Return the outline of a running node, given its ``fields``."""
+    # A timer is (name, seconds left).
     soonest = sorted(driver.timers_left(), key=lambda timer: timer[1])[:TIMERS_MAX]
     requests = tuple(kind for _, kind in islice(driver.open_requests().values(), ITEMS_MAX))
     timers = tuple((timer_label(name, compact_text), left_s) for name, left_s in soonest)
@@ -129,6 +130,7 @@ def selected_field(path: str, value: Any, nodes: Container[str], *, is_log: bool
     """
     field = _field(path, value, nodes)
     field = field._replace(targets=tuple(sorted(_named_nodes(value, nodes, DEPTH_MAX))))
+    # A pair of numbers can be drawn as a point.
     if isinstance(value, list | tuple) and len(value) == 2:
         x, y = map(_finite, value)
         if x is not None and y is not None:
@@ -207,6 +209,7 @@ def _record_parts(value: Any, nodes: Container[str]) -> Mapping[str, Any] | None
         is_mixed = is_named and len({isinstance(item, _SCALARS) for item in value.values()}) > 1
         return value if is_mixed else None
     if isinstance(value, tuple):
+        # A pair, such as a ballot, is read as one value. A plain tuple has no fields, and gives None too.
         return _fields_of(value) if len(value) > 2 else None
     return _attributes(value) if _fields_of(value) else None
 
@@ -267,13 +270,17 @@ def _entry_texts(entry: Any) -> tuple[str, str]:
     elif not isinstance(entry, _SCALARS):
         parts = _fields_of(entry)
     items = list(islice(parts.values(), ITEMS_MAX)) if parts else entry
+    # A short record that begins with an integer is taken for (term, command, ...). Otherwise the term is "".
     if isinstance(items, list | tuple) and 1 < len(items) < ITEMS_MAX and type(items[0]) is int:
         return compact_text(items[0]), " ".join(compact_text(item, 2) for item in items[1:])
     return "", compact_text(entry, 2)
 
 
 def compact_text(value: Any, depth: int = DEPTH_MAX) -> str:
-    """Format a value for a label: without quotes and class names, and with only the first items of a collection."""
+    """Format a value for a label: without quotes and class names, and with only the first items of a collection.
+
+    A collection or object below ``depth`` levels is shown as an ellipsis.
+    """
     if isinstance(value, enum.Enum):
         return str(value.name)
     if isinstance(value, str):
@@ -282,6 +289,7 @@ def compact_text(value: Any, depth: int = DEPTH_MAX) -> str:
         if 100 <= abs(value) < 1e15:  # four digits would make different clock readings look equal
             return f"{value:.3f}".rstrip("0").rstrip(".")
         return f"{value:.4g}"
+    # A longer integer is shortened below, like the remaining scalars.
     if value is None or (isinstance(value, int) and value.bit_length() < 64):
         return str(value)
     if isinstance(value, _SCALARS):

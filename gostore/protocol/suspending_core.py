@@ -50,6 +50,7 @@ def may_suspend(source: str) -> bool:
                 return True
             case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name)) if name in _CONSUMERS:
                 consumed.update(part.args)
+            # A `for` loop, a `*` and an unpacking assignment use up a generator expression too.
             case ast.For(iter=values) | ast.Starred(value=values) | ast.Assign(targets=[ast.Tuple()], value=values):
                 consumed.add(values)
     return False
@@ -101,6 +102,7 @@ class InputHistory:
             self._append(self.reads, value)
             return value
 
+        # The steady clock is optional, and stays None if there is none.
         steady_s = clock.steady_s and functools.partial(read, clock.steady_s)
         return replace(clock, wall_s=functools.partial(read, clock.wall_s), steady_s=steady_s)
 
@@ -158,6 +160,7 @@ class SuspendingCore(Core):
         """Run a callback as :class:`Core` does, but intercept Python's warning about a coroutine that is discarded."""
         hooks = vars(warnings)
         warn = hooks.get(_WARNING_HOOK)
+        # The hook is private to CPython. Without it, such a coroutine goes unreported here.
         if warn is None:
             return super()._run(name, call, first, second)
         hooks[_WARNING_HOOK] = functools.partial(self._note_unawaited, warn)

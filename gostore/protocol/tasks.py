@@ -93,14 +93,18 @@ class Wait:
         self.label = "" if method in ("sleep", "round") else label_of(message)
         self.is_awaited = False
         self.task: Task | None = None
+        """The task that is suspended at this wait, or None before that and after the wait has ended."""
         self.timer = ""
+        """The name under which the wait is in :attr:`Tasks.timers`, or "" if it is not there."""
         self.layer: LayerPath = ()
         """The layer that awaits the end of a round."""
         self.numbers: dict[str, int] = {}
         """Maps each node that has yet to reply to the number of its call. The node's own part in a quorum has 0."""
         self.replies: dict[str, Any] = {}
+        """The replies that have arrived, by node."""
         caller = sys._getframe(3)  # above the methods of Tasks and of Me
         self.place = caller.f_code, caller.f_lineno
+        """Where the user's code has created this wait, for the error if it is never awaited."""
 
     def __await__(self) -> Generator[Wait, Any, Any]:
         """Send the calls and set the timer, then suspend the task until :class:`Tasks` resumes it with the result."""
@@ -140,7 +144,9 @@ class Tasks:
         self.calls: dict[tuple[str, int], Wait] = {}
         """The unanswered calls, by receiver and number."""
         self.timers: dict[Hashable, Wait] = {}
+        """The waits that a timer or the end of a round can end, by the timer's name."""
         self.suspended = 0
+        """The number of tasks that are suspended."""
         self.running = ""
         """The name of the callback whose task ran last during the present event, or ""."""
         self._core = core
@@ -148,6 +154,7 @@ class Tasks:
         """The tasks that can continue, each with the result or the exception of its ``await``."""
         self._timer_numbers = _TimerNumbers()
         self._unawaited: Exception | None = None
+        """The error for the first awaitable that was discarded. A finalizer cannot raise it, so :meth:`run` does."""
         weakref.finalize(self, core.steps.halt)  # runs before the finalizers of the coroutines
 
     # the methods of ``me``
@@ -201,6 +208,7 @@ class Tasks:
     def begin(self, wait: Wait) -> None:
         """Send the calls and set the timer of a wait. This runs inside the ``await``, which raises its errors."""
         core = self._core
+        # After `refuse`, the next message or timer raises Flood, which terminates the node.
         if self.suspended >= SUSPENDED_MAX:
             core.refuse(
                 f"{SUSPENDED_MAX:,} callbacks are suspended: give a timeout_s to calls that may never be answered"
@@ -239,7 +247,10 @@ class Tasks:
         return await value if isinstance(value, AWAITABLE_TYPES) else value
 
     def _receiver_of(self, message: Any) -> tuple[Any, Any]:
-        """Return the object whose ``on_call`` gets a call's ``message``, or None for a missing layer; and the value."""
+        """Return the object whose ``on_call`` gets a call's ``message``, and the value that it gets.
+
+        The object is None if the call is addressed to a layer that does not exist yet.
+        """
         core = self._core
         if not is_layer_message(message) or relays_layers(core.app):
             return core.app, message
@@ -254,6 +265,7 @@ class Tasks:
             core.app.on_message(sender, unpack(data))
             return
         message = unpack(data, core.classes)
+        # A reply or refusal also has the label of its call, which is not needed here.
         marker, life, number, *_, value = message
         if marker == CALL:
             self.answer(sender, message)
@@ -290,6 +302,7 @@ class Tasks:
         if wait.method == "sleep":
             self._end(wait, None, None)
             return
+        # The keys of `numbers` are the nodes that have not replied.
         missing = short(", ".join(wait.numbers), 200)
         outcome = f"{len(wait.replies)} of {wait.count} replies; none" if wait.method == "quorum" else "no reply"
         self._end(wait, None, TimeoutError(f"{wait!r}: {outcome} from {missing} within {wait.seconds:g} s"))
@@ -316,6 +329,7 @@ class Tasks:
             hooks = sys.get_asyncgen_hooks()
             sys.set_asyncgen_hooks(None, partial(self._close_later, self._ready))
             try:
+                # A step may add further tasks, by starting them or by ending their waits.
                 while self._ready:
                     self._step(*self._ready.popleft())
                     self._raise_unawaited()
@@ -325,7 +339,11 @@ class Tasks:
         self.running = ""
 
     def _close_later(self, ready: object, generator: AsyncGenerator[Any, Any]) -> None:
-        """Run the cleanup of an abandoned async generator as a task, because it may await."""
+        """Run the cleanup of an abandoned async generator as a task, because it may await.
+
+        This is the finalizer hook of async generators. ``ready`` is the queue of tasks that was in use when the
+        generator first ran.
+        """
         # A generator from before a `reset` belongs to another state of the model checker.
         if ready is self._ready and self.running and not self._core.steps.is_halted:
             self.spawn(self.running, generator.aclose(), None)
@@ -385,6 +403,7 @@ class Tasks:
         if len(wait.replies) == wait.count:
             # A fixed order, because the order of arrival would multiply the model checker's states.
             replies = {name: wait.replies[name] for name in wait.nodes if name in wait.replies}
+            # A quorum returns its replies by node, and a call its one reply.
             self._end(wait, replies if wait.method == "quorum" else value, None)
 
     def _end(self, wait: Wait, value: Any, error: Exception | None) -> None:
@@ -463,7 +482,10 @@ class Tasks:
                 task.asker = task.asker._replace(number=numbers[task.asker])
 
     def renumber(self) -> None:
-        """Give each unanswered call its rank as its number, and forget all others."""
+        """Give each unanswered call its rank as its number, and forget all others.
+
+        States of the model checker that differ only in the numbers of their calls thereby become equal.
+        """
         renumbered = {}
         self.counts = {}
         for (node, number), rank in self.call_ranks().items():

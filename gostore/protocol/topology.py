@@ -179,6 +179,7 @@ class Topology(tuple[str, ...]):
         places = self._places
         for source, targets in self.successors.items():
             for target, attributes in targets.items():
+                # An undirected link is stored in both directions, and is yielded from its earlier node.
                 if self.is_directed or places[source] < places[target]:
                     yield source, target, attributes
 
@@ -205,6 +206,7 @@ class Topology(tuple[str, ...]):
             unreachable=tuple(target for source, target in self._failed_at.get(name, ()) if source == name),
             nodes=self._names,
             data=pack_sendable(self.data[name]),
+            # If there are edges in both directions, the attributes of the outgoing one count.
             edges={peer: pack_sendable(data) for peer, data in (incoming | outgoing).items() if data},
             labels=self._packed_labels,
         )
@@ -218,6 +220,7 @@ class Topology(tuple[str, ...]):
     def changed(self, change: GraphChange) -> Topology:
         """Return the topology after a change. It shares the rows of unaffected nodes, and visits none of them."""
         names = self._names
+        # The nodes that stay keep their order, and the new ones follow them.
         if change.left or change.nodes:
             staying = filterfalse(set(change.left).__contains__, names)  # without a Python loop over all nodes
             names = (*staying, *change.joined(self))
@@ -254,12 +257,13 @@ class Topology(tuple[str, ...]):
         self._places = before._places.copy()
         self._extend_history(before, {name: node.label for name, node in nodes.items()}, left)
         for name in left:
-            links = [(name, peer) for peer in self.successors[name]]
-            links += [(peer, name) for peer in self.predecessors[name]]
-            for link in (*links, *self._failed_at.get(name, ())):
+            working_links = [(name, peer) for peer in self.successors[name]]
+            working_links += [(peer, name) for peer in self.predecessors[name]]
+            for link in (*working_links, *self._failed_at.get(name, ())):
                 self._remove_link(*link)
             del self.labels[name], self.data[name], self._places[name], self.successors[name]
             self.predecessors.pop(name, None)  # in an undirected graph, it has gone with the successors
+        # The places only need to ascend, so those of departed nodes leave gaps.
         first_free_place = before._places[before[-1]] + 1
         for place, (name, node) in enumerate(nodes.items(), first_free_place):
             self.labels[name] = node.label
@@ -270,7 +274,10 @@ class Topology(tuple[str, ...]):
                 self.predecessors[name] = {}
 
     def _extend_history(self, before: Topology, labels: Mapping[str, Hashable], left: Sequence[str]) -> None:
-        """Update the tables that include departed nodes. They grow with each join, so they are not copied."""
+        """Update the tables that include departed nodes. They grow with each join, so they are not copied.
+
+        ``labels`` has the nodes that join or change, by name, and ``left`` those that leave.
+        """
         departed = before.departed
         if any(name in departed for name in labels):  # only a node that returns costs a copy
             departed = {name: label for name, label in departed.items() if name not in labels}
@@ -363,6 +370,7 @@ def peers_for(
     elif channels == SYNCHRONOUS:
         peers = Neighbourhood(others, is_synchronous=True)
     if departed:
+        # Only a Neighbourhood can list destinations that are not peers.
         known = peers if isinstance(peers, Neighbourhood) else Neighbourhood(others)
         peers = dataclasses.replace(known, unreachable=known.unreachable + departed)
     return cast(tuple[str, ...], peers)

@@ -49,23 +49,25 @@ def has_shape(nodes: int | Sequence[str], shape: str) -> bool:
     """Return whether ``nodes`` have ``shape``. Without a graph, they form a complete one."""
     if not isinstance(nodes, Topology):
         return shape not in SPARSE_SHAPES
-    others = len(nodes) - 1
+    other_count = len(nodes) - 1
     degrees = [len(nodes.successors[name]) for name in nodes]
     if shape == "complete":
-        return set(degrees) == {others}
+        return set(degrees) == {other_count}
     if not _is_connected(nodes):
         return False
     if shape == "directed ring":
         in_degrees = [len(nodes.predecessors[name]) for name in nodes]
-        return {*degrees, *in_degrees} == {min(others, 1)}
+        # Each node has one link out and one in, except for a single node, which has none.
+        return {*degrees, *in_degrees} == {min(other_count, 1)}
     if any(nodes.successors[name].keys() != nodes.predecessors[name].keys() for name in nodes):
         return False  # the other shapes need links in both directions
     if shape == "ring":
-        return set(degrees) == {min(others, 2)}
+        # Each node has two neighbours, or fewer in a ring of one or two nodes.
+        return set(degrees) == {min(other_count, 2)}
     if shape == "connected":
         return True
     # A connected graph is a tree if it has one link less than nodes. Each link counts at both of its ends.
-    return sum(degrees) == 2 * others
+    return sum(degrees) == 2 * other_count
 
 
 def _is_connected(topology: Topology) -> bool:

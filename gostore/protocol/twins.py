@@ -28,6 +28,7 @@ SEND_OBSERVER: Final[ContextVar[Callable[[int, str, Any], None] | None]] = Conte
 """Receives (side, receiver, message) for all that a copy addresses to a node, even if that node hears the other."""
 
 _LONG_S: Final = 1e6
+"""The duration of one sleep in a wait without end. A timer cannot be infinite."""
 
 _TELLING_CALLBACKS: Final = ("on_call", "on_round")
 """The mere presence of these callbacks changes what a node does, so twins have them only if a copy does."""
@@ -64,9 +65,12 @@ class Twins:
     def __init__(self, me: Me, **parameters: Any) -> None:
         self.me = me
         self.sides: dict[str, int] = {}
+        """The copy, 0 or 1, with which each peer exchanges messages."""
         self.next_side = 0
+        """The copy that gets the next client request."""
         self.stacks: dict[int, TwinStack] = {}
         """The layers of each copy that has some."""
+        # The sides of the present neighbours are drawn now. That of a later one is drawn on first contact.
         for peer in (*me.peers, *me.predecessors):
             self.side_of(peer)
         self.copies = [self._create(side, copy.deepcopy(parameters)) for side in SIDES]
@@ -88,6 +92,7 @@ class Twins:
                 value = getattr(self.honest, name)
                 if isinstance(value, list | dict | set):
                     setattr(twin, name, copy.deepcopy(value))
+        # As on an honest node, a class without __init__ finds its handle in `self.me`.
         if self.honest.__init__ is object.__init__:
             twin.me = TwinMe(self, side)
         else:
@@ -158,6 +163,7 @@ class Twins:
 
     def on_timer(self, name: tuple[int, Hashable]) -> None:
         """Pass a timer to the copy that has set it, or to that copy's layer."""
+        # TwinMe.timer has put the side in front of the name.
         side, own_name = name
         if side in self.stacks and self.stacks[side].owns_timer(own_name):
             self.stacks[side].expire(own_name)
@@ -183,6 +189,7 @@ class Twins:
             receiver = self.stack_of(side).layers.get(path_of_message(message))
             message = message[-1]
         if not hasattr(receiver, "on_call"):
+            # The coroutine never returns, so the caller gets no reply.
             return TwinMe(self, side).time_out(None)
         if sender != self.me.name:
             _note_send(side, [sender], ("reply",))  # No caller hears both copies, so the value makes no difference.
@@ -245,6 +252,7 @@ class TwinMe:
             self._node.me.send(to, self._addressed(to, message))
 
     async def call(self, to: str, message: Any, timeout_s: float | None = None) -> Any:
+        """Call the node ``to`` if it hears this copy. Otherwise the call is lost, and can only time out."""
         to = self._name_of(to)
         _note_send(self._side, [to], message)
         if not self._reaches(to):
@@ -269,6 +277,7 @@ class TwinMe:
             replies[self.name] = await own if isinstance(own, AWAITABLE_TYPES) else own
         peers = [node for node in called if node != self.name and self._reaches(node)]
         if peers:  # they all get the call, so at least one reply is awaited
+            # Wait for the replies that the quorum lacks, but for no more than these peers can give.
             reachable = min(max(needed - len(replies), 1), len(peers))
             replies |= await self._node.me.quorum(message, reachable, timeout_s, nodes=peers)
         if len(replies) < needed:

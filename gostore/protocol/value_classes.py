@@ -54,6 +54,7 @@ Decoder = Callable[[list[Any]], Any]
 _ENUM_VALUES: Final = frozenset({int, str, float, bytes, bool})
 """The types of values that travel with an enum member, for readers without its class."""
 
+# For each base type of a mixed enum, the function that converts a member to the equal plain value.
 _TO_BASE: Final[dict[type, Callable[[Any], Any]]] = {
     int: int.__int__, str: str.__str__, float: float.__float__, bytes: bytes, tuple: tuple
 }  # fmt: skip
@@ -83,11 +84,13 @@ class ClassTable:
         self.inner_hook: Callable[[int, bytes], Any] | None = None
         """The same for the fields of a dataclass that is the whole value."""
         self.encoders: dict[type, Encoder | None] = {}
+        """Caches the encoder of each class, or None for a class whose instances are not typed values."""
         self.labels: dict[type, str] = {}
         """The name of each dataclass that has been sent, which labels its messages."""
         self.dataclass_decoders: dict[str, Decoder] = {}
         """The decoders that may be called without :meth:`decode`, by header."""
         self._decoders: dict[tuple[int, str], Decoder] = {}
+        """Caches the decoder for each extension code and header."""
 
     def encode(self, value: Any) -> Encoded | None:
         """Take a typed value apart. Return None for any other value, and for one that travels as its plain value.
@@ -111,6 +114,7 @@ class ClassTable:
         key = (code, header)
         decoder = self._decoders.get(key)
         if decoder is None:
+            # The headers come from other parties, so the cache is bounded.
             if len(self._decoders) >= HEADERS_CACHED:
                 self._decoders.clear()
             decoder = self._new_decoder(code, header)
@@ -125,6 +129,7 @@ class ClassTable:
         Raises :class:`UnsupportedValue` for a foreign class whose instances equal no plain value.
         """
         if issubclass(cls, StandIn):
+            # A stand-in is sent with the extension code and the header with which it has arrived.
             return lambda value: (cls.__wire__[0], [cls.__wire__[1], *values_of(value)])
         code = code_of(cls)
         if code is None:
@@ -183,6 +188,7 @@ class NodeClasses(ClassTable):
         super().__init__()
         self._find = find
         self._by_name: dict[str, list[type]] = {}
+        """The classes that have been found, by their name in headers. Several modules may use one name."""
         self._shared = shared
         if shared is not None:
             self.encoders = shared.encoders
@@ -204,6 +210,10 @@ class NodeClasses(ClassTable):
         self.dataclass_decoders = {}
 
     def _new_encoder(self, cls: type) -> Encoder | None:
+        """Return the encoder for ``cls``, and record its label if it is a dataclass.
+
+        The caches stop being shared first, unless all nodes share ``cls``.
+        """
         if self._shared is not None and cls not in self._shared.classes:
             self._stop_sharing()
         if code_of(cls) == DATACLASS and len(self.labels) < HEADERS_CACHED:
@@ -231,6 +241,7 @@ class NodeClasses(ClassTable):
         would not tell a receiver which class is meant.
         """
         name = name_of(cls)
+        # The class may be in a module that a callback has imported since the last search.
         if cls not in self._by_name.get(name, ()):
             self._add(self._find(False))
         namesakes = self._by_name.get(name, [])
@@ -260,6 +271,7 @@ class NodeClasses(ClassTable):
 
     def _class_decoder(self, code: int, header: Header) -> Decoder | None:
         """Return the decoder for the class that ``header`` names, or None if there is no class of that name."""
+        # A header without a module fits a class of any module.
         classes = [cls for cls in self.named(header.name) if header.module in ("", _module_of(cls))]
         fitting: dict[type, Decoder] = {}
         misfit = None  # the first reason why a class does not fit, which matters only if none does
@@ -306,6 +318,7 @@ class ClientClasses(NodeClasses):
         """Add a class, in place of an older definition of it."""
         others = [other for other in self.named(name_of(cls)) if _module_of(other) != _module_of(cls)]
         self._by_name[name_of(cls)] = [*others, cls]
+        # The cached functions may refer to the class that has been replaced.
         self.encoders.clear()
         self._decoders.clear()
 
@@ -322,6 +335,7 @@ class ClientClasses(NodeClasses):
         return super().decode(code, parts)
 
     def _class_decoder(self, code: int, header: Header) -> Decoder | None:
+        """Return the decoder for the class that ``header`` names, or None, which gives a stand-in, if none fits."""
         try:
             return super()._class_decoder(code, header)
         except _Misfit:
@@ -405,6 +419,7 @@ def _dataclass_encoder(name: str, cls: type) -> Encoder:
             f"a value of type {cls.__name__} cannot be sent, because a {base.__name__} cannot arrive together with its "
             f"fields: {_remedy(base)}"
         )
+    # A slot that is not a field may hold an attribute, which is sent as well.
     has_other_slots = not words.keys() >= set(slots_of(cls))
 
     def encode(value: Any) -> Encoded:
@@ -495,6 +510,7 @@ def _defaults(header: Header, cls: Any) -> dict[str, Callable[[], Any]]:
         field = getattr(cls, "__dataclass_fields__", {}).get(name)  # None in a named tuple
         default = field.default if field else cls._field_defaults.get(name, dataclasses.MISSING)
         if default is not dataclasses.MISSING:
+            # The partial binds this field's default now, as a plain closure in the loop would not.
             defaults[name] = functools.partial(lambda value: value, default)
         elif field and field.default_factory is not dataclasses.MISSING:
             defaults[name] = field.default_factory
@@ -520,6 +536,7 @@ def _dataclass_decoder(header: Header, cls: Any, defaults: dict[str, Callable[[]
     # A __new__ that the user wrote may require arguments. That of a built-in base, such as Exception, is needed.
     new = _builtin_base(cls).__new__
     extras = {name for name, mark in zip(header.fields, header.marks, strict=True) if mark == EXTRA}
+    # Each attribute that is not a field needs a slot or a __dict__ in the receiver's class.
     if not extras <= set(slots_of(cls)) and not hasattr(new(cls), "__dict__"):
         raise _changed(header, "has slots for its fields only")
     build = compile_decoder(header.fields)(cls, new)

@@ -39,6 +39,7 @@ EXTRA: Final = "+"
 HEADERS_CACHED: Final = 4096
 
 _RESERVED: Final = re.compile(r"[\s@]")
+"""Matches the characters that separate the parts of a header, and so cannot occur in a class's name."""
 
 
 class Header(NamedTuple):
@@ -78,6 +79,7 @@ def name_of(cls: type) -> str:
 
 def code_of(cls: Any) -> int | None:
     """Return the extension code for the instances of a dataclass, named tuple or enum; None for any other class."""
+    # A subclass of these travels as the equal plain value, even if it is a dataclass.
     if issubclass(cls, dict | list):
         return None
     if issubclass(cls, enum.Enum):

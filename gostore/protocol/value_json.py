@@ -41,6 +41,7 @@ def to_json_field(value: Any, *, keeps_tuples: bool = True) -> Any:
 
 def _survives_json(value: Any, keeps_tuples: bool) -> bool:
     """Return whether a value has only the types of JSON, finite numbers, and text keys other than ``$packed``."""
+    # The value is examined level by level, without recursion. One that is too deep or contains itself fails.
     level = [value]
     for _ in range(DEPTH_MAX + 1):
         inner: dict[int, Any] = {}  # by id, because a value may repeat its parts
@@ -74,6 +75,7 @@ def as_plain_json(value: Any) -> Any:
 
     def expand(part: Any) -> Opened | None:
         if isinstance(part, EnumStandIn):
+            # A member counts as an empty container. Its name stands in for a value that has not travelled with it.
             return lambda _: part.name if part.value is None else part.value, []
         if isinstance(part, set | frozenset):
             return list, sorted(part, key=pack)

@@ -71,6 +71,7 @@ def _pieces(value: Any, characters: int, sets: int) -> Iterator[str | list[Any]]
         opening, closing = _BRACKETS[kind]
         yield opening
         if kind in (set, frozenset):
+            # Each member takes at least one character, so no more members than characters can be shown.
             yield ", ".join(islice(_sorted_members(value, characters, sets), characters))
         else:
             for index, item in enumerate(value):
@@ -80,6 +81,7 @@ def _pieces(value: Any, characters: int, sets: int) -> Iterator[str | list[Any]]
         declared = getattr(kind, "__dataclass_fields__", {})
         class_name = kind.__name__ if issubclass(kind, StandIn | tuple) else name_of(kind)
         yield f"{class_name}("
+        # A field that is declared with repr=False is left out.
         shown = (name for name in fields if name not in declared or declared[name].repr)
         for index, name in enumerate(shown):
             separator = ", " if index else ""
@@ -108,6 +110,7 @@ def _is_ordered_number(value: Any) -> bool:
 
 def _has_generated_repr(cls: type) -> bool:
     """Return whether a dataclass or named tuple has the ``__repr__`` that Python has written for it."""
+    # A generated method has the globals of the standard module that has created or wrapped it.
     function = cls.__repr__
     module = getattr(function, "__globals__", {}).get("__name__")
     return issubclass(cls, StandIn) or module in ("dataclasses", "reprlib", "collections")

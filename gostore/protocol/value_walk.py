@@ -38,6 +38,7 @@ def fold(value: Any, expand: Callable[[Any], Opened | None], depth_max: int = DE
     waiting = [value]
     done = list[Any]()
     for _ in range(2 * STEPS_MAX):  # each container takes one step to open, and one to close
+        # The parts that are no containers are their own results.
         while waiting and (opened := expand(waiting[-1])) is None:
             done.append(waiting.pop())
         if waiting and opened is not None:  # open the next part
@@ -102,6 +103,7 @@ def _parts_of(value: Any) -> Iterable[Any] | None:
 def is_deeper(values: Iterable[Any], depth_max: int) -> bool:
     """Return whether any of the values has more than ``depth_max`` levels. One that contains itself has."""
     for _ in range(depth_max + 1):
+        # Each pass goes one level down. A part that occurs several times in a level is opened only once.
         distinct = {id(value): value for value in values if type(value) not in ATOMS}
         containers = [parts for parts in map(_parts_of, distinct.values()) if parts is not None]
         if not containers:
@@ -117,6 +119,7 @@ def is_shallow(value: Any, parts_max: int) -> bool:
     """
     level = [value]
     for _ in range(DEPTH_MAX):
+        # The next level consists of the items of all containers in this one.
         level = gc.get_referents(*level)
         parts_max -= len(level)
         if not level or parts_max < 0:

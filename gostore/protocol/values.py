@@ -77,6 +77,7 @@ _DATACLASS_HEADS: Final[list[bytes]] = [
 ]
 """The bytes that precede a small dataclass, by the size of its content. Such messages bypass msgpack's slow hooks."""
 _EXT8_HEAD_BY_SIZE: Final = {3 + size: head for size, head in enumerate(_DATACLASS_HEADS) if len(head) == 3}
+"""The heads of three bytes (marker, size and code), by the size of the whole serialized value."""
 _unpack: Final = msgpack.unpackb
 
 _DESCRIBING_PARTS: Final = {DATACLASS: 1, NAMED_TUPLE: 1, ARRAY: 2}
@@ -105,6 +106,7 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
             else:  # a typed message, which msgpack would only hand back through its hook
                 code, parts = encoder(value)
                 data = _pack_fields(parts)
+                # The head of a small dataclass is in a table. It has few enough bytes to be within both limits.
                 if code == DATACLASS and (size := len(data)) < 256:
                     return _DATACLASS_HEADS[size] + data
                 _has_converted[0] = True
@@ -132,6 +134,7 @@ def _reset_packers() -> None:
 
 def _check_limits(value: Any, data: bytes) -> None:
     """Raise ``ValueError`` if a value is too large or too deep. Most values pass one of two quick tests of depth."""
+    # The second quick test is valid only if the value consists of built-in types, which need no hook.
     is_builtin = not _has_converted[0]
     _has_converted[0] = False
     if len(data) > VALUE_SIZE_BYTES_MAX:
@@ -156,6 +159,7 @@ def unpack(data: bytes, classes: ClassTable = NO_CLASSES) -> Any:
     # Fast path: the whole value is one small dataclass, whose content follows a head of three bytes.
     if classes.dataclass_decoders and data[:3] == _EXT8_HEAD_BY_SIZE.get(len(data)):
         if (hook := classes.inner_hook) is None:
+            # The fields are enclosed by one extension, which is the dataclass itself.
             hook = classes.inner_hook = partial(_extension, classes, 1)
         parts = _unpack(data[3:], ext_hook=hook, strict_map_key=False)
         try:
@@ -308,6 +312,7 @@ def _expand_collection(value: Any) -> Opened | None:
 
 def _serialized_list(parts: list[Any]) -> _Serialized:
     """Serialize a list from its items, which may be serialized already."""
+    # The code TUPLE only keeps the items in their order. The result is a plain list, not an extension.
     return _Serialized(_list_of(TUPLE, map(_bytes_of, parts), len(parts)))
 
 
@@ -331,6 +336,7 @@ def _bytes_of(part: Any) -> bytes:
 
 def _list_of(code: int, parts: Iterable[bytes], count: int) -> bytes:
     """Return the content of an extension, given its serialized parts."""
+    # The members of a set are sorted by their bytes, so that equal sets are serialized alike.
     ordered = sorted(parts) if code in (SET, FROZENSET) else parts
     return _limited(_packers[-1].pack_array_header(count) + b"".join(ordered))
 
@@ -405,6 +411,7 @@ def _new_packer(depth: int) -> msgpack.Packer:
 
 
 _UNFIT: Final = (TypeError, ValueError, OverflowError, RecursionError)
+"""The exceptions by which msgpack and the hooks refuse a value."""
 _BUFFER_BYTES: Final = 4096
 """The initial size of a packer's buffer, which grows as needed."""
 _packers: Final = [_new_packer(depth) for depth in range(_RECURSION_MAX + 2)]
@@ -412,6 +419,7 @@ _packers: Final = [_new_packer(depth) for depth in range(_RECURSION_MAX + 2)]
 _packer: Final = _packers[0]
 _pack_fields: Final = _packers[1].pack
 _symbols: Final[dict[type, Callable[[Any], list[Any]]]] = {}
+"""The function that takes apart each class of symbolic numbers; see :func:`register_symbol`."""
 _sender: Final = [NO_CLASSES]
 """Holds the classes of the running call of :func:`pack`."""
 _has_converted: Final = [False]
@@ -425,6 +433,7 @@ _new_tuple: Final = tuple.__new__
 
 def _extension(classes: ClassTable, depth: int, code: int, data: bytes) -> Any:
     """Deserialize an extension that ``depth`` others enclose."""
+    # From this depth on, the remaining levels are read without recursion.
     if depth >= _RECURSION_MAX:
         try:
             return fold(msgpack.ExtType(code, data), partial(_expand_packed, classes), TUPLES_DEEP_MAX + 1 - depth)
@@ -455,6 +464,7 @@ def _built(classes: ClassTable, code: int, parts: list[Any]) -> Any:
     return _COLLECTIONS[code](parts)
 
 
+# The function that builds each kind of extension, other than a typed value, from its parts.
 _COLLECTIONS: Final[dict[int, Callable[[list[Any]], Any]]] = {
     TUPLE: tuple,
     SET: lambda members: NEW_SETS.received(set(members)),
@@ -481,5 +491,6 @@ def short(value: Any, characters: int = 80) -> str:
         text = value if isinstance(value, str) else stable_repr(value, 4 * characters)
     except Exception as error:  # a user-defined __repr__ may raise anything
         text = f"<{type(value).__name__}: repr raised {type(error).__name__}>"
+    # Runs of white space collapse to one blank, so more characters are taken than will be shown.
     text = " ".join(text[: 4 * characters].split())
     return text if len(text) <= characters else text[: characters - 1] + "…"

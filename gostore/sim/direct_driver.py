@@ -81,6 +81,7 @@ class DirectDriver(Driver):
                 target = self._hosts.get(to, source)  # like the node itself, an unknown one takes the general path
                 links = self._links
                 link = links.default if links.is_uniform else links.get(source.name, to)
+                # The general path handles loopback, large messages, faults other than loss, and other channels.
                 if target is source or size > LARGE_BYTES or not link.only_loses or self._mail.carrier is not None:
                     self._send(action)
                     continue
@@ -122,6 +123,7 @@ class DirectDriver(Driver):
                 scheduler.seq = seq = scheduler.seq + 1
                 heappush(scheduler.heap, (departs + latency_s, seq, _arrive, (source, target, link, packet, parts)))
             elif type(action) is SetTimer and not self._wire._node.is_clock_read:
+                # A node that reads its clock does not get here: it needs a PunctualTimer from the general path.
                 name, seconds = action
                 if name in self._timers:
                     self._cancel(name)
@@ -163,6 +165,7 @@ class DirectDriver(Driver):
         # Merge the timestamp into the hybrid logical clock, unless it is too far ahead (SimStamps.received, inlined).
         stamps = self._stamps
         clock = stamps._clock
+        # A timestamp has the node's wall clock in milliseconds in its upper bits, and a counter in the lower ones.
         physical = floor((clock._base + (now - clock._since) * clock._rate) * 1000.0) << LOGICAL_BITS
         last = stamp if stamps.last < stamp < physical + _AHEAD else stamps.last
         stamps.last = stamp = physical if physical > last else last + 1
@@ -179,6 +182,7 @@ class DirectDriver(Driver):
             log_input, handle_message, _, log_actions = input_log
             log_input((MESSAGE, now, sender, number, data))
             actions = log_actions(handle_message(sender, data))
+        # Without actions and an observer, counting the callback is all that `_do` would do.
         if actions or self.after_callback is not None:
             self._do(actions, True)
         else:
@@ -191,6 +195,7 @@ class DirectDriver(Driver):
     def _expire_now(self, timer: SimTimer) -> None:
         """Handle a timer that is due at an idle node: trace it, log it as an input, and run its callback."""
         _, _, name = timer.call
+        # The timer is kept for reuse, in case its callback sets it again.
         if self._timers.pop(name, None) is timer:
             self._fired = timer
         now = self._scheduler.now
@@ -221,6 +226,7 @@ def _arrive(message: _InFlight) -> None:
     """Hand a message that leaves the scheduler's heap to its receiver's driver, or else to the general path."""
     source, target, _, _, _ = message
     driver = target.direct
+    # Once a link of the graph has failed, only the general path can tell whether a message is lost.
     if driver is not None and driver._mail.link_history is None:
         links = driver._links
         link = links.default if links.is_uniform else links.get(source.name, target.name)
@@ -230,6 +236,7 @@ def _arrive(message: _InFlight) -> None:
     target.net._arrive(_datagram(message))
 
 
+# The methods as plain functions, which saves creating a bound method for each message and timer.
 _receive = DirectDriver._receive
 _expire_now = DirectDriver._expire_now
 _expire_later = DirectDriver._expire_later

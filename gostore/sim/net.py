@@ -110,6 +110,7 @@ class Host:
         """The driver of the protocol node that runs here, if :mod:`gostore.sim.direct_driver` can deliver to it."""
         self.bandwidth = net.placement.bandwidths.get(name, net.config.bandwidth_bytes_per_s)
         self.nic_free_at = 0.0
+        """The time at which the network interface has transmitted all packets that are queued."""
         self.rng = cast(Random, UnusedGenerator(self)) if net.defers_generators else self.new_rng()
         self.sockets: dict[tuple[int, str, int], Any] = {}  # (kind, address, port) -> endpoint or listener
         self.streams: dict[Any, None] = {}  # open connections, used as an ordered set
@@ -135,6 +136,9 @@ class Host:
         """Bind ``endpoint`` to an address and return that address. Port 0 selects a free port.
 
         Raises ``OSError`` (EADDRINUSE or EADDRNOTAVAIL).
+
+        ``kind`` is the socket type, and ``wanted`` is as for :meth:`local_addresses`. With ``shared``, ``endpoint`` may
+        take over a port that is in use.
         """
         addresses = self.local_addresses(wanted)
         port = port or self.free_port(kind)
@@ -184,6 +188,7 @@ class Network:
         self.hosts: dict[str, Host] = {}
         self.by_address: dict[str, Host] = {}
         self.in_order: list[Host] = []
+        """The hosts in the order of their indexes, which count from 1."""
         self.drops: dict[str, int] = {}
         self.discarded: Counter[str] = Counter()
         """The messages that were lost together with a process, by reason. Unlike ``drops``, they are not traced."""
@@ -320,6 +325,7 @@ class Network:
         scheduler = self.scheduler
         if host is source:
             when = scheduler.now + self.config.loopback_latency_s
+            # A loopback datagram has no link, and comes from the sender's port at the loopback address.
             scheduler.at(when, self._arrive, (source, host, None, (LOOPBACK, name[1]), target, data))
             return
         links = self.links
@@ -328,9 +334,9 @@ class Network:
             self._send_over(link, host, source, name, target, data)
         elif not scheduler.dead:
             # Most messages take this path, so Scheduler.at is inlined here.
-            departs, seconds = self.transit(link, source, host, data)
+            departs, latency_s = self.transit(link, source, host, data)
             scheduler.seq = seq = scheduler.seq + 1
-            heappush(scheduler.heap, (departs + seconds, seq, self._arrive, (source, host, link, name, target, data)))
+            heappush(scheduler.heap, (departs + latency_s, seq, self._arrive, (source, host, link, name, target, data)))
 
     def _send_over(
         self, link: Link, host: Host, source: Host, name: SocketAddress, target: SocketAddress, data: bytes
@@ -342,21 +348,22 @@ class Network:
             self.dropped("cut" if link.cut else "loss", source.index, host.index, data)
             return
         packet = (source, host, link, name, target, data)
-        departs, seconds = self.transit(link, source, host, data)
+        departs, latency_s = self.transit(link, source, host, data)
         if link.reorder:
-            seconds = self._reordered_s(link, source, seconds)
+            latency_s = self._reordered_s(link, source, latency_s)
         # Datagrams with a random latency are shuffled already, so they need no tie breaker.
         has_random_latency = self.latency is None and link.latency is None and link.sigma and not link.reorder
         if has_random_latency or self.ties is None or len(data) > FRAME_BYTES:
-            scheduler.at(departs + seconds, self._arrive, packet)
+            scheduler.at(departs + latency_s, self._arrive, packet)
         else:
             # A datagram that has waited for a slow link must not change places with one that has not.
             moment = departs if self.is_limited(link, source) else scheduler.now
-            self.ties.add(departs + seconds, moment + seconds, packet)
+            self.ties.add(departs + latency_s, moment + latency_s, packet)
+        # A duplicate leaves together with the original, but has a latency of its own.
         if link.duplicate and rng.random() < link.duplicate:
             self.duplicated += 1
-            seconds = self._reordered_s(link, source, self.draw_s(link, source, host, data))
-            scheduler.at(departs + seconds, self._arrive, packet)
+            latency_s = self._reordered_s(link, source, self.draw_s(link, source, host, data))
+            scheduler.at(departs + latency_s, self._arrive, packet)
 
     # -- arrival times
 
@@ -397,6 +404,7 @@ class Network:
 
     def draw_s(self, link: Link, source: Host, target: Host, data: bytes = b"") -> float:
         """Sample the latency of one packet from ``source`` to ``target``, in seconds."""
+        # A link's own latency function takes precedence over the cluster's. Neither applies to the client.
         sample = link.latency or self.latency
         if sample is None or self.client in (source.name, target.name):
             return link.draw_s(source.rng)
@@ -419,6 +427,7 @@ class Network:
         """Return a packet's latency. With the probability ``link.reorder``, it grows so that others overtake it."""
         if link.reorder and source.rng.random() < link.reorder:
             typical_s = latency_s if link.latency or self.latency else link.latency_s
+            # The extra delay is uniform, and up to ten times the typical latency.
             latency_s += 10 * typical_s * source.rng.random()
         return latency_s
 
@@ -433,6 +442,7 @@ class Network:
         links = self.links
         address = host.address
         if link is None:  # a loopback datagram
+            # A datagram to the host's own address also appears to come from that address.
             if target[0] == address:
                 name = (address, name[1])
             else:
@@ -548,6 +558,7 @@ class DatagramTransport(asyncio.DatagramTransport):
             return
         self._loop.debt_s += size * self._byte_s
         net = self._host.net
+        # Most targets are the address of a host. Only a name or a loopback address needs to be resolved.
         host = net.by_address.get(target[0])
         if host is None:
             try:
@@ -557,6 +568,7 @@ class DatagramTransport(asyncio.DatagramTransport):
                 return
             host = net.find(self._host, target[0])
         if host is None:
+            # The index 0 belongs to no host.
             net.dropped("no such host", self._host.index, 0, data)
         else:
             net.send_to(host, self._host, self._name, target, data)

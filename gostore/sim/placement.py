@@ -140,6 +140,7 @@ class NodePlacement:
 
     def place(self, node: str, region: Any = None, bandwidth: Any = None) -> None:
         """Record a node's region and bandwidth, unless it has been placed. The arguments are its own attributes."""
+        # A node without a region and a bandwidth leaves no entry. Placing it again does no harm.
         if node not in self.regions and node not in self.bandwidths:
             self.move({node: self.find_site(node, region, bandwidth)})
 
@@ -185,6 +186,7 @@ class NodePlacement:
         for name in (region_name(label), node, role_of(node, self._roles)):
             if name in self._table:
                 return name
+        # A table with the labels of nodes as its regions is meant to list every node.
         if self.own_regions:
             raise ConfigError(
                 f"latency= has the labels of other nodes as its regions, but not {label!r}; add that row, or place "

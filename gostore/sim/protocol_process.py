@@ -153,7 +153,9 @@ class NodeWire:
         self._mail = cluster.mail
         self._table = cluster._table
         self._roster = cluster._table.roster
+        """The membership that the node's core was last given; see :meth:`update_peers`."""
         self._place = place
+        """The cluster's record of this node, which outlives this start."""
         self._node = cast(ProtocolMachine, node)
         self._host = node.host
         self._loop = node.loop
@@ -161,12 +163,15 @@ class NodeWire:
         self._context = Context()
         """The ``contextvars`` context that this node's timer and message callbacks share."""
         self.queued_bytes = 0
+        """The bytes in the node's receive buffer, including the overhead of each datagram."""
         self.faults = node.host.net.links.rules
         self._scheduler = scheduler = self._net.scheduler
         self._noted = cluster.noted(place, node.incarnation)
+        """The node's program, wrapped to record its inputs."""
         node.env.events = self._postmark = _Events(node.env, scheduler, cluster.events, cluster._model_bus)
         self._driver = self._new_driver(Clock(self._node.since_start_s, self._node.steady_s))
         self._noted.driver = self._driver
+        # A node that is saving counts as not ready.
         self._driver.on_save = cluster._unready.add
         self.watch()
 
@@ -200,6 +205,7 @@ class NodeWire:
 
     def update_peers(self) -> None:
         """Give the node's core the present membership, if that has changed."""
+        # Each change creates a new roster. The record has another driver, or none, once this start has ended.
         if self._roster is not self._table.roster and self._place.driver is self._driver:
             self._roster = self._table.roster
             self._driver.core.set_peers(self._cluster._peers_of(self._place.name))
@@ -218,6 +224,7 @@ class NodeWire:
         if isinstance(self._driver, DirectDriver):
             self._driver.connect()
         self._loop.set_exception_handler(self._on_error)
+        # Most nodes never start a task, so their owner is created on first use.
         self._node.env.tasks = deferred(NodeWire._new_tasks, self)
         self._place.driver = self._driver
         self._place.wire = self
@@ -226,6 +233,7 @@ class NodeWire:
         seed = self._node.draw_seed()[0]
         self._driver.start(seed, has_disk=self._node.has_disk)
         has_survived = self._place.driver is not None
+        # In a large cluster without a graph, the core fetches its peers when the protocol reads them.
         if has_survived and self._cluster._peers_are_pulled and self._cluster.topology is None:
             self._driver.core.update_peers = self.update_peers
         if self._place.life is ProcessState.STARTING:
@@ -320,6 +328,7 @@ class NodeWire:
     def unread_messages(self) -> list[tuple[str, Parts]]:
         """Return the sender and the fields of each message in the receive buffer, oldest first."""
         hosts = self._net.by_address
+        # `source` is the sender's (address, port).
         return [(hosts[source[0]].name, parts) for parts, source, _ in self._waiting_for("_take")]
 
     def discard_unread(self) -> None:
@@ -332,11 +341,13 @@ class NodeWire:
 
     def unread_requests(self) -> list[str]:
         """Return the kind of each client request that has arrived, but that the node has not handled yet."""
+        # The tuples are the arguments of take_request.
         return [kind for _, _, kind, _, _ in self._waiting_for("take_request")]
 
     def take_round(self, letters: list[RoundMessage]) -> None:
         """Handle the messages of a synchronous round within the running callback of the node's loop."""
         driver = self._driver
+        # The fast path takes all messages at once, or none of them.
         if type(driver) is RoundDriver and driver.take_all(letters):
             return
         for letter in letters:
@@ -356,6 +367,7 @@ class NodeWire:
     def _take(self, parts: Parts, source: SocketAddress, size: int) -> None:
         """Take a message out of the receive buffer and handle it, unless its link has failed since it was sent."""
         self.queued_bytes -= size
+        # `source` is the sender's (address, port), and `size` is the room that the message has taken in the buffer.
         sender = self._net.by_address[source[0]]
         if self._mail.link_history is not None:
             _, stamp, sent_s, _, _ = parts

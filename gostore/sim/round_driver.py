@@ -40,6 +40,7 @@ class RoundDriver(Driver):
         wire = self._wire
         rounds = wire._mail.rounds
         assert rounds is not None
+        # Another carrier has taken over the messages, and must see each of them.
         if wire._mail.carrier is not rounds:
             super()._do(actions)
             return
@@ -76,23 +77,23 @@ class RoundDriver(Driver):
         now = bus._scheduler.now
         record = bus._journal.append_message
         number = self.sent
-        event = bus._seq
+        event_seq = bus._seq
         stamp = bus._clock.sent() - 1  # at one instant, the clock only counts
         letters: list[RoundMessage] = []
-        following = None
+        next_action = None
         for action in actions:
             if type(action) is not Send:
-                following = action
+                next_action = action
                 break
             to, label, data = action
             size = len(data)
             # A sandbox may name any receiver, and the general path ignores one that does not exist.
             if size > LARGE_BYTES or to == sender or to not in hosts:
-                following = action
+                next_action = action
                 break
             number += 1
             stamp += 1
-            event += 1
+            event_seq += 1
             row = figures.messages[label]
             row.sent += 1
             row.sent_bytes += size
@@ -100,17 +101,20 @@ class RoundDriver(Driver):
                 figures.bytes_max = size
             if is_on_graph:
                 sent_to[to] = sent_to.get(to, 0) + 1
-            record((sender, event, "send", stamp, now, fields_sent, to, number, label, size, data))
+            record((sender, event_seq, "send", stamp, now, fields_sent, to, number, label, size, data))
             letters.append((sender, to, number, stamp, now, label, data))
         self.sent = number
-        bus._seq = event
+        bus._seq = event_seq
         bus._clock.last = stamp
         if letters:
             rounds.send_in_time(source, letters)
-        return following
+        return next_action
 
     def take_all(self, letters: list[RoundMessage]) -> bool:
-        """Receive a round's messages together and return True, unless the protocol has a callback for each."""
+        """Receive a round's messages together, and return True.
+
+        Return False, without any effect, if each message must be handled separately, as when it runs a callback.
+        """
         # A recorder, a grader's sandbox or a subclass has its own ``message``, which must see each.
         if getattr(self.core.message, "__func__", None) is not Core.message:
             return False
@@ -122,19 +126,21 @@ class RoundDriver(Driver):
         now = bus._scheduler.now
         record = bus._journal.append_message
         clock = cast("SimStamps", bus._clock)
-        event = bus._seq
-        last = clock.sent() - 1  # the wall clock is read once, as it is the same for all
-        too_late = clock.first_ignored()
+        event_seq = bus._seq
+        last_stamp = clock.sent() - 1  # the wall clock is read once, as it is the same for all
+        first_ignored_stamp = clock.first_ignored()
         for sender, _, number, stamp, sent_s, label, data in letters:
             row = rows[label]
             row.received += 1
             row.delay_s += now - sent_s
-            if last < stamp < too_late:  # the logical clock ignores a timestamp that is too far ahead
-                last = stamp
-            last += 1
-            event += 1
-            record((receiver, event, "recv", last, now, fields_received, sender, number, label, len(data), None))
-        bus._seq = event
-        clock.last = last
+            if last_stamp < stamp < first_ignored_stamp:  # the logical clock ignores a timestamp that is too far ahead
+                last_stamp = stamp
+            last_stamp += 1
+            event_seq += 1
+            record(
+                (receiver, event_seq, "recv", last_stamp, now, fields_received, sender, number, label, len(data), None)
+            )
+        bus._seq = event_seq
+        clock.last = last_stamp
         self.figures.callbacks += len(letters)
         return True
