@@ -180,13 +180,13 @@ class Connection:
         self._turn = 0  # Counts the choices of a node, for round-robin order.
         # A restarted node numbers its requests from 1 again, so the id includes the incarnation.
         client_id = f"{self.endpoint.name}.{self.endpoint.incarnation}"
-        self.requests = RequestIds(client_id)
-        self.file_requests = RequestIds(f"{client_id}.files")
+        self.requests = RequestIds(client_id)  # For db commits and leases.
+        self.file_requests = RequestIds(f"{client_id}.files")  # For writes to the file system.
         self._shunned: dict[str, None] = {}  # Unresponsive nodes, which are tried last.
         self._ended: dict[str, None] = {}  # Nodes whose process is known to have exited.
-        self._refreshed_s = 0.0
+        self._refreshed_s = 0.0  # When the list of members was last received or requested.
         self._closed = False
-        self.limits = WIDEST
+        self.limits = WIDEST  # The cluster's size limits, once a status report has told them.
         self.timeout_s = TIMEOUT_S
         self.commits = CommitBatcher(self)
         self._routes = LeaderCache(self) if direct else None
@@ -228,10 +228,12 @@ class Connection:
         try:
             while candidates or in_flight:
                 if candidates:
+                    # Every candidate is asked, with a minimal timeout if the deadline has passed.
                     left_s = max(deadline_s - loop.time(), 0.01)
                     node = candidates.pop(0)
                     call = self._send(node, "admin", "status", timeout_s=left_s)
                     in_flight[asyncio.ensure_future(call)] = node
+                # With no candidate left, wait until a request ends; each has its own timeout.
                 wait_s = STAGGER_S if candidates else None
                 await asyncio.wait(in_flight, timeout=wait_s, return_when=asyncio.FIRST_COMPLETED)
                 finished = [task for task in in_flight if task.done()]
@@ -267,11 +269,12 @@ class Connection:
         running: dict[str, int | None] = {}
 
         async def ask(to: str | Address) -> None:
+            """Add the node ``to`` to ``running`` if it replies."""
             try:
                 status = (await self._send(to, "admin", "status", timeout_s=timeout_s)).value
                 running[status["name"]] = status["incarnation"]
             except NodeNotJoined:
-                if isinstance(to, str):
+                if isinstance(to, str):  # This error does not tell the name of a seed.
                     running.setdefault(to, None)
             except GoStoreError:
                 pass  # It does not run, or cannot be reached.
@@ -361,7 +364,8 @@ class Connection:
     ) -> Reply:
         """Send a long-running request like :meth:`call_node`, but fail early if the node stops replying to pings.
 
-        ``what`` names the subject of the call, such as a path, in the error message.
+        Raises :class:`Timeout` in that case, and also if the node has lost contact with the majority. ``what`` names
+        the subject of the call, such as a path, in the error message.
         """
         call = asyncio.ensure_future(self.call_node(node, service, function, *args, data=data, timeout_s=timeout_s))
         transfer_s = len(data) / SLOW_LINK_BYTES_S
@@ -371,14 +375,14 @@ class Connection:
             if call.done():
                 return call.result()
             self.shun(node)
-            doubt = f"during {function} of {what}, which may be partly done"
+            circumstances = f"during {function} of {what}, which may be partly done"
             has_lost_majority = silence.result()
             if has_lost_majority:
                 raise Timeout(
-                    f"{node} lost contact with a majority of the nodes {doubt}; restart the nodes that are down, or "
-                    "repair the network, and try again"
+                    f"{node} lost contact with a majority of the nodes {circumstances}; restart the nodes that are "
+                    "down, or repair the network, and try again"
                 )
-            raise Timeout(f"{node} stopped answering {doubt}; try again")
+            raise Timeout(f"{node} stopped answering {circumstances}; try again")
         finally:
             call.cancel()
             silence.cancel()
@@ -392,8 +396,8 @@ class Connection:
         while True:
             await asyncio.sleep(PING_S)
             try:
-                patient_s = self.endpoint.pace.at_least(PING_PATIENCE_S, PING_HOPS) + extra_s
-                reply = await self.call_node(node, "admin", "ping", timeout_s=patient_s)
+                ping_timeout_s = self.endpoint.pace.at_least(PING_PATIENCE_S, PING_HOPS) + extra_s
+                reply = await self.call_node(node, "admin", "ping", timeout_s=ping_timeout_s)
             except GoStoreError:
                 return False
             if reply.value.get("cut_off"):
@@ -423,6 +427,8 @@ class Connection:
         """
         request = _Request(service, function, args, data, repeatable, tells_repeats, via, first, alive)
         wait_s = TIMEOUT_S if timeout_s is None else timeout_s
+        # Writes wait for a turn in the congestion window. That wait does not count towards the timeout, so a call with
+        # its own timeout skips it.
         is_throttled = timeout_s is None and (service, function) in THROTTLED
         if not is_throttled:
             return await self._ask(request, wait_s, after)
@@ -432,7 +438,8 @@ class Connection:
     async def _ask(self, request: _Request, timeout_s: float, last_error: GoStoreError | None) -> Reply:
         """Try the nodes in rounds, with a growing pause between two rounds, until one replies or the time is up.
 
-        ``last_error`` is the error of an attempt that the caller has already made, if any.
+        ``last_error`` is the error of an attempt that the caller has already made, if any. An error after which a retry
+        is unsafe or useless is raised at once. When the time is up, :meth:`_final_error` chooses the error.
         """
         via = request.via
         if via is not None:
@@ -449,6 +456,7 @@ class Connection:
                 left_s = deadline_s - loop.time()
                 if left_s <= 0:
                     break
+                # How long this node may be silent. There is no limit if no other node could be tried.
                 patience_s = None
                 if via is None and len(self.members) > 1:
                     # An unresponsive node must not use up the whole timeout, but the wait grows if every node is slow.
@@ -457,7 +465,8 @@ class Connection:
                     patience_s += len(request.data) / SLOW_LINK_BYTES_S
                 args = request.args
                 if request.tells_repeats:
-                    args = (*args, not all_definite)
+                    may_have_run = not all_definite
+                    args = (*args, may_have_run)
                 try:
                     if request.alive and patience_s is not None:
                         return await self.call_alive(
@@ -477,7 +486,7 @@ class Connection:
                     may_retry = error.definite or request.repeatable
                     if self._closed or not may_retry:
                         raise
-                    if not isinstance(error, Unavailable):
+                    if not isinstance(error, Unavailable):  # ``Unavailable`` is no sign that the node is down.
                         self.shun(node)
             if loop.time() + pause_s >= deadline_s:
                 raise self._final_error(last_error, all_definite)
@@ -489,7 +498,8 @@ class Connection:
         """Return the error to raise once all attempts have failed.
 
         This is the last error, or a ``Timeout`` if that error is definite (its attempt had no effect) but an earlier
-        attempt may have taken effect.
+        attempt may have taken effect. ``last`` is None if there was no node to try. If some nodes respond but no
+        majority does, the message names the silent ones.
         """
         if last is None:
             return Unreachable("no member of the cluster is known")
@@ -498,6 +508,7 @@ class Connection:
         majority_responds = 2 * len(silent) < len(self.members)
         if some_respond and not majority_responds:
             diagnosis = f"{last.message}; no majority of the nodes is reachable: no answer from {', '.join(silent)}"
+            # Copy the error with the longer message, keeping its class.
             last = error_from_wire([last.code, diagnosis, last.definite, last.details])
         if last.definite and not all_definite:
             return Timeout(f"{last.message} (an earlier attempt may have succeeded)")

@@ -100,8 +100,11 @@ class FsHandle(SyncTwins):
         try first. ``repeatable``: another node may continue an interrupted operation, provided that the first node has
         replied with an error or exited. A node that is merely unresponsive may still be working, so ``Timeout`` is
         raised and the outcome is unknown.
+
+        Returns the value of the reply. After :data:`TREE_ATTEMPTS_MAX` attempts, the last error is raised.
         """
         connection = self._connection()
+        # The error of the latest attempt that may have taken effect.
         indefinite_error: GoStoreError | None = None
         for attempt in range(1, TREE_ATTEMPTS_MAX + 1):
             node = via or connection.pick(first)
@@ -119,7 +122,8 @@ class FsHandle(SyncTwins):
             except (NotFound, PreconditionFailed):
                 if indefinite_error is None:
                     raise
-                raise indefinite_error from None  # The previous attempt may have succeeded.
+                # An earlier attempt may itself have removed or changed the tree, so the outcome is unknown.
+                raise indefinite_error from None
         raise AssertionError("TREE_ATTEMPTS_MAX is at least 1")
 
     # files
@@ -166,6 +170,7 @@ class FsHandle(SyncTwins):
         """
         source = open_source(content)
         try:
+            # A local file that is given by its path supplies the default mode and modification time.
             local_attributes = attributes(os.fstat(source.fileno())) if isinstance(content, os.PathLike) else {}
             default_options = write_options(**local_attributes)
             given_options = write_options(
@@ -179,7 +184,7 @@ class FsHandle(SyncTwins):
             options = default_options | given_options
             return await self._writer.write(stored_path(path), source, type, options, None, via)
         finally:
-            if source is not content:
+            if source is not content:  # A file that the caller has opened stays open.
                 source.close()
 
     write_sync = sync_twin(write)
@@ -221,6 +226,7 @@ class FsHandle(SyncTwins):
             size: The new size in bytes.
             via: The name of the node that the client asks. By default the client chooses one.
         """
+        # The condition "*" requires that the file exists, so that a missing one is not created.
         return await self._patch(path, offset=size, cut=True, content=b"", via=via, if_match="*")
 
     truncate_sync = sync_twin(truncate)
@@ -234,9 +240,11 @@ class FsHandle(SyncTwins):
         """
         source = open_source(content)
         try:
-            return await self._writer.write(stored_path(path), source, "", options, [offset, cut], via)
+            unchanged_type = ""
+            place = [offset, cut]
+            return await self._writer.write(stored_path(path), source, unchanged_type, options, place, via)
         finally:
-            if source is not content:
+            if source is not content:  # A file that the caller has opened stays open.
                 source.close()
 
     async def read(
@@ -265,7 +273,8 @@ class FsHandle(SyncTwins):
         for attempt in range(1, trees.GET_ATTEMPTS_MAX + 1):
             try:
                 return await _concatenate(self._pieces(path, offset, size, version, local, via))
-            except Conflict:  # The file was replaced during the read.
+            except Conflict:
+                # The file was replaced during the read. Start again, unless the caller wants a particular version.
                 if version or attempt == trees.GET_ATTEMPTS_MAX:
                     raise
         raise AssertionError("GET_ATTEMPTS_MAX is at least 1")
@@ -337,11 +346,13 @@ class FsHandle(SyncTwins):
         """Read one byte range of the content that ``header`` describes.
 
         The range is read by the keys of its chunks if possible, and otherwise by the file's path and version. If that
-        version is gone, the bytes come from the newest version, and are verified against ``header``.
+        version is gone, the bytes come from the newest version, and are verified against ``header``. Raises
+        :class:`Conflict` if they differ, and :class:`Corrupt` if a node returns the wrong number of bytes.
         """
 
         async def read_newest(start: int, size: int) -> bytes:
-            _, data = await self._read(path, start, size, 0, local, via)
+            newest_version = 0
+            _, data = await self._read(path, start, size, newest_version, local, via)
             return data
 
         piece = None if local else await read_parts(self._connection(), wanted, via)
@@ -448,6 +459,7 @@ class FsHandle(SyncTwins):
         path = stored_path(path)
         if recursive and not if_match:
             return await self._delete_current_tree(path, recursive, via)
+        # From here on, a recursive delete has the caller's etag, which makes it safe to repeat.
         options = [write_options(if_match=if_match)] if if_match else []
         ask = self._ask_tree if recursive else self._ask
         report = await ask("delete", path, recursive, *options, via=via, repeatable=recursive)
@@ -456,14 +468,16 @@ class FsHandle(SyncTwins):
     async def _delete_current_tree(self, path: str, recursive: bool, via: str | None) -> int:
         """Delete the tree that is now at ``path``, and return the number of deleted entries.
 
-        The request is conditional on the tree's etag. It is therefore safe to repeat at another node: it can never
-        delete a tree that replaces this one later.
+        Each attempt reads the tree's etag, and makes its request conditional on it. Another node can therefore continue
+        an interrupted request without deleting a tree that has replaced this one. If the etag has changed before
+        anything was deleted, the next attempt reads it again. ``recursive`` is true, and is only passed on.
         """
         previous_etag = ""
         for attempt in range(1, TREE_ATTEMPTS_MAX + 1):
             header = await self._ask("header", path)
             etag = header["etag"]
             # Nodes of an earlier release cannot tell trees apart by etag, so they get an unconditional request.
+            # Such a node sends an etag with no id after its dash, or rejects an etag that has not changed.
             conditional = etag != previous_etag and not etag.endswith("-")
             try:
                 options = [write_options(if_match=etag)] if conditional else []
@@ -509,6 +523,7 @@ class FsHandle(SyncTwins):
         """
         args = (stored_path(path), stored_path(target), recursive, overwrite)
         ask = self._ask_tree if recursive else self._ask
+        # Only with ``overwrite`` is a retry possible, because it meets the files that the first attempt has copied.
         return dict(await ask("duplicate", *args, repeatable=recursive and overwrite))
 
     copy_sync = sync_twin(copy)
@@ -608,6 +623,7 @@ class FsHandle(SyncTwins):
         """
         options = write_options(mode=mode, modified_ns=modified_ns)
         args = [stored_path(path), exist_ok, options]
+        # A second attempt would find the directory that the first has made, so a retry needs ``exist_ok``.
         if exist_ok:
             return dict(await request_mkdir_once(self._connection(), "mkdir", *args, via=via))
         return dict(await self._ask("mkdir", *args, via=via, repeatable=False))
@@ -624,7 +640,7 @@ class FsHandle(SyncTwins):
             via: The name of the node that the client asks. By default the client chooses one.
         """
         entries: list[Header] = []
-        start: str | None = ""
+        start: str | None = ""  # Where the next page begins, or None after the last page.
         while start is not None:
             page = await self._ask("list", stored_path(path), start, via=via)
             entries += page["children"]
@@ -658,9 +674,10 @@ class FsHandle(SyncTwins):
         Args:
             paths: The absolute paths of the directories.
         """
+        # Each directory with its attributes, of which there are none here.
         wanted: dict[str, dict[str, Any]] = {stored_path(path): {} for path in paths}
         remaining = await mkdir_in_batches(self._connection(), wanted)
-        for path in remaining:
+        for path in remaining:  # Those that could not be part of a batch.
             await self.mkdir(path)
 
     mkdir_many_sync = sync_twin(mkdir_many)
@@ -692,7 +709,7 @@ class FsHandle(SyncTwins):
 
         groups = batch_small_files(files, directory_and_size)
         async with aclosing(map_as_completed(groups, write, in_flight)) as done:
-            async for _ in done:
+            async for _ in done:  # Iterating runs the writes, which add to ``total``.
                 pass
         return total
 
@@ -716,11 +733,12 @@ class FsHandle(SyncTwins):
                 if batch_result is None:
                     contents.append((path, await read_alone(path)))
                 else:
-                    _, content = batch_result
+                    _header, content = batch_result
                     contents.append((path, content))
             return contents
 
         async def read_alone(path: str) -> bytes | GoStoreError:
+            """Read one file. An error is returned, not raised, so that the other files are still read."""
             try:
                 return await self.read(path)
             except GoStoreError as error:
@@ -864,13 +882,14 @@ class FsHandle(SyncTwins):
         deadline_s = loop.time() + timeout_s
         pause_s = FLUSH_PAUSE_S
         while True:
+            # The last check gets a short time to reply, even if the deadline has just passed.
             left_s = max(deadline_s - loop.time(), FLUSH_PAUSE_S)
             reply = await self._connection().call("fs", "flush", stored_path(path), repeatable=True, timeout_s=left_s)
-            lacking = reply.value
-            if not lacking:
+            missing_copies = reply.value
+            if not missing_copies:
                 return
             if loop.time() + pause_s > deadline_s:
-                raise Unavailable(f"{path}: {lacking} copies are still missing after {timeout_s:g} s; try again")
+                raise Unavailable(f"{path}: {missing_copies} copies are still missing after {timeout_s:g} s; try again")
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, 10 * FLUSH_PAUSE_S)
 
@@ -885,7 +904,7 @@ class FsHandle(SyncTwins):
         """
         summary: dict[str, Any] = {"checked": 0, "damaged": 0, "unreached": []}
         for node in sorted(self._connection().members):
-            start: str | None = None
+            start: str | None = None  # Where the next page begins, or None before the first page.
             while start != "":  # The last page has an empty ``next_start``.
                 try:
                     page = await self._ask("scrub", start or "", via=node)
@@ -911,6 +930,7 @@ class FsHandle(SyncTwins):
             An entry for each file, with ``path``, ``version`` (0 for the newest), ``nodes`` (those with a damaged
             replica), ``reason`` and ``action``.
         """
+        # The argument is sent only if it is needed, so that a node that does not know it can still reply.
         args = [True] if away else []
         try:
             return builtins.list(await self._ask("lost", *args, via=None))

@@ -116,13 +116,13 @@ class CalleeState:
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.incarnation = 0
+        self.incarnation = 0  # the callee's, or 0 while unknown
         self.session = 0
-        self.heard_s = float("-inf")
+        self.heard_s = float("-inf")  # when the callee was last heard
         self.arriving_s = float("-inf")  # when the latest part of an incomplete packet arrived
-        self.hello_id = 0
-        self.hello_s = float("-inf")
-        self.calls: dict[int, OutCall] = {}
+        self.hello_id = 0  # the id of the unanswered hello, or 0 if there is none
+        self.hello_s = float("-inf")  # when that hello was last sent
+        self.calls: dict[int, OutCall] = {}  # the pending calls by request id, oldest first
         self.usual_s = 0.0  # smoothed mean of the reply time
         self.deviation_s = 0.0  # smoothed deviation of the reply time
 
@@ -162,17 +162,17 @@ class OutCall:
 
     def __init__(self, request_id: int, conversation: CalleeState, deadline_s: float, attempts: int) -> None:
         self.id = request_id
-        self.conversation = conversation
+        self.conversation = conversation  # the caller's state for this call's callee
         self.deadline_s = deadline_s
         self.attempts_left = attempts
         self.sends = 0
         self.bound = False
         self.at_work = False  # the callee has reported that it is still working on the request
         self.done = False
-        self.passive = False
+        self.passive = False  # a redirected request, whose reply goes to its original caller
         self.patience_s: float | None = None
-        self.repeatable = False
-        self.size_bytes = 0
+        self.repeatable = False  # the request may safely run at another callee as well
+        self.size_bytes = 0  # the memory that a passive call holds
         self.start_s = 0.0
         self.wait_s = 0.0  # the current retry interval, without jitter
         self.due_s = 0.0  # when the call's timer expires next
@@ -199,6 +199,7 @@ class Caller:
         self._rng = rng
         self._next_id = 1
         self._calls: dict[int, OutCall] = {}
+        # The number of redirected requests among the calls, and the memory that they hold.
         self._passive = 0
         self._passive_bytes = 0
         # A heap of (time, request id). An entry is stale if its call has ended or has another ``due_s`` by now.
@@ -246,6 +247,7 @@ class Caller:
         silent for ``patience_s``; once it has been sent, only if it is ``repeatable``. The endpoint must report each
         SEND that it performs with :meth:`sent`. Raises :class:`Unavailable` if too many calls are in flight.
         """
+        # Redirected requests and this endpoint's own calls have separate limits.
         if passive:
             if self._passive >= PASSIVE_MAX or self._passive_bytes + size_bytes > PASSIVE_SIZE_BYTES_MAX:
                 raise Unavailable(f"{self._passive} redirected requests await their acknowledgement: ask again later")
@@ -290,6 +292,7 @@ class Caller:
     def answered(self, request_id: int, now_s: float) -> OutCall | None:
         """End and return the call that a reply belongs to. Return None for a duplicate or late reply."""
         call = self._calls.get(request_id)
+        # No reply is due to a request that was never sent, and that of a redirected one goes to its original caller.
         if call is None or not call.bound or call.passive:
             return None
         self.end(call)
@@ -329,6 +332,7 @@ class Caller:
         """
         if hello_id != conversation.hello_id or incarnation != conversation.incarnation:
             return [], []
+        # A new session number means that the callee no longer has its records of the old session.
         lost = self.lost(conversation) if session != conversation.session else []
         conversation.hello_id = 0
         conversation.hello_s = float("-inf")
@@ -352,7 +356,7 @@ class Caller:
 
         Those calls fail with ``Forgotten``, because they may or may not have run.
         """
-        conversation.session = 0
+        conversation.session = 0  # the next request needs a new handshake
         ended = [call for call in conversation.calls.values() if call.bound]
         for call in ended:
             self.end(call)
@@ -379,6 +383,8 @@ class Caller:
         The action is SEND (retransmit), HELLO (repeat the session handshake) or TIMEOUT, which ends the call.
         """
         effects = []
+        # ``next_due_s`` discards stale entries, so the top of the heap belongs to a pending call. Each round ends that
+        # call or sets its timer to a later time.
         while (when := self.next_due_s()) is not None and when <= now_s:
             _, request_id = heapq.heappop(self._due)
             call = self._calls[request_id]
@@ -387,6 +393,7 @@ class Caller:
                 self.end(call)
                 effects.append((TIMEOUT, call))
                 continue
+            # A callee that has reported that it is working is asked again without limit, as its reply may get lost.
             is_out_of_attempts = call.attempts_left <= 0 and not call.at_work
             if call.passive or is_out_of_attempts:
                 self._push(call, ends_s)  # no retransmission: only wait for the reply
@@ -420,7 +427,8 @@ class Caller:
         if call.passive:
             self._push(call, call.deadline_s)
             return
-        jitter = 1.0 - JITTER + 2.0 * JITTER * self._rng.random()
+        jitter = 1.0 - JITTER + 2.0 * JITTER * self._rng.random()  # uniform within 1 +/- JITTER
+        # The same as ``call.ends_s()``, but without a function call in the common case.
         ends_s = call.deadline_s if call.patience_s is None else call.ends_s()
         self._push(call, min(now_s + wait_s * jitter, ends_s))
 
@@ -455,6 +463,7 @@ class ReplyCache:
         ``latest`` is the session (per-caller state) of that reply. If it holds more than its share, its own replies are
         evicted first.
         """
+        # Both "> 1" spare the reply just added, which is the last in either order.
         while self.size_bytes > ANSWERS_SIZE_BYTES_MAX and len(self._order) > 1:
             if len(latest.done) > 1 and latest.size_bytes > ANSWERS_SHARE_MAX * ANSWERS_SIZE_BYTES_MAX:
                 session = latest
@@ -484,8 +493,8 @@ class Session:
         self.number = number
         self.acknowledged = 0  # the caller awaits no reply to a request below this id
         self.evicted_below = 0  # an unknown request below this id may have run already
-        self.closed = False
-        self.running: dict[int, None] = {}
+        self.closed = False  # the session was dropped, but its handlers may still finish
+        self.running: dict[int, None] = {}  # the ids of the requests whose handlers run
         self.done: dict[int, tuple[Any, int]] = {}  # request id -> (reply, size), in order of completion
         self._ids: list[int] = []  # a heap of the ids in ``done``, for acknowledgements
         self._cache = cache
@@ -495,12 +504,12 @@ class Session:
         self.acknowledged = below
         while self._ids and self._ids[0] < below:
             request_id = heapq.heappop(self._ids)
-            if request_id in self.done:
+            if request_id in self.done:  # otherwise it was evicted
                 yield self._remove(request_id)
 
     def keep(self, request_id: int, answer: Any, size_bytes: int, kept_max: int) -> None:
         """Cache a reply until it is acknowledged, and evict the oldest replies if there are too many."""
-        if request_id < self.acknowledged or self.closed:
+        if request_id < self.acknowledged or self.closed:  # nobody can ask for this reply again
             return
         self.done[request_id] = (answer, size_bytes)
         self._cache.put(self, request_id, size_bytes)
@@ -563,6 +572,7 @@ class Callee:
         The endpoint must drop hellos that the caller sent before its latest restart.
         """
         session = self._sessions.get(name)
+        # A repeated hello keeps the session. A restarted caller numbers its requests anew, so it needs a new one.
         if session is None or session.incarnation != incarnation:
             self.forget(name)
             self._last_session += 1
@@ -586,6 +596,9 @@ class Callee:
         * DROP: it was already acknowledged, or the caller has too many running requests.
         * REFUSE: the session is gone. FORGOTTEN: the request's record was evicted.
         * UNSEEN: this is a poke (a retry without a body) for a request that has not arrived.
+
+        ``session`` is None for an unknown caller. ``acknowledged_below`` is the request's cumulative acknowledgement;
+        the cached replies that it covers move to :attr:`released`.
         """
         if session is None or session.number != number:
             return REFUSE
@@ -616,4 +629,7 @@ class Callee:
     def kept(self, session: Session, request_id: int) -> Any:
         """Return the cached reply to a request, or None if there is none."""
         cached = session.done.get(request_id)
-        return None if cached is None else cached[0]
+        if cached is None:
+            return None
+        answer, _size_bytes = cached
+        return answer

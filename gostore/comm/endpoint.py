@@ -72,6 +72,7 @@ from gostore.core.events import EventId, current_cause
 from gostore.env import Env
 from gostore.system.net_interfaces import ALL
 
+# Limits on the caches of encoded function names (routes) and of the names of the peers at given addresses (contacts).
 ROUTES_CACHED_MAX: Final = 4096
 CONTACTS_CACHED_MAX: Final = 4096
 
@@ -115,9 +116,10 @@ class Endpoint:
         self.address = Address(host, tcp_port, udp_port)
         self._advertise = advertise
         self._client = client
-        self.links = Links()
+        self.links = Links()  # the injected network faults
         self._cluster = cluster
-        self.pace = Pace()
+        self.pace = Pace()  # lengthens timeouts on a busy machine
+        # The codec encrypts and authenticates packets. The environment may supply another class for it.
         self._codec: Codec = (env.codec or Codec)(
             cluster,
             secret,
@@ -138,8 +140,8 @@ class Endpoint:
         # Created by start(), on the running loop.
         self._loop: asyncio.AbstractEventLoop
         self._outbox: Outbox
-        self._requests: RpcClient
-        self._answers: RpcServer
+        self._requests: RpcClient  # the caller side
+        self._answers: RpcServer  # the callee side
         self._receiver: Receiver
         self._my_packet: Packet
 
@@ -160,6 +162,7 @@ class Endpoint:
             self.name, self.incarnation, Address(advertised, self.address.tcp_port, self.address.udp_port)
         )
         self._outbox.open(transport, datagrams, identity)
+        # From now on, ``address`` is where others reach this node, not where it listens.
         if not self._client:
             own_host = self._advertise or self.env.own_address(host)
             self.address = Address(own_host, self.address.tcp_port, self.address.udp_port)
@@ -204,13 +207,13 @@ class Endpoint:
             self._outbox,
             self._on_frame,
             config.message_size_bytes_max,
-            min(config.peers_max, env.connections_max // 2),
+            min(config.peers_max, env.connections_max // 2),  # the other half is for the REST server
         )
 
     async def _listen(self) -> tuple[asyncio.DatagramTransport, Datagrams]:
         """Bind the TCP and UDP sockets, and record their ports in ``address``. Return the UDP transport and protocol.
 
-        Sockets that the environment provides are used instead of new ones.
+        Sockets that the environment provides are used instead of new ones. Raises ``ConfigError`` if binding fails.
         """
         host = self.address.host
         sockets = self.env.sockets
@@ -298,7 +301,7 @@ class Endpoint:
 
         The node's task owner cancels running handlers.
         """
-        if self._closed or self._datagrams is None:
+        if self._closed or self._datagrams is None:  # stopped already, or never started
             return
         self._closed = True
         # A call that was never sent (is not bound) certainly had no effect.
@@ -332,13 +335,15 @@ class Endpoint:
         peer = self._directory.forget(name)
         if peer is not None:
             for call in tuple(peer.conversation.calls.values()):
-                error = Forgotten if call.bound else Unreachable
-                self._requests.fail(call, error(f"{name} has left while {self._requests.describe(call)} was in flight"))
+                error_class = Forgotten if call.bound else Unreachable
+                message = f"{name} has left while {self._requests.describe(call)} was in flight"
+                self._requests.fail(call, error_class(message))
 
     def fail_redirects(self, name: str) -> None:
         """Tell the callers whose requests a user's service has redirected to ``name`` that this node has failed."""
         for call in self._requests.caller.outstanding():
             pending = call.payload
+            # Only a redirected request has an origin: the caller that awaits the reply.
             is_redirected_there = pending.origin and pending.peer.name == name
             if is_redirected_there and pending.frame.route in self._dispatcher.acting_routes:
                 self._requests.fail(call, Unavailable(f"{name} went offline before it answered", definite=False))
@@ -398,6 +403,7 @@ class Endpoint:
                 f"{self.config.message_size_bytes_max}: send less at a time"
             )
         peer = self._directory.find(to)
+        # A client opens its connection first, because replies may have to come back on it.
         if self._client and peer.stream is None and peer is not self._directory.me:
             self._outbox.connect(peer)
         if size > self.config.udp_remote_size_bytes_max:
@@ -415,7 +421,7 @@ class Endpoint:
                 self._contacts.pop(address, None)  # another node may listen there now
             raise
         finally:
-            if not call.done:
+            if not call.done:  # the awaiting task was cancelled
                 self._requests.end(call)
 
     async def call_first(
@@ -436,6 +442,7 @@ class Endpoint:
         deadline_s = self._deadline(timeout_s)
         last: GoStoreError = Unreachable(f"{service}.{function}: there is no node to ask")
         for index, name in enumerate(to):
+            # An equal share for this peer and for each one after it.
             share_s = (deadline_s - self._loop.time()) / (len(to) - index)
             try:
                 return await self.call(name, service, function, *args, data=data, timeout_s=share_s, attempts=attempts)
@@ -507,9 +514,9 @@ class Endpoint:
         return deadline_s
 
     def _route(self, service: str, function: str) -> bytes:
-        """Return a remote function's name on the wire, ``b"service.function"``, and cache it."""
+        """Return a remote function's name on the wire, ``b"service.function"``, and cache it if there is room."""
         route = f"{service}.{function}".encode()
-        if len(route) > 255:
+        if len(route) > 255:  # a frame stores this length in one byte
             raise BadRequest(f"{service}.{function}: this name must not be longer than 255 bytes")
         if len(self._routes) < ROUTES_CACHED_MAX:
             self._routes[service, function] = route
@@ -537,7 +544,10 @@ class Endpoint:
                 ) from None
 
     async def _contact(self, address: Address, deadline_s: float) -> str:
-        """Handshake with ``address`` and return the name of the RPC endpoint there. Uses TCP if the UDP port is 0."""
+        """Handshake with ``address``, and return and cache the name of the RPC endpoint there.
+
+        Uses TCP if the UDP port is 0. Raises ``Timeout`` if there is no reply by ``deadline_s``.
+        """
         if address == self.address:
             return self.name
         # The peer has no name yet. It and its connection serve only this handshake.
@@ -569,10 +579,14 @@ class Endpoint:
     def _on_lost(self, peer: Peer) -> None:
         """Reconnect after the loss of a connection that carries replies, if any replies are still awaited."""
         if peer.name and peer.conversation.calls and not self._closed:
+            # The outbox refuses to connect for RECONNECT_WAIT_S after a failure, so wait longer than that.
             self._loop.call_later(2 * RECONNECT_WAIT_S, self._outbox.connect, peer)
 
     def _on_refused(self, peer: Peer, reason: str) -> None:
-        """Fail the unsent calls to a peer that reported that it cannot read this endpoint's packets."""
+        """Fail the unsent calls to a peer that reported that it cannot read this endpoint's packets.
+
+        ``reason`` is the peer's code for the cause. A peer without a name is an address that is being contacted.
+        """
         explanation = {
             "tag": "the secret is wrong: the cluster at this address has a different one",
             "foreign": f"this address belongs to a cluster with another name than {self._cluster!r}",
@@ -580,10 +594,10 @@ class Endpoint:
             "http": "this is a web server; give the node's RPC port (tcp_port), not that of its REST interface",
         }[reason]
         # If another program has taken the port of a member, only this member is unreachable.
-        kind = Unreachable if peer.name else Unauthorized
+        error_class = Unreachable if peer.name else Unauthorized
         for call in tuple(peer.conversation.calls.values()):
-            if not call.bound:
-                self._requests.fail(call, kind(f"{peer.name or peer.address}: {explanation}"))
+            if not call.bound:  # a request that was sent earlier may have run
+                self._requests.fail(call, error_class(f"{peer.name or peer.address}: {explanation}"))
 
     def _refer(self, origin: Origin, error: GoStoreError) -> None:
         """Report to the original caller of a redirected request that the request has failed with ``error``."""
@@ -593,7 +607,7 @@ class Endpoint:
 
     def _on_reborn(self, peer: Peer) -> None:
         """Handle a peer's restart: fail the calls that were sent to its previous process."""
-        if peer.conversation.incarnation:  # otherwise this is the first contact
+        if peer.conversation.incarnation:  # 0 at the first contact, whose queued messages are still valid
             self._outbox.discard(peer)
         lost_calls = self._requests.caller.met(peer.conversation, peer.incarnation)
         self._requests.lose(lost_calls, peer)
@@ -658,11 +672,12 @@ class Endpoint:
     def _publish(self, peer: Peer, frame: Frame, stamp: int, transport: str) -> EventId:
         """Publish the ``recv`` event for a frame, linked to the sender's ``send`` event, and return its id."""
         service, _, function = frame.route.decode(errors="replace").partition(".")
+        # A service may have registered a function that counts the entries in its messages.
         count_entries = self.entry_counters.get(frame.route)
         entries = {} if count_entries is None else {"entries": count_entries(frame.body)}
-        seq = self.env.events.publish(
+        event_number = self.env.events.publish(
             "recv",
-            cause=(peer.name, -frame.cause),
+            cause=(peer.name, -frame.cause),  # a ``send`` event's id is the negated number of its frame
             stamp=stamp,
             message=frame.cause,
             service=service,
@@ -671,6 +686,6 @@ class Endpoint:
             request=frame.id,
             bytes=frame.size_bytes,
             transport=transport,
-            **{"from": peer.name, **entries},
+            **{"from": peer.name, **entries},  # ``from`` is a Python keyword
         )
-        return (self.name, seq)
+        return (self.name, event_number)

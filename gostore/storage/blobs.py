@@ -58,7 +58,7 @@ FREED_BYTES_MAX: Final = 32 * 1024 * 1024
 """Freed space that always ends the report of a full disk. On a small disk, the size of the log's reserve is enough."""
 
 _KEY: Final = re.compile(r"[0-9a-f]{64}")
-_FAN_OUT: Final = 2
+_FAN_OUT: Final = 2  # the number of leading digits of a key that name its fan-out directory ("fan")
 _FAN: Final = re.compile(r"[0-9a-f]{2}")
 _FANS: Final = [f"{number:02x}" for number in range(256)]
 _TEMPORARY: Final = ".tmp"
@@ -69,6 +69,7 @@ class DirectorySyncs:
 
     def __init__(self, env: Env) -> None:
         self._env = env
+        # The callers that await the next sync of each directory. A directory is listed as long as its task runs.
         self._waiting: dict[str, list[asyncio.Future[None]]] = {}
         self.syncs = 0
 
@@ -100,7 +101,7 @@ class DirectorySyncs:
                 await self._env.disk.sync_dir(name)
                 self.syncs += 1
                 for future in served:
-                    if not future.done():
+                    if not future.done():  # otherwise its caller was cancelled
                         future.set_result(None)
             error = None
         except OSError as failure:
@@ -118,7 +119,7 @@ class BlobStore:
     def __init__(self, env: Env, directory: str) -> None:
         self._env = env
         self._directory = directory
-        self._sizes: dict[str, int] = {}
+        self._sizes: dict[str, int] = {}  # the index: the size of each durable blob, by key
         self._hashes: dict[str, int] = {}  # fast checksums of large blobs whose SHA-256 has been verified
         self._bytes = 0
         self._unwritten = 0  # bytes of puts in flight that the disk's free space does not reflect yet
@@ -127,7 +128,7 @@ class BlobStore:
         self._durable_fans: dict[str, None] = {}  # fan-out directories whose creation is durable
         self._slots = asyncio.Semaphore(PUTS_IN_FLIGHT_MAX)
         self._syncs = DirectorySyncs(env)
-        self._failed: str | None = None
+        self._failed: str | None = None  # the description of the disk failure that has stopped the store
         self._largest = 1  # size of the largest blob that was found on disk or offered since
         self._rejected: tuple[float, int] | None = None  # the latest rejection: (end of its report, free bytes then)
         self._statistics = dict.fromkeys(("puts", "put_bytes", "known", "removed", "unfinished", "corrupt"), 0)
@@ -155,7 +156,7 @@ class BlobStore:
         await disk.sync_dir(parent)
         await disk.sync_dir(self._directory)
         for fan in disk.listdir(self._directory):
-            if _FAN.fullmatch(fan) is None:
+            if _FAN.fullmatch(fan) is None:  # not a directory of this store
                 continue
             self._index_fan(fan)
             await disk.sync_dir(f"{self._directory}/{fan}")
@@ -177,8 +178,7 @@ class BlobStore:
                     self._largest = max(self._largest, self._sizes[name])
 
     async def put(self, key: str, data: bytes | memoryview) -> bool:
-        """Store a blob durably, replacing a corrupt copy if there is one. Return False if an intact copy already
-        existed.
+        """Store a blob durably, replacing a corrupt copy. Return False if an intact copy already existed.
 
         Raises ``BadRequest`` for a malformed key, and ``Corrupt`` if ``key`` is not the SHA-256 of ``data``. Raises
         ``Unavailable`` if the disk is full (definite: nothing was stored, and the node keeps running) or fails
@@ -221,7 +221,7 @@ class BlobStore:
         """Return whether the blob ``key`` is on disk with exactly the content ``data``."""
         try:
             return key in self._sizes and self._env.disk.read_bytes(self._path(key)) == data
-        except OSError:
+        except OSError:  # an unreadable copy counts as corrupt, and is replaced
             return False
 
     def get(self, key: str) -> bytes:
@@ -248,9 +248,9 @@ class BlobStore:
         The SHA-256 of a large blob is computed only once. Later reads detect corruption with XXH3, which is 20 times
         faster. XXH3 is not cryptographic, but an attacker who can modify the blob could also read the node's secret.
         """
-        known = self._hashes.get(key)
-        if known is not None:
-            return xxh3_64_intdigest(data) == known
+        fast_checksum = self._hashes.get(key)
+        if fast_checksum is not None:
+            return xxh3_64_intdigest(data) == fast_checksum
         if sha256(data).hexdigest() != key:
             return False
         self._cache_checksum(key, data)
@@ -312,7 +312,8 @@ class BlobStore:
 
         The disk counts as full if another blob of the largest size so far would not fit, or if it just rejected one.
         """
-        spare = self._env.disk.spare_bytes()
+        spare = self._env.disk.spare_bytes()  # None if unlimited
+        # Provoke the error that a put would get, so that both give the same reason.
         try:
             self._check_log_reserve(self._largest)
             if spare is not None:
@@ -325,7 +326,11 @@ class BlobStore:
         return self._failed or ""
 
     def _is_still_full(self, spare: int) -> bool:
-        """Return whether a blob was rejected recently, and little space has been freed since."""
+        """Return whether a blob was rejected recently, and little space has been freed since.
+
+        ``spare`` is the free space now. The freed space is enough if it would hold the largest blob, and also reaches
+        the log's share of the disk or :data:`FREED_BYTES_MAX`.
+        """
         if self._rejected is None:
             return False
         until_s, spare_then = self._rejected
@@ -345,6 +350,7 @@ class BlobStore:
 
         Raises ``Unavailable`` if the store has failed.
         """
+        # Several tasks may wait for the same key. The first to wake takes it, so the others check again.
         while (other := self._busy.get(key)) is not None:
             await asyncio.wait([other])
         if self._failed is not None:
@@ -372,7 +378,7 @@ class BlobStore:
         except OSError as error:
             self._undo(key)
             raise self._fail("storing a blob", error) from error
-        except BaseException:
+        except BaseException:  # a full disk or cancellation, neither of which stops the node
             self._undo(key)
             raise
 
@@ -385,6 +391,7 @@ class BlobStore:
             self._unwritten += len(data)
             try:
                 with self._reporting_full_disk():
+                    # A small blob is written at once, and a large one by a worker thread.
                     if len(data) <= AT_ONCE_SIZE_BYTES:
                         file.append(data)
                     else:
@@ -396,9 +403,10 @@ class BlobStore:
     def _check_log_reserve(self, size: int) -> None:
         """Raise ``Unavailable`` if ``size`` more bytes would use the disk space reserved for the write-ahead log."""
         spare = self._env.disk.spare_bytes()
-        if spare is None:
+        if spare is None:  # the disk is unlimited
             return
         spare -= self._unwritten
+        # On a small disk, the reserve is a share of the space that the blobs have or could get.
         reserve = min(LOG_ROOM_BYTES, (spare + self._bytes) // LOG_ROOM_SHARE)
         is_reserve_useful = reserve >= LOG_ROOM_BYTES_MIN
         if is_reserve_useful and spare < reserve + size:
@@ -446,7 +454,7 @@ class BlobStore:
         """
         path = self._path(key)
         leftovers = [path + _TEMPORARY]
-        if key not in self._sizes:
+        if key not in self._sizes:  # the put may have failed after the rename
             leftovers.append(path)
         for name in leftovers:
             with contextlib.suppress(OSError):
@@ -460,6 +468,7 @@ class BlobStore:
         return f"{self._directory}/{key[:_FAN_OUT]}/{key}"
 
     def _corrupt(self, key: str, why: str) -> Corrupt:
+        """Return the error for a damaged blob. ``why`` continues the sentence that begins with the blob's name."""
         return Corrupt(
             f"blob {self._path(key)} on {self._env.name} {why}: remove it and copy it again from another node",
             key=key,

@@ -72,8 +72,9 @@ def checked_key(key: Any) -> str:
 
 
 class LocalChunks:
-    """Manages the chunks stored on this node, and rejects removals that race with a put, a copy, or a pin (another
-    node's notice that it relies on the chunk).
+    """Manages the chunks stored on this node, and rejects removals that race with a put, a copy, or a pin.
+
+    A pin is another node's notice that it relies on the chunk.
 
     Other components set three callbacks. ``on_stored`` receives the key of each new chunk, and whether its sender has a
     different membership view (:mod:`gostore.services.fs.maintenance.repair`). ``on_corrupt`` receives the key of a
@@ -91,7 +92,7 @@ class LocalChunks:
         self._blobs = blobs
         self._epoch = epoch
         self._newest_epoch_heard = 0
-        self._counter = 0
+        self._counter = 0  # counts the touches; a mark is one of its values
         # Chunk key -> counter value at its last touch. Only held chunks appear, so the blob store bounds the size.
         self._touched: dict[str, int] = {}
         # Chunks that are being removed or replaced, each with a future that is done when that ends.
@@ -102,8 +103,8 @@ class LocalChunks:
         self.on_stored: Callable[[str, bool], None] = lambda _key, _outdated: None
         self.on_corrupt: Callable[[str], None] = lambda _key: None
         self.on_loose: Callable[[], None] = lambda: None
-        self.removed = 0
-        self.moved = 0
+        self.removed = 0  # the number of completed removals
+        self.moved = 0  # the number of removals that were begun because the owners have the chunk
 
     def mark(self) -> int:
         """Return a *mark*: the current value of the counter that stamps each chunk when it is stored or pinned.
@@ -178,8 +179,8 @@ class LocalChunks:
     async def put(self, key: str, data: bytes, epoch: int | None = None) -> bool:
         """Store a chunk durably, replacing a corrupt copy. Return False if it was already here.
 
-        ``epoch`` is the epoch of the sender's membership view. Raises ``Corrupt`` if ``key`` does not match ``data``,
-        and ``Unavailable`` if the disk is full or fails.
+        ``epoch`` is the epoch of the sender's membership view, or None if this node is the sender. Raises ``Corrupt``
+        if ``key`` does not match ``data``, and ``Unavailable`` if the disk is full or fails.
         """
         epoch = self._epoch() if epoch is None else epoch
         try:
@@ -189,17 +190,17 @@ class LocalChunks:
                 while (leaving := self._leaving.get(key)) is not None:
                     await asyncio.shield(leaving)
                 self._touch(key)
-                new = await self._blobs.put(key, data)
+                is_new = await self._blobs.put(key, data)
         finally:
             # A collection wanted to remove the chunk during a put. After the last put, it must look again.
             if key in self._loose and key not in self._arriving:
                 del self._loose[key]
                 self.on_loose()
-        if new:
+        if is_new:
             self._env.events.publish("chunk_stored", chunk=key, bytes=len(data))
             sender_has_other_view = epoch != self._epoch()
             self.on_stored(key, sender_has_other_view)
-        return new
+        return is_new
 
     def get(self, key: str) -> bytes:
         """Return a whole chunk after verifying its checksum.
@@ -230,6 +231,7 @@ class LocalChunks:
         the chunk is removed because its owners have it. Such a removal is counted when it starts, because the chunk is
         no longer listed from then on.
         """
+        # A chunk that is being stored may escape this removal. Note that, so that its put requests a new collection.
         if key in self._arriving:
             self._loose[key] = None
         if not self.has(key):
@@ -247,7 +249,10 @@ class LocalChunks:
         return True
 
     async def replace(self, key: str, data: bytes) -> None:
-        """Replace a corrupt copy with the verified ``data``. If storing fails, the corrupt copy remains."""
+        """Replace a corrupt copy with the verified ``data``. If storing fails, the corrupt copy remains.
+
+        Does nothing if the chunk was removed meanwhile, so that a collected chunk does not come back.
+        """
         if not self.has(key):
             return
         with self._treat_as_missing(key):
@@ -273,7 +278,7 @@ def _counted(counts: dict[str, int], key: str) -> Iterator[None]:
         yield
     finally:
         counts[key] -= 1
-        if not counts[key]:
+        if not counts[key]:  # so that ``key in counts`` means "in use"
             del counts[key]
 
 
@@ -299,8 +304,7 @@ class CollectionMark(NamedTuple):
 
 @service("chunks")
 class ChunkService:
-    """The ``chunks`` RPC service, through which other nodes store, read, pin (protect from removal) and remove this
-    node's file chunks.
+    """The ``chunks`` RPC service, through which other nodes store, read, pin (protect) and remove this node's chunks.
 
     It is separate from ``fs`` and calls no other node, so it can always reply, however many ``fs`` requests are waiting
     for chunks. ``intent_known`` reports whether this node still works on an unfinished write
@@ -330,13 +334,14 @@ class ChunkService:
     async def put(self, call: Call, key: str, repair: bool = False) -> bool:
         """Durably store the call's data as the chunk ``key``. Return False if it was already here."""
         self._holder.heard(call.epoch)
-        new = await self._holder.put(checked_key(key), bytes(call.data), call.epoch)
-        if new and repair:
+        is_new = await self._holder.put(checked_key(key), bytes(call.data), call.epoch)
+        # ``repair`` marks a copy that another holder has sent, as opposed to a part of a write.
+        if is_new and repair:
             self._env.events.publish("chunk_copied", chunk=key, source=call.source, bytes=len(call.data))
             if call.source not in self._cls.view.online:
                 # the chunk may have been collected everywhere else while the sender was offline
                 self._holder.on_loose()
-        return new
+        return is_new
 
     @remote
     async def put_all(self, call: Call, keys: list[str], sizes: list[int]) -> None:
@@ -349,6 +354,7 @@ class ChunkService:
         sizes_match = len(checked) == len(sizes) and min(sizes, default=0) >= 0 and sum(sizes) == len(call.data)
         if not sizes_match:
             raise BadRequest(f"expected {len(keys)} chunks of {sum(sizes)} bytes in total, but got {len(call.data)}")
+        # The offset at which each chunk begins in the data, followed by the end of the last one.
         boundaries = list(itertools.accumulate(sizes, initial=0))
         puts = [
             self._holder.put(key, bytes(call.data[start:end]), call.epoch)
@@ -362,6 +368,7 @@ class ChunkService:
     async def get(self, call: Call, key: str, offset: int, size: int) -> Reply:
         """Return a byte range of a chunk after verifying the whole chunk. Raises ``NotFound`` or ``Corrupt``."""
         data = self._holder.get(checked_key(key))
+        # The reply's value is the size of the whole chunk, and its data is the range.
         return Reply(len(data), memoryview(data)[offset : offset + size])
 
     @remote
@@ -453,6 +460,7 @@ class ChunkService:
         removed = 0
         size_bytes = 0
         for key in _checked_keys(keys):
+            # The size must be read before the chunk is gone.
             size = self._holder.size(key) if self._holder.has(key) else 0
             if await self._holder.remove(key, mark):
                 removed += 1
@@ -485,7 +493,7 @@ class ChunkService:
     @remote
     async def suspect(self, call: Call, key: str) -> None:
         """Verify this node's copy of a chunk that a reader suspects is corrupt, and repair it if so."""
-        self._holder.is_intact(checked_key(key))
+        self._holder.is_intact(checked_key(key))  # reading a corrupt copy schedules its repair
 
 
 def _checked_keys(keys: Sequence[Any]) -> list[str]:

@@ -72,8 +72,8 @@ class Replicas:
     def __init__(self, env: Env, peers: Peers, cls: ViewSource, holder: LocalChunks) -> None:
         self._env = env
         self._peers = peers
-        self._cls = cls
-        self._holder = holder
+        self._cls = cls  # the membership service
+        self._holder = holder  # this node's own chunks
         self._reads = HedgedReads(env, cls.suspected)
         self.on_abandoned: Callable[[], None] = lambda: None
         """A callback that is invoked when a chunk put is abandoned although it may still reach its target."""
@@ -87,13 +87,13 @@ class Replicas:
         ``wanted`` is called before each retry, and aborts the write by returning False. Raises ``Unavailable``
         (definite).
         """
-        refusals: dict[str, GoStoreError] = {}
+        refusals: dict[str, GoStoreError] = {}  # the latest error of each node that has failed
         for attempt in range(STORE_ATTEMPTS_MAX):
             if attempt:
                 await asyncio.sleep(STORE_BACK_OFF_S * 2 ** (attempt - 1))
                 if not wanted():
                     raise Unavailable("the write was aborted")
-            pieces = await self._store_round(pieces, refusals)
+            pieces = await self._store_round(pieces, refusals)  # those that are still to be stored
             if not pieces:
                 return
             only_full_disks = all(error.details.get("full") for error in refusals.values())
@@ -118,12 +118,13 @@ class Replicas:
             batch = distinct[first : first + KEYS_MAX]
             owners = {chunk.key: owners_of(view, chunk.key) for chunk in batch}
             holders_by_key = await self._pin_on_owners(owners)
-            view_changed = self._cls.view.version != view.version
+            view_changed = self._cls.view.version != view.version  # the owners may have changed
             under_replicated: dict[str, list[str]] = {}
             for chunk in batch:
                 holders = holders_by_key[chunk.key]
                 owner_count = len(owners[chunk.key])
-                if len(holders) <= owner_count // 2:
+                has_majority = len(holders) > owner_count // 2
+                if not has_majority:
                     await self.store([(chunk, await self.fetch(chunk))])
                 elif view_changed or len(holders) < owner_count:
                     under_replicated[chunk.key] = holders
@@ -160,7 +161,7 @@ class Replicas:
     async def _request_pins(self, node: str, keys: list[str]) -> list[bool]:
         """Ask another node to pin these chunks, and return for each whether the node holds it."""
         reply = await self._peers.call(node, "chunks", "pin", keys, timeout_s=PUT_TIMEOUT_S)
-        held: list[bool] = reply.value[2]  # the version of the node's view comes first
+        held: list[bool] = reply.value[2]  # the reply is [epoch, digest, held]
         return held
 
     async def _store_round(
@@ -168,7 +169,8 @@ class Replicas:
     ) -> list[tuple[Chunk, bytes]]:
         """Send the chunks to their owners in the current membership view, and return those that reached no majority.
 
-        ``refusals`` is updated with the latest error from each node.
+        ``refusals`` is updated with the latest error from each node. Chunks that have a majority but may lack copies
+        are spread in the background.
         """
         view = self._cls.view
         owners = {chunk.key: owners_of(view, chunk.key) for chunk, _ in pieces}
@@ -179,6 +181,7 @@ class Replicas:
         acks: dict[str, list[str]] = {key: [] for key in owners}  # the nodes that have stored each chunk
 
         def keys_without_majority() -> list[str]:
+            """Return the chunks that at most half of their owners have stored so far, or that have no owner."""
             return [key for key, names in owners.items() if not names or len(acks[key]) <= len(names) // 2]
 
         started_s = asyncio.get_running_loop().time()
@@ -191,6 +194,7 @@ class Replicas:
                 store = self._store_on(node, wanted, acks, refusals)
                 task = self._env.tasks.start(store, name=f"store chunks on {node}")
                 tasks[task] = node
+            # The tasks add to ``acks``. Wait until each chunk has a majority, or all tasks have ended.
             waiting: Iterable[asyncio.Task[None]] = tasks
             while waiting and keys_without_majority():
                 _, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
@@ -234,6 +238,7 @@ class Replicas:
 
     async def _spread(self, keys: Sequence[str], names: Sequence[str]) -> None:
         """Ask a holder to re-replicate these chunks, with backoff until one replies or the membership view changes."""
+        # After a change of the view, repair examines all chunks anyway.
         version = self._cls.view.version
         pause_s, pause_max_s = SPREAD_PAUSE_S
         while not await self.spread_now(keys, names) and self._cls.view.version == version:
@@ -282,6 +287,7 @@ class Replicas:
 
     async def _store_remotely(self, node: str, wanted: Mapping[str, bytes], acks: dict[str, list[str]]) -> None:
         """Store chunks on another node, and add that node to ``acks`` for each success. Raises the first error."""
+        # Asking which chunks the node already holds costs a round trip, so it pays only for much data.
         held: list[bool] = [False] * len(wanted)
         size_bytes = sum(map(len, wanted.values()))
         if size_bytes > PIN_FIRST_BYTES:
@@ -314,7 +320,10 @@ class Replicas:
         return [key for key, is_intact in zip(keys, intact, strict=True) if is_intact]
 
     async def _intact_on(self, node: str, key: str) -> bool:
-        """Return whether a node's copy of a chunk is intact. Even an empty read makes it verify the whole chunk."""
+        """Return whether a node has an intact copy of a chunk. Raises an error if it does not reply.
+
+        This reads 0 bytes at offset 0, because even an empty read makes the node verify the whole chunk.
+        """
         try:
             await self._peers.call(node, "chunks", "get", key, 0, 0, timeout_s=PUT_TIMEOUT_S)
         except (NotFound, Corrupt):
@@ -330,6 +339,8 @@ class Replicas:
 
     async def put_on(self, node: str, key: str, data: bytes, *, timeout_s: float, repair: bool = False) -> None:
         """Store one chunk on another node. Raises the node's error, or ``Timeout``.
+
+        ``repair`` tells the node that this is a copy made by repair, not a part of a write.
 
         A request that timed out may still arrive, even after the chunk's file was deleted and all garbage collections
         have finished. Later requests to that node identify the abandoned ones (see :mod:`gostore.comm.calls`), which it
@@ -382,7 +393,8 @@ class Replicas:
                     fetched[key] = self._holder.get(key)
                 except (Corrupt, NotFound):
                     continue  # the copy is being healed; other nodes have the chunk
-        await self._fetch_missing(list(wanted), (self._peers.name,), fetched)
+        tried = (self._peers.name,)
+        await self._fetch_missing(list(wanted), tried, fetched)
         return fetched
 
     async def _fetch_missing(
@@ -395,7 +407,8 @@ class Replicas:
         missing = [key for key in keys if key not in fetched]
         jobs = []
         for name, batch in self._plan_fetches(missing, tried).items():
-            # If this owner fails or is slow, the same procedure is repeated for its batch, without it.
+            # If this owner fails or is slow, the same procedure is repeated for its batch, without it. That ends when
+            # all owners were tried. The second request has no single node, so its name is empty.
             from_owner = ReadRequest(name, functools.partial(self._fetch_all_from, name, batch, fetched))
             from_others = ReadRequest("", functools.partial(self._fetch_missing, batch, (*tried, name), fetched))
             jobs.append(functools.partial(self._reads.first_result, [from_owner, from_others]))
@@ -405,7 +418,8 @@ class Replicas:
     def _plan_fetches(self, keys: Sequence[str], tried: tuple[str, ...]) -> dict[str, list[str]]:
         """Choose for each chunk one owner that was not ``tried``, and return the keys to fetch from each owner.
 
-        An owner that is asked anyway is preferred, to save a request. Otherwise the fastest one is chosen.
+        An owner that is asked anyway is preferred, to save a request. Otherwise the first one that is not slow is
+        chosen, if there is one. A chunk whose owners were all tried is left out.
         """
         view = self._cls.view
         keys_by_owner: dict[str, list[str]] = {}
@@ -421,7 +435,10 @@ class Replicas:
     async def _fetch_all_from(
         self, name: str, keys: Sequence[str], fetched: dict[str, bytes]
     ) -> dict[str, bytes] | None:
-        """Add the chunks that the node ``name`` returns intact to ``fetched``. Return it, unless one is missing."""
+        """Ask the node ``name`` for the chunks ``keys``, and add those that arrive intact to ``fetched``.
+
+        Returns ``fetched`` if it now has all these chunks, and None if it does not or if the call fails.
+        """
         try:
             reply = await self._peers.call(name, "chunks", "get_all", list(keys), timeout_s=FETCH_TIMEOUT_S)
         except GoStoreError:
@@ -436,15 +453,19 @@ class Replicas:
             if hashlib.sha256(data).hexdigest() == key:
                 fetched[key] = data
             else:
-                self._peers.cast(name, "chunks", "suspect", key)
+                self._peers.cast(name, "chunks", "suspect", key)  # make the node verify and repair its copy
         return _if_complete(fetched, keys)
 
     async def fetch_whole(self, key: str) -> bytes:
         """Fetch and verify a whole chunk of unknown size from another node. Raises the errors of :meth:`fetch`."""
+        # No chunk is larger than this range, so it covers the whole chunk.
         return await self._search_twice(key, 0, CHUNK_SIZE_BYTES_MAX, None)
 
     async def _search_twice(self, key: str, offset: int, size: int, chunk_size: int | None) -> bytes:
-        """Search the cluster for a chunk, and retry once if it is not found, because repair may have just moved it."""
+        """Search the cluster for a chunk, and retry once if it is not found, because repair may have just moved it.
+
+        The arguments and errors are those of :meth:`_search`.
+        """
         try:
             return await self._search(key, offset, size, chunk_size)
         except Corrupt:
@@ -459,11 +480,12 @@ class Replicas:
         """
         view = self._cls.view
         owners = [name for name in owners_of(view, key) if name != self._peers.name]
-        silent: list[str] = []
+        silent: list[str] = []  # the nodes that did not reply
         # A search begins only if the local copy is missing or unusable.
         damaged = [self._peers.name] if self._holder.has(key) else []
 
         async def fetch_from_any(names: Sequence[str]) -> bytes | None:
+            """Return the first valid reply of these nodes, or None. Failures add to ``silent`` and ``damaged``."""
             fetch = functools.partial(
                 self._fetch_from,
                 key=key,
@@ -486,6 +508,7 @@ class Replicas:
         data = await fetch_from_any(other_holders)
         if data is not None:
             return data
+        # A member that is down may hold the chunk, so the chunk does not count as lost yet.
         offline = [
             name for name, member in view.members.items() if not member.online and member.state is not NodeState.LEFT
         ]
@@ -513,8 +536,9 @@ class Replicas:
     ) -> bytes | None:
         """Fetch a chunk range from one node.
 
-        On failure, return None and record the node as ``silent`` (no reply) or ``damaged`` (corrupt copy). A whole
-        chunk is verified here; a partial range is verified only by its holder.
+        Returns None if the node lacks the chunk, does not reply (it is added to ``silent``), or has a corrupt copy (it
+        is added to ``damaged``). A whole chunk is verified here; a partial range is verified only by its holder. A
+        ``chunk_size`` of None means that the whole chunk is wanted and its size is unknown.
         """
         try:
             reply = await self._peers.call(name, "chunks", "get", key, offset, size, timeout_s=FETCH_TIMEOUT_S)
@@ -531,16 +555,17 @@ class Replicas:
         is_valid = (hashlib.sha256(data).hexdigest() == key) if is_whole_chunk else (len(data) == size)
         if not is_valid:
             damaged.append(name)
-            self._peers.cast(name, "chunks", "suspect", key)
+            self._peers.cast(name, "chunks", "suspect", key)  # make the node verify and repair its copy
             return None
         return data
 
     async def holders(self, keys: Sequence[str]) -> dict[str, list[str]]:
         """Return, for each chunk, the online nodes that hold it. Nodes that do not reply promptly are omitted."""
         holders: dict[str, list[str]] = {key: [] for key in keys}
-        names = self._cls.view.online if keys else ()
+        names = self._cls.view.online if keys else ()  # without keys, nobody is asked
 
         async def ask(name: str) -> list[bool]:
+            """Return whether the node holds each of the chunks, up to the first batch that it does not answer."""
             held: list[bool] = []
             for first in range(0, len(keys), KEYS_MAX):
                 batch = list(keys[first : first + KEYS_MAX])
@@ -568,7 +593,7 @@ class Replicas:
             except GoStoreError:
                 silent.append(name)
                 return False
-            return bool(reply.value[0])
+            return bool(reply.value[0])  # the answer for the only key
 
         answers = await gather_bounded([functools.partial(ask, name) for name in names])
         return [name for name, has in zip(names, answers, strict=True) if has]

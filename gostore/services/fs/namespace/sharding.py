@@ -35,6 +35,7 @@ SPARE_IDS_MAX: Final = 4
 With a higher value, fewer random IDs must be generated to find one in a new directory's home shard.
 """
 
+# A client ID of the form ``NAME@LOG``. The group is the number of the shard.
 _NAMED: Final = re.compile(r".*@([0-9]{1,4})", re.DOTALL)
 
 
@@ -57,7 +58,7 @@ class NamespaceShards:
     def __init__(self, shards: int) -> None:
         self._shards = shards
         self._prefixes: dict[int, str] = {}  # for each shard, a key prefix that hashes to it
-        self._prefixes_tried = 0
+        self._prefixes_tried = 0  # where the search for prefixes continues
         self._spare: dict[int, list[str]] = {}  # unused random directory IDs, by shard
 
     def of(self, key: str) -> int:
@@ -69,13 +70,14 @@ class NamespaceShards:
 
         It is chosen by the path's hash. A directory that is created at that path is placed in it.
         """
-        return shard_of(SEPARATOR.join(names) or ROOT_ID, None, self._shards)
+        path = SEPARATOR.join(names) or ROOT_ID
+        return shard_of(path, None, self._shards)  # without a separator, the whole path is hashed
 
     def deciding(self, client: str, folder: tuple[str, ...]) -> int:
         """Return the shard whose log coordinates and deduplicates a client's write in ``folder``.
 
         This is the shard to which the folder's path hashes, unless the client ID names another in the form
-        ``NAME@LOG``.
+        ``NAME@LOG``. A shard number that does not exist is ignored.
         """
         match = _NAMED.fullmatch(client)
         if match is not None:
@@ -104,9 +106,9 @@ class NamespaceShards:
             return spare.pop()
         while True:
             candidate = new_id()
-            log = self.of(own_key(candidate))
-            if log == home:
+            shard = self.of(own_key(candidate))
+            if shard == home:
                 return candidate
-            others = self._spare.setdefault(log, [])
-            if len(others) < SPARE_IDS_MAX:
-                others.append(candidate)
+            spare_ids = self._spare.setdefault(shard, [])
+            if len(spare_ids) < SPARE_IDS_MAX:
+                spare_ids.append(candidate)

@@ -65,6 +65,8 @@ class ClientRequest:
     finds its commit. All nodes use the same shard, ``log``, whatever the path refers to by then
     (:mod:`gostore.services.fs.namespace.sharding`).
 
+    - ``client`` and ``number``: the client's ID, and the sequence number that it gave to this write.
+    - ``attempts``: the number of request IDs that this node has used for the write.
     - ``settled_below``: the client no longer awaits requests with smaller numbers, so db rejects their late attempts.
     - ``repeated``: an earlier attempt may have taken effect.
     - ``done_before``: this node found that an earlier attempt did take effect.
@@ -85,6 +87,7 @@ class ClientRequest:
     @classmethod
     def from_wire(cls, wire: Any, repeated: bool) -> ClientRequest:
         """Parse a request identity of the form ``[client, number, settled_below]``. Raises ``BadRequest``."""
+        # The upper bound keeps ``number * ATTEMPTS_MAX`` (see :meth:`next_id`) within a 64-bit integer.
         match wire:
             case [str(client), int(number), int(below)] if client and 0 < below <= number < 1 << 56:
                 return cls(client, number, below, repeated)
@@ -142,6 +145,7 @@ class Transactions:
         transaction and remembers its result. Raises db's errors. If db never gives an outcome, this raises the first
         indefinite error, because a definite failure of a retry says nothing about the earlier attempt.
         """
+        # A client's write is committed under the client's ID, and any other under an ID of this node.
         own_id = self._requests.new()
         request_id = own_id
         repeated = False
@@ -155,10 +159,11 @@ class Transactions:
             committed = await self._attempts(request_id, reads, writes, repeated)
             in_doubt = False
             if request is not None:
+                # The version in the deciding shard, or else the highest version of any shard.
                 request.committed = committed.versions.get(request.log, committed.version)
             return committed
         except GoStoreError as error:
-            in_doubt = not error.definite
+            in_doubt = not error.definite  # a definite error means that the commit had no effect
             # A conflict on this key is the fence that :meth:`end` has left under the request's ID.
             if request is not None and error.details.get("key") == self._given_up(request):
                 raise Conflict(
@@ -194,7 +199,7 @@ class Transactions:
         many attempts.
         """
         impossible = PointRead(INTENTS, self._given_up(request), NEVER)
-        while request.attempts < ATTEMPTS_MAX:
+        while request.attempts < ATTEMPTS_MAX:  # each commit uses up one of the request's IDs
             try:
                 # This read always conflicts, so the call succeeds only if an earlier commit used this request ID.
                 await self.commit([impossible], [], request)
@@ -211,7 +216,8 @@ class Transactions:
     ) -> CommitResult:
         """Send a commit, and repeat it under the same ID while its outcome is unknown, a bounded number of times.
 
-        ``repeated`` says that a commit with this ID may have been sent before.
+        ``repeated`` says that a commit with this ID may have been sent before. Raises ``Conflict``, a definite error of
+        the first attempt, or else the first indefinite error.
         """
         first_indefinite: GoStoreError | None = None
         for _ in range(COMMIT_REPEATS_MAX + 1):
@@ -232,7 +238,8 @@ class Transactions:
     def _seal_later(self, request_id: RequestId, own_id: RequestId, writes: Sequence[Write]) -> bool:
         """Start resolving an in-doubt commit in the background, and return whether that was started.
 
-        ``own_id`` is this node's request ID, which stays pending until the commit is resolved.
+        ``own_id`` is this node's request ID, which stays pending until the commit is resolved. A commit without writes
+        needs no resolution, because it changes nothing.
         """
         if not writes or self._sealing >= SEALS_MAX:
             return False
@@ -248,7 +255,7 @@ class Transactions:
 
         Whichever of the two arrives first decides the outcome. Otherwise the commit could take effect after a garbage
         collection that assumed it had not. Both reach the same log, because the shard of a transaction's first write
-        coordinates it.
+        coordinates it. ``write`` is that first write. This retries until db gives an outcome, or the node stops.
         """
         impossible = PointRead(write.container, write.key, NEVER)
         pause_s, pause_max_s = SEAL_PAUSE_S
@@ -256,7 +263,7 @@ class Transactions:
             while True:
                 try:
                     await self._kv.commit([impossible], [], request_id=request_id, repeated=True)
-                    return
+                    return  # the original commit came first, and this is its recorded success
                 except (Conflict, Forgotten):  # Forgotten: the ID is older than the log remembers, so it is decided
                     return
                 except GoStoreError as error:
@@ -271,7 +278,7 @@ class Transactions:
     async def retry(self, attempt: Callable[[], Awaitable[T]], what: str, conflicted: Callable[[], None]) -> T:
         """Run ``attempt`` until it does not conflict, at most :data:`CONFLICT_RETRIES_MAX` times, with backoff.
 
-        ``conflicted`` is called after each conflict. ``what`` names the path in the final error.
+        ``conflicted`` is called after each conflict. ``what`` names the path in the final ``Conflict``.
         """
         for number in range(1, CONFLICT_RETRIES_MAX + 1):
             try:

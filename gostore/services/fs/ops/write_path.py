@@ -1,5 +1,4 @@
-"""The write path: split streamed content into chunks, store them on the ring, and commit the file's metadata (its
-header).
+"""The write path: split content into chunks, store them on the ring, and commit the file's metadata (its header).
 
 A chunked write commits an intent (a db record that protects its chunks from garbage collection), then stores the
 chunks, then commits the header (:mod:`gostore.services.fs.content.intents` explains why). The file exists once its
@@ -128,15 +127,16 @@ class Writer:
         """The charset detector for the written bytes, unless the file is known not to be a text."""
         self._whole_detector: CharsetDetector | None = None
         """For a partial write, the charset detector for the file's entire new content, if that was available."""
-        self._buffer = bytearray()
-        self._chunks: list[Chunk] = []
-        self._intent: Intent | None = None
+        self._buffer = bytearray()  # content that has not been cut into chunks yet
+        self._chunks: list[Chunk] = []  # the chunks that are stored, in the order of the file
+        self._intent: Intent | None = None  # None before the first chunk, and after the write has ended
+        # The background task that stores the previous batch, until its result is collected.
         self._storing: asyncio.Task[list[Chunk] | GoStoreError] | None = None
         # Slots of the node's transfer budget: those held for the buffer, and those for the batch being stored.
         self._buffer_slots = 0
         self._storing_slots = 0
         self._splices = 0  # how often a partial write was merged with the old content: once per commit attempt
-        self._content: Content | None = None
+        self._content: Content | None = None  # set by prepare(), for a batched write
         self.size = 0
         self.wanted = True
         """Whether a client still waits for this write. Set it to False to stop retrying failed chunk stores."""
@@ -158,6 +158,7 @@ class Writer:
             await self._make_room(len(data))
             self.take(data)
             if len(self._buffer) >= BATCH_CHUNKS * self.chunk_size_bytes:
+                # Only one batch is stored at a time, which bounds the memory and keeps the chunks in order.
                 await self._wait_until_stored()
                 self._store_full_chunks()
         except BaseException:  # including cancellation: discard the partial write
@@ -179,7 +180,7 @@ class Writer:
         """
         room = self._context.room
         if not self._buffer_slots and len(self._buffer) + size <= UNCOUNTED_BYTES:
-            return
+            return  # a small file needs no slot, so it never waits behind large ones
         while self._buffer_slots * self.chunk_size_bytes < len(self._buffer) + size:
             if room.try_take():
                 self._buffer_slots += 1
@@ -201,10 +202,11 @@ class Writer:
         try:
             await self._wait_until_stored()
             header, before = await self._put(await self._final_content())
-        except BaseException:
+        except BaseException:  # including cancellation
             self.abort()
             raise
         self._release_slots()
+        # Whether an earlier attempt of the client may have taken effect, and whether one is known to have.
         repeated = self._request is not None and self._request.repeated
         done_before = self._request is not None and self._request.done_before
         # A first attempt that the client's retry has overtaken leaves its intent behind.
@@ -235,7 +237,7 @@ class Writer:
         if self._place is not None:
             return self._splice
         is_small = not self.size or self.size <= self._context.config.inline_size_bytes_max
-        if self._intent is None and is_small:
+        if self._intent is None and is_small:  # without an intent, the whole content is still in the buffer
             return Content(self.size, self._hash.hexdigest(), bytes(self._buffer))
         self._chunks += await self.keep(self._cut(len(self._buffer)))
         return Content(self.size, self._hash.hexdigest(), None, tuple(self._chunks))
@@ -265,14 +267,13 @@ class Writer:
 
         They are those kept from the previous version ``before``, the detected charset, and those that the caller gave.
         """
-        attributes = Attributes()
-        if before is not None and before.type != LINK_TYPE:
-            attributes = before.attributes
-        if self._place is None:
+        # A new file, or one that replaces a symbolic link, inherits nothing.
+        attributes = before.attributes if before is not None and before.type != LINK_TYPE else Attributes()
+        if self._place is None:  # the whole content is replaced
             attributes = attributes.lasting()
             if self._detector is not None and not names_charset(self._type):
                 attributes = replace(attributes, charset=self._detector.charset())
-        else:
+        else:  # a partial write keeps all but the recorded modification time and the charset
             attributes = replace(attributes, modified_ns=None, charset=self._charset_after(before))
         return attributes.changed(self._attributes)
 
@@ -283,7 +284,7 @@ class Writer:
         old_type = before.type if before is not None else self._guessed_type
         type_ = self._type or old_type
         if not is_text(type_) or names_charset(type_):
-            return ""
+            return ""  # the file has no charset, or its MIME type states it
         if self._whole_detector is not None:
             return self._whole_detector.charset()
         old_charset = before.attributes.charset if before is not None else ASCII
@@ -367,11 +368,15 @@ class Writer:
         self._whole_detector.feed(data)
 
     async def fetch(self, chunk: Chunk, low: int = 0, high: int | None = None) -> bytes:
-        """Return the bytes from ``low`` up to ``high`` of a stored chunk."""
+        """Return the bytes of a stored chunk from ``low`` up to ``high``, or to its end if that is None."""
         return await self._context.replicas.fetch(chunk, low, high)
 
     async def keep(self, blocks: Sequence[bytes]) -> list[Chunk]:
-        """Split each block into chunks, store these on their owners, and return them. An empty block has no chunks."""
+        """Split each block into chunks, store these on their owners, and return them.
+
+        An empty block has no chunks. Raises ``TooLarge`` if the file would have too many, and the errors of db and of
+        :meth:`.Replicas.store`.
+        """
         size = self.chunk_size_bytes
         pieces = self._pieces(blocks)
         if not pieces:
@@ -413,6 +418,7 @@ class Writer:
     def _cut(self, end: int) -> list[bytes]:
         """Remove the first ``end`` bytes from the buffer and return them as chunk-sized blocks."""
         size = self.chunk_size_bytes
+        # The view avoids a second copy. It must be released before the buffer can shrink.
         with memoryview(self._buffer) as view:
             blocks = [bytes(view[offset : min(offset + size, end)]) for offset in range(0, end, size)]
         del self._buffer[:end]
@@ -429,7 +435,7 @@ class Writer:
         except GoStoreError as error:
             return error
         finally:
-            blocks.clear()
+            blocks.clear()  # free the memory before its slots are given to other writers
             self._release_slots(storing=True)
 
     def _release_slots(self, *, storing: bool = False) -> None:
@@ -462,7 +468,7 @@ class Writer:
         self._buffer.clear()
         self._release_slots()
         if storing is None and self._intent is None:
-            return
+            return  # nothing was stored, or it is already being cleaned up
         with contextlib.suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
             self._context.env.tasks.start(self._give_up(storing), name="give up an intent")
 
@@ -518,7 +524,8 @@ class UploadSessions:
     async def append(self, session: str, offset: int, data: bytes | memoryview) -> int:
         """Append ``data`` to an upload and return its new size.
 
-        Raises ``BadRequest`` unless ``offset`` equals the upload's current size.
+        Raises ``NotFound`` for an unknown session, and ``BadRequest`` unless ``offset`` equals the upload's current
+        size. An error from storing the data ends the session.
         """
         upload = self._get(session)
         async with upload.lock:
@@ -527,7 +534,7 @@ class UploadSessions:
                 raise BadRequest(f"offset = {offset}: this upload has {upload.writer.size} bytes; continue from there")
             try:
                 await upload.writer.append(data)
-            except BaseException:
+            except BaseException:  # the writer has aborted itself
                 self._sessions.pop(session, None)
                 raise
             return upload.writer.size
@@ -565,9 +572,9 @@ class UploadSessions:
         loop = asyncio.get_running_loop()
         lease_s = self._context.config.intent_lease_s
         while True:
-            await asyncio.sleep(lease_s / 4)
+            await asyncio.sleep(lease_s / 4)  # so a session ends at most a quarter of a lease late
             for session, upload in list(self._sessions.items()):
                 has_expired = loop.time() - upload.used_s > lease_s
-                if has_expired and not upload.lock.locked():
+                if has_expired and not upload.lock.locked():  # a locked session has a call in progress
                     del self._sessions[session]
                     upload.writer.abort()
