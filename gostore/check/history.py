@@ -37,6 +37,7 @@ from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.user_arguments import is_number
 from gostore.protocol.value_json import from_json_field, to_json_field
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.value_walk import is_deeper
@@ -390,7 +391,7 @@ def _parse(source: LimitedInput, line: str, number: int) -> Any:
 
 
 def _number(value: Any) -> float | None:
-    if value is None or (isinstance(value, int | float) and not isinstance(value, bool)):
+    if value is None or is_number(value):
         return value
     raise BadRequest('the field "time_s" to be a number of seconds')
 

@@ -15,6 +15,7 @@ import click
 from gostore.client.status import health
 from gostore.core.errors import GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.glossary import pointer
+from gostore.core.user_arguments import is_integer
 from gostore.core.verdict import USAGE_STATUS
 from gostore.system.extras import missing_extra
 from gostore.system.files.input_limits import LimitExceeded
@@ -172,7 +173,7 @@ def explain(markdown: str) -> None:
 
 
 def _shown(value: Any) -> str:
-    return f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else str(value)
+    return f"{value:,}" if is_integer(value) else str(value)
 
 
 def shown_size(size_bytes: int) -> str:

@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol
 
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import BadRequest, ConfigError
-from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
+from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar, is_number
 
 Draw = Callable[[Rng, str, str, Callable[[], Any]], float]
 """A function ``draw(rng, sender, receiver, message)`` that samples the latency of one message, in seconds.
@@ -45,7 +45,7 @@ def sampler_of(
     and its forms in a :class:`ConfigError`. The results of a function are written to ``log``.
     """
     given = from_numpy_scalar(given)
-    if isinstance(given, int | float) and not isinstance(given, bool):
+    if is_number(given):
         seconds = _checked(given, where, expected)
         return lambda rng, sender, receiver, message: seconds
     if isinstance(given, list | tuple) or (type(given).__module__ == "numpy" and getattr(given, "ndim", 0) == 1):

@@ -18,6 +18,7 @@ import re
 from typing import Final, NamedTuple
 
 from gostore.core.errors import BadRequest, LeaseExpired
+from gostore.core.user_arguments import is_number
 
 LEASES: Final = ".leases"
 ATTACHED: Final = ".attached"
@@ -58,7 +59,7 @@ def check_lease_id(lease: object) -> None:
 
 
 def check_ttl(ttl_s: object) -> None:
-    if isinstance(ttl_s, bool) or not isinstance(ttl_s, int | float) or not TTL_S_MIN <= ttl_s <= TTL_S_MAX:
+    if not is_number(ttl_s) or not TTL_S_MIN <= ttl_s <= TTL_S_MAX:
         raise BadRequest(f"ttl_s = {ttl_s!r:.60}: expected a number of seconds from {TTL_S_MIN} to {TTL_S_MAX:.0f}")
 
 

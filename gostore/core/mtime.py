@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from gostore.core.user_arguments import is_integer
+
 NEAR: Final = "modified_ns"
 FAR: Final = "modified_far"
 SECOND_NS: Final = 1_000_000_000
@@ -17,7 +19,7 @@ SECOND_NS: Final = 1_000_000_000
 
 def is_64_bit(value: Any) -> bool:
     """Return whether ``value`` is an integer that fits into a signed 64-bit field."""
-    return isinstance(value, int) and not isinstance(value, bool) and abs(value) < 1 << 63
+    return is_integer(value) and abs(value) < 1 << 63
 
 
 def is_far(value: Any) -> bool:

@@ -1,4 +1,4 @@
-"""Helpers for user-supplied arguments: NumPy scalars, and callbacks that name only the parameters they need.
+"""Helpers for user-supplied arguments: numbers, NumPy scalars, and callbacks that name only the parameters they need.
 
 NumPy scalars come from rows of pandas tables, for example. Such a callback looks like ``lambda rng, sender: ...``.
 """
@@ -7,14 +7,34 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Collection
-from typing import Any
+from typing import Any, TypeGuard
 
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, ConfigError
 
 
 def from_numpy_scalar(value: Any) -> Any:
     """Convert a NumPy scalar to the equivalent Python value. Return any other value unchanged."""
     return value.item() if type(value).__module__ == "numpy" and getattr(value, "ndim", 1) == 0 else value
+
+
+def is_integer(value: object) -> TypeGuard[int]:
+    """Return whether ``value`` is an ``int`` other than a bool.
+
+    Unlike ``type(value) is int``, this accepts subclasses such as ``IntEnum``. NumPy's integers are not subclasses.
+    """
+    return isinstance(value, int) and not isinstance(value, bool)
+
+
+def is_number(value: object) -> TypeGuard[int | float]:
+    """Return whether ``value`` is an ``int`` or a ``float``, but not a bool. NaN and infinity count as numbers."""
+    return isinstance(value, (int, float)) and not isinstance(value, bool)
+
+
+def check_positive_number(name: str, value: object, expected: str = "a number above 0") -> None:
+    """Raise :class:`ConfigError` unless the argument ``name`` is a number above 0. The message ends in ``expected``."""
+    # `not value > 0` also rejects NaN, which `value <= 0` would accept.
+    if not is_number(value) or not value > 0:
+        raise ConfigError(f"{name} = {value!r}: expected {expected}")
 
 
 def accepted_arguments(function: Callable[..., Any], offered: Collection[str], what: str) -> tuple[str, ...]:

@@ -19,6 +19,7 @@ import msgpack
 from gostore.core import packing
 from gostore.core.errors import BadRequest, TooLarge, WrongType
 from gostore.core.keyvalue import Path, Value
+from gostore.core.user_arguments import is_number
 
 DEPTH_MAX = 64
 """Maximum nesting depth of a value and length of a path, so that a small value cannot overflow the stack."""
@@ -167,10 +168,6 @@ def delete_at(root: Value, path: Path) -> Value:
     else:
         raise _wrong(container, path, len(path) - 1)
     return root
-
-
-def is_number(value: Value) -> bool:
-    return isinstance(value, (int, float)) and not isinstance(value, bool)
 
 
 def add_at(root: Value, path: Path, amount: Value) -> Value:

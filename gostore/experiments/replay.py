@@ -34,6 +34,7 @@ from gostore.core.events import CATEGORIES, Event
 from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
 from gostore.core.replay_token import TokenKind
+from gostore.core.user_arguments import is_integer
 from gostore.core.verdict import CheckCoverage
 from gostore.experiments.code_version import commit
 from gostore.explore.replay.result import ReplayResult
@@ -334,7 +335,7 @@ class Replay(ReplayResult):
             BadRequest: The index is out of range.
         """
         index = self.index_of(moment) if isinstance(moment, Event) else moment
-        if isinstance(index, bool) or not isinstance(index, int) or not 0 <= index <= self.run.events:
+        if not is_integer(index) or not 0 <= index <= self.run.events:
             raise BadRequest(f"at({index!r}): this run has the events 0 to {self.run.events:,}")
         self.close()
         simulated = self._stopped = self._simulated()

@@ -20,6 +20,7 @@ from gostore.compat.renames import renamed_members
 from gostore.compat.situation_names import SituationCounts, current_situation, released_situation
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.plural import plural
+from gostore.core.user_arguments import is_integer
 from gostore.explore.model.global_state import Budget
 from gostore.explore.search_config import Setup, setup_for
 from gostore.play.fault_coverage import SITUATIONS, UNSAVED, Facts
@@ -89,7 +90,7 @@ class Situations:
         """
         names = list(self.counts)
         situation = current_situation(situation)
-        if isinstance(situation, int) and not isinstance(situation, bool) and 1 <= situation <= len(names):
+        if is_integer(situation) and 1 <= situation <= len(names):
             situation = names[situation - 1]
         if situation not in names:
             raise BadRequest(f"example({situation!r}): name a situation, or its number from 1 to {len(names)}")

@@ -12,7 +12,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import ConfigError
-from gostore.core.user_arguments import from_numpy_scalar
+from gostore.core.user_arguments import from_numpy_scalar, is_number
 from gostore.protocol.roles import role_of
 from gostore.protocol.topology import topology_in
 
@@ -36,7 +36,7 @@ def _plain_region(region: Any) -> Any:
 def checked_bandwidth(value: Any, where: str) -> float:
     """Return a bandwidth in bytes per second. Raises :class:`ConfigError`, which names the value as ``where``."""
     value = from_numpy_scalar(value)
-    if isinstance(value, bool) or not isinstance(value, int | float) or not value > 0:
+    if not is_number(value) or not value > 0:
         raise ConfigError(f"{where} = {value!r:.80}: expected bytes per second above 0, such as 2.5e6 for 20 Mbit/s")
     return float(value)
 

@@ -22,6 +22,7 @@ from random import Random
 from typing import Any, ClassVar, Self, TypeVar
 
 from gostore.core.errors import ConfigError
+from gostore.core.user_arguments import check_positive_number
 from gostore.env import LOG_FORMAT, Env
 from gostore.sim import determinism_guard, finalizer_suppression
 from gostore.sim.clock import SimClock, SimStamps
@@ -464,9 +465,8 @@ def check_world(seed: Any, net: Any, processor: Any, trace_sink: Any, virtual_s_
             raise ConfigError(f"{name} = {value!r}: expected a {kind.__module__}.{kind.__name__}")
     if trace_sink is not None and not callable(trace_sink):
         raise ConfigError(f"trace_sink = {trace_sink!r}: expected a function that takes a line, such as print")
-    for name, value in (("virtual_s_max", virtual_s_max), ("callbacks_max", callbacks_max)):
-        if isinstance(value, bool) or not isinstance(value, int | float) or not value > 0:
-            raise ConfigError(f"{name} = {value!r}: expected a number above 0")
+    check_positive_number("virtual_s_max", virtual_s_max)
+    check_positive_number("callbacks_max", callbacks_max)
 
 
 def run(main: Callable[[World], Coroutine[Any, Any, T]], seed: int | str = 0, **options: Any) -> T:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from gostore.core.errors import BadRequest
+from gostore.core.user_arguments import is_number
 from gostore.sim.links import Link
 from gostore.sim.net import NetConfig
 
@@ -44,7 +45,7 @@ def network(latency_ms: float, distribution: str) -> NetConfig:
     """
     if distribution not in DISTRIBUTIONS:
         raise BadRequest(f"latency_dist = {distribution!r}: choose one of {', '.join(DISTRIBUTIONS)}")
-    if isinstance(latency_ms, bool) or not isinstance(latency_ms, int | float) or not 0 <= latency_ms <= 3_600_000:
+    if not is_number(latency_ms) or not 0 <= latency_ms <= 3_600_000:
         raise BadRequest(f"latency_ms = {latency_ms!r}: expected milliseconds, 0 or more")
     link = DISTRIBUTIONS[distribution](latency_ms / 1000, 0.0) if latency_ms else Link()
     return NetConfig(link=link, receive_buffer_bytes=BUFFER_BYTES)

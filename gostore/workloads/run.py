@@ -18,7 +18,7 @@ from gostore.check.history import History, Operation, Outcome
 from gostore.compat.renames import renamed_keywords
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
-from gostore.core.user_arguments import from_numpy_scalar
+from gostore.core.user_arguments import from_numpy_scalar, is_number
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, outcome_of
 from gostore.faults.generators import AlternatingFaults, check_alternating_kinds
 from gostore.programs.messages import SERVICES
@@ -158,11 +158,11 @@ def workload(
         counts={"nodes": nodes, "key_count": key_count, "max_txn_length": max_txn_length,
                 "max_writes_per_key": max_writes_per_key},
     )  # fmt: skip
-    if not _is_number(rate) or rate < 0:
+    if not _is_finite_number(rate) or rate < 0:
         raise BadRequest(f"rate = {rate!r}: expected requests per second, 0 or more")
     if key_count > KEY_COUNT_MAX:
         raise BadRequest(f"key_count must be between 1 and {KEY_COUNT_MAX}, got {key_count}")
-    if availability is not None and not (_is_number(availability) and 0 <= availability <= 1):
+    if availability is not None and not (_is_finite_number(availability) and 0 <= availability <= 1):
         raise BadRequest(f"availability = {availability!r}: expected a fraction from 0 to 1")
     workers = kind.clients * nodes if concurrency is None else concurrency
     if type(workers) is not int or workers < 1:
@@ -191,13 +191,13 @@ def workload(
     return result
 
 
-def _is_number(value: Any) -> bool:
-    return isinstance(value, int | float) and not isinstance(value, bool) and math.isfinite(value)
+def _is_finite_number(value: Any) -> bool:
+    return is_number(value) and math.isfinite(value)
 
 
 def _check_numbers(positive: Mapping[str, Any], counts: Mapping[str, Any]) -> None:
     for name, value in positive.items():
-        if not _is_number(value) or value <= 0:
+        if not _is_finite_number(value) or value <= 0:
             raise BadRequest(f"{name} = {value!r}: expected a number above 0")
     for name, value in counts.items():
         if type(from_numpy_scalar(value)) is not int or value < 1:

@@ -39,6 +39,7 @@ from gostore.check.io.invocation_pairing import (
 )
 from gostore.check.io.list_append import REGISTERS, transactions_history
 from gostore.check.io.maelstrom import KAFKA_FIELDS, OPERATIONS, workload_history, workload_of
+from gostore.core.user_arguments import is_number
 from gostore.system.files.input_limits import deep_values
 
 LOG_LINE: Final = "INFO jepsen.util - PROCESS :invoke|:ok|:fail|:info :read|:write|:cas VALUE"
@@ -124,7 +125,7 @@ def _entry(form: Any, line: int, name: str, text: str, report: ReadingReport) ->
     if "f" not in fields and not isinstance(fields.get("value"), list):
         raise line_error(name, line, "the field f, the operation's name", text)
     time = fields.get("time")
-    time_s = time / 1e9 if isinstance(time, int | float) and not isinstance(time, bool) else None
+    time_s = time / 1e9 if is_number(time) else None
     stamps = (_stamp(fields.get(field), line, report) for field in _TIME_FIELDS)
     stamp = next((one for one in stamps if one is not None), None)
     is_final = bool(fields.get("final?") or fields.get("final"))

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sized
 from types import ModuleType
 from typing import Any, Final, NamedTuple
 
+from gostore.core.user_arguments import is_number
 from gostore.explore.model.global_state import Rules, ViolationFound
 from gostore.explore.model.step import StepKind
 from gostore.protocol.message_labels import text_of
@@ -109,7 +110,7 @@ def _attributes(path: str, holder: Any, depth: int) -> Iterator[tuple[str, Any]]
 
 def _size(value: Any) -> _Size | None:
     """Return the magnitude of a number, or the length of a text or collection; None for other values."""
-    if isinstance(value, int | float) and not isinstance(value, bool):
+    if is_number(value):
         return _Size(abs(float(value)), f"{value:,}")
     if isinstance(value, str | bytes):
         return _Size(float(len(value)), f"{len(value):,} characters")

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.history import Operation, error_text
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, InternalError, NotSupported, PolicyError, Timeout
 from gostore.core.policy_slots import PolicySource
+from gostore.core.user_arguments import is_number
 from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import UNANSWERED, Check, Draws, Inconclusive, Wrong, place_in
 from gostore.lab.class_under_test import ProtocolSubject, Subject, subject_of
@@ -405,7 +406,7 @@ def _judged(subject: Subject, wrong: Wrong | None, value: Any) -> tuple[Wrong | 
         wrong.exception = trouble.exception
     elif wrong is None or wrong.hint == UNANSWERED:  # silence explains best why a run had nothing to judge
         wrong = subject.silence() or wrong or subject.withheld
-    if wrong is not None or isinstance(value, bool) or not isinstance(value, int | float):
+    if wrong is not None or not is_number(value):
         return wrong, None
     return None, float(value)
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from gostore.core import mtime
 from gostore.core.errors import BadRequest, Corrupt, PreconditionFailed
+from gostore.core.user_arguments import is_integer
 from gostore.services.fs.mime import ASCII
 
 MODE_MAX: Final = 0o777
@@ -101,7 +102,7 @@ NONE_SET: Final = Attributes()
 
 
 def _integer(value: Any, most: int) -> bool:
-    return isinstance(value, int) and not isinstance(value, bool) and 0 <= value <= most
+    return is_integer(value) and 0 <= value <= most
 
 
 def _meta(value: Any) -> bool:

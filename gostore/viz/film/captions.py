@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from gostore.core.errors import BadRequest
+from gostore.core.user_arguments import is_number
 from gostore.viz.svg_colors import printable
 
 CHARACTERS_MAX: Final = 200
@@ -66,5 +67,5 @@ class Captions:
 
 def check_seconds(name: str, value: object, most: float) -> None:
     """Raise :class:`BadRequest` unless the argument ``name`` is a number from 0 to ``most``."""
-    if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= most:
+    if not is_number(value) or not 0 <= value <= most:
         raise BadRequest(f"{name} must be a number of seconds from 0 to {most:g}, got {value!r:.40}")

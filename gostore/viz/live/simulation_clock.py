@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest
+from gostore.core.user_arguments import is_number
 
 SPEEDS: Final = (0.01, 0.1, 0.5, 1.0, 2.0, 5.0, 10.0)
 """The speeds that the view offers, in virtual seconds per real second."""
@@ -70,7 +71,7 @@ class SimulationClock:
             self.speed = 1.0
             self.is_auto = True
             return
-        if isinstance(speed, bool) or not isinstance(speed, int | float) or not 0 < speed <= SPEED_MAX:
+        if not is_number(speed) or not 0 < speed <= SPEED_MAX:
             raise BadRequest(f"speed = {speed!r:.40}: expected a number above 0 and up to {SPEED_MAX:g}")
         self.speed = float(speed)
         self.is_auto = False
@@ -78,7 +79,7 @@ class SimulationClock:
     def step(self, seconds: Any = None) -> None:
         """Pause, and advance by ``seconds`` or by one step. Errors of the simulation propagate."""
         seconds = STEP_S * self.speed if seconds is None else seconds
-        if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds < math.inf:
+        if not is_number(seconds) or not 0 < seconds < math.inf:
             raise BadRequest(f"seconds = {seconds!r:.40}: expected a number above 0")
         self.pause()
         with self.lock:
