@@ -22,7 +22,7 @@ from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
 from gostore.usercode.capture.fingerprint import INSTALLED
-from gostore.usercode.module_origin import is_library
+from gostore.usercode.module_origin import is_library, is_standard_library
 
 Inputs = dict[str, str]
 """The state of each input, by name."""
@@ -269,7 +269,7 @@ def _is_called_by_user(frame: FrameType) -> bool:
 
 def _is_library(module: str) -> bool:
     # is_library calls the observed methods of Path, so it must not be asked about their callers.
-    return module.partition(".")[0] in sys.stdlib_module_names or is_library(module)
+    return is_standard_library(module) or is_library(module)
 
 
 def _is_for_user(frame: FrameType | None, event: str) -> bool:

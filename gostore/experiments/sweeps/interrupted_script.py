@@ -16,7 +16,7 @@ import traceback
 from typing import Final, TextIO
 
 from gostore.system.progress_line import is_notebook
-from gostore.usercode.module_origin import is_library
+from gostore.usercode.module_origin import is_library, is_standard_library
 
 EXIT_STATUS: Final = 130
 """The status by which shells report Ctrl-C: 128 plus the number of SIGINT."""
@@ -48,7 +48,7 @@ def _is_called_by_script() -> bool:
         if module == "__main__":
             return True
         package = module.partition(".")[0]
-        if is_library(module) and package != "gostore" and package not in sys.stdlib_module_names:
+        if is_library(module) and package != "gostore" and not is_standard_library(module):
             return False
     return False
 
