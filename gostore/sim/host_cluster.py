@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
 from gostore.check.history import Operation
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.core.default_seed import choose_seed
-from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported
+from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
 from gostore.core.events import Event, Events
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults.injector import cover_new_nodes
@@ -27,14 +27,16 @@ from gostore.sim.loop import Processor
 from gostore.sim.net import CLIENT, NetConfig
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, SimNode
 from gostore.testbed.base import Cluster
+from gostore.testbed.graph_cluster import SETTLED_TIMEOUT_S
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.usercode.module_origin import is_library
 from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 from gostore.usercode.runtime.error_reports import ERROR_CHARACTERS, describe_user_error, leave_to_debugger
 
 if TYPE_CHECKING:
-    from gostore.public_types import Bandwidth, Latency, Regions
+    from gostore.public_types import Bandwidth, Duration, Latency, NodeSelection, Regions
     from gostore.sim.hosts.world import HostNode, HostWorld
+    from gostore.testbed.churn import Churn
 
 HOSTS_MAX: Final = 2_000
 
@@ -284,6 +286,15 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         await self._restart_node(name)
         return name
 
+    async def churn(
+        self, session_s: Duration, downtime_s: Duration, *, nodes: NodeSelection = None, fault: str = "kill"
+    ) -> Churn:
+        """Let hosts leave and return in the background. The fault ``"replace"`` raises :class:`NotSupported`."""
+        self._check_running()
+        if fault == "replace":
+            raise NotSupported("churn cannot replace a host, because a new one needs a program; use fault='lose_disk'")
+        return await super().churn(session_s, downtime_s, nodes=nodes, fault=fault)
+
     async def _remove_node(self, name: str) -> None:
         self._kill_node(name)
         del self._hosts[name]
@@ -346,6 +357,14 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
             f"and repeat a run with its seed, {self.seed!r}"
         )
 
+    def _connected(self) -> NoReturn:
+        """Raise :class:`Unavailable` for ``call``, and for a handle's ``status`` and ``statistics``, which use it."""
+        self._check_running()
+        raise Unavailable(
+            "hosts have no remote functions to call; reach a program through clients of your own in cluster.run(...), "
+            "or read cluster.snapshot() and cluster.statistics()"
+        )
+
     async def ask(self, *args: Any, **options: Any) -> NoReturn:
         """Raise :class:`NotSupported`, because only your own clients know a program's requests."""
         self._refuse("ask")
@@ -374,14 +393,23 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
     async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> NoReturn:
         self._refuse("wait_settled")
 
+    async def wait_rounds(self, count: int = 1, timeout_s: float = SETTLED_TIMEOUT_S) -> NoReturn:
+        """Raise :class:`NotSupported`, because programs do not run in synchronous rounds."""
+        self._refuse("wait_rounds")
+
+    def _checked_topology(self, call: str) -> NoReturn:
+        """Refuse the method ``call``, which is ``set_graph`` or one that changes a link."""
+        self._check_running()
+        self._refuse(call)
+
     async def _change_graph(self, change: object, announcement: object) -> NoReturn:
-        self._graph_state()
+        self._refuse("changing a graph")
 
     def _name_to_add(self, name: str | None, settings: Mapping[str, Any]) -> NoReturn:
-        self._graph_state()
+        self._refuse("changing a graph")
 
     def _graph_state(self) -> NoReturn:
-        self._refuse("a graph")
+        self._refuse("a graph of the nodes' objects")
 
     def original_programs(self) -> dict[str, Runnable]:
         return {}
