@@ -9,6 +9,9 @@ The assumption is eventual synchrony (Dwork, Lynch and Stockmeyer: "Consensus in
 * If deliveries can lead back to the same state while the goal is false, they would keep the timers waiting for ever.
   Timers may expire in such a state too.
 * An execution is *fair* if no message, request or timer stays pending for ever (weak fairness).
+
+Node states, messages and the clients' state are given by their numbers in the tables of :class:`Rules`. So ``nodes``
+always has the number of each node's state.
 """
 
 from __future__ import annotations
@@ -52,7 +55,9 @@ class FairModel(Continuations):
         self._results: dict[Hashable, bool] = {}
         """Caches the value of the goal, by the nodes and the messages on which it depends."""
         self._orders: list[_TimerOrder] = []
+        """Each order of timers that has occurred. Its index is its number, which is all that a state stores."""
         self._order_numbers: dict[_TimerOrder, int] = {}
+        """The inverse of ``_orders``."""
         self._next_orders: dict[tuple[int, Outcome], int] = {}
         """Caches :meth:`_next_order`. The step is no part of the key, as an outcome belongs to a single event."""
         self._circulates: dict[tuple[object, ...], bool] = {}
@@ -67,7 +72,8 @@ class FairModel(Continuations):
         timers = tuple((state.node, name) for state in node_states for name, _ in state.timers)
         bounds: list[tuple[float, ...]] = []
         for state in node_states:
-            # A row has an entry for each later timer. Nothing bounds those that belong to other nodes.
+            # A timer's row needs an entry for each timer that follows it in the order. How the deadlines of different
+            # nodes relate is unknown, so the node's own rows are padded with infinite bounds.
             timers_of_later_nodes = len(timers) - len(bounds) - len(state.bounds)
             unbounded = (math.inf,) * timers_of_later_nodes
             bounds += [row + unbounded for row in state.bounds]
@@ -76,13 +82,16 @@ class FairModel(Continuations):
 
     def are_up(self, nodes: Sequence[int]) -> bool:
         """Return whether the goal applies: no node is about to restart, and no round is ending."""
-        if self.rules.has_final_crashes:
+        if self.rules.has_final_crashes:  # A node that is down stays down, so the goal cannot wait for it.
             return not self.rules.is_transient(nodes)
         states = self._transitions.states
         return all(states[number].is_up for number in nodes)
 
     def is_goal(self, nodes: tuple[int, ...], in_flight: Iterable[int]) -> bool:
-        """Return whether all nodes are up, and satisfy the goal together with the messages ``in_flight``."""
+        """Return whether the goal applies to ``nodes``, and is true for them and the messages ``in_flight``.
+
+        The result is cached. If the goal applies and is false, ``has_seen_false`` is set.
+        """
         messages = self._visible(in_flight)
         is_goal = self._results.get((nodes, messages))
         if is_goal is None:
@@ -93,13 +102,14 @@ class FairModel(Continuations):
         return is_goal
 
     def _visible(self, in_flight: Iterable[int]) -> tuple[int, ...]:
-        """Return the messages on which the goal depends."""
+        """Return the messages on which the goal depends: all of them in a canonical order, or none."""
         return self._ordered(in_flight) if self.reads_messages else ()
 
     def _satisfies_goal(self, nodes: tuple[int, ...], in_flight: tuple[int, ...]) -> bool:
         """Evaluate the user's goal, without the cache. It counts as false in states to which it does not apply."""
         if not self.are_up(nodes):
             return False
+        # A topology is the sequence of the nodes' names, together with their links.
         names = self._transitions.topology or self._transitions.names
         messages = self.rules.described(in_flight) if self.reads_messages else None
         return satisfies(argument_of(self._goal), self._goal, self.rules.objects(nodes), names, messages)
@@ -118,7 +128,8 @@ class FairModel(Continuations):
     def is_satisfied_by(self, truths: Iterable[bool], length: int) -> bool:
         """Return whether a long run suggests that the property holds, given the goal's value in each of its states.
 
-        A goal that must last has to be true in the second half of ``length`` steps, or at the end of a shorter run.
+        ``truths`` has these values, and ``length`` is the number of steps that the run was allowed. An ordinary goal
+        must be true once. A goal that must last has to be true throughout the second half of ``length`` steps.
         """
         if not self.must_last:
             return any(truths)
@@ -126,10 +137,14 @@ class FairModel(Continuations):
         second_half = values[length // 2 :]
         if second_half:
             return all(second_half)
+        # The run has ended before its second half, so its last state decides, if it has any.
         return all(values[-1:])
 
     def stays_false(self, nodes: tuple[int, ...]) -> bool:
-        """Return whether the goal is missed if no message is in flight, and only the clocks run from now on."""
+        """Return whether the goal is missed if no message is in flight, and only the clocks run from now on.
+
+        The goal is evaluated only after the waits of :data:`WAITS_S`, and not in between.
+        """
         # For a goal that must last, only its value after the longest wait counts.
         waits_s = WAITS_S[-1:] if self.must_last else WAITS_S
         for seconds in waits_s:
@@ -144,7 +159,7 @@ class FairModel(Continuations):
         """Return the enabled steps: the urgent ones or, if there are none, the expiries of timers.
 
         Messages that can circulate for ever would starve the timers, so both kinds of step are enabled then.
-        ``circulating=False`` turns this exception off.
+        ``circulating=False`` turns this exception off. A step is listed once for each result of its random draws.
         """
         steps = self.urgent_steps(state)
         timers_may_expire = not steps or (circulating and self._is_circulating(state))
@@ -153,7 +168,7 @@ class FairModel(Continuations):
         return self.branches(state, steps)
 
     def expiries(self, state: FairState) -> list[Step]:
-        """Return the expiry of each timer whose deadline may be the earliest. None expires while a round is ending."""
+        """Return the expiry of each timer whose deadline may be the earliest. Timers expire only between rounds."""
         timers, bounds = self._orders[state.timers]
         if not timers or self._is_within_round(state):
             return []
@@ -174,10 +189,11 @@ class FairModel(Continuations):
         """
         # The base class keeps no order of timers, so states that differ only in that order are equal in it.
         model = Continuations(self.rules)
-        first = first._replace(timers=0)
+        first = first._replace(timers=0)  # The base class leaves this field unchanged, so any constant would do.
         leads_back = False
 
         def successors(state: FairState) -> Iterator[FairState]:
+            """Yield the states after one urgent step that do not meet the property, and note a return to ``first``."""
             nonlocal leads_back
             if leads_back:  # The answer is known, so the search gets no further states.
                 return
@@ -189,6 +205,7 @@ class FairModel(Continuations):
                     if not leads_back and not self.has_goal(after):
                         yield after
 
+        # The search is run for the effect of ``successors`` on ``leads_back``. It returns None at its limit of states.
         is_complete = reachable(first, successors) is not None
         if not is_complete and not leads_back:
             self.is_exact = False
@@ -222,13 +239,16 @@ class FairModel(Continuations):
     # the order of the timers
 
     def _next_order(self, order: int, step: Step, outcome: Outcome) -> int:
-        """Return the number of the timers' order after a callback. ``order`` is the number of the one before it."""
+        """Return the number of the timers' order after ``step``, whose callback has had this ``outcome``.
+
+        ``order`` is the number of the order before the step. The result is cached.
+        """
         number = self._next_orders.get((order, outcome))
         if number is not None:
             return number
         node = step.node
         old_timers, bounds = self._orders[order]
-        timers = list(old_timers)
+        timers = list(old_timers)  # Row ``i`` of ``bounds`` belongs to ``timers[i]``, so both change together.
 
         # Remove the timer that has expired.
         if step.kind == StepKind.TIMER:

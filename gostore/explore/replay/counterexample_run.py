@@ -113,8 +113,8 @@ class CounterexampleRun(SpecifiedRun):
     # the properties
 
     def is_transient(self) -> bool:
-        # On lossy channels, a search takes a crash and its restart as one step.
         """Return whether the cluster is in the middle of what a search takes as one step, so no property applies."""
+        # On lossy channels, a search takes a crash and its restart as one step.
         are_up = all(self.cluster.process_state(name).alive for name in self.names)
         is_restarting = Network(self._token.network).is_lossy and self.spec.restarts and not are_up
         return is_restarting or super().is_transient()

@@ -12,6 +12,9 @@ Theory of operation
    :class:`_Margins` in turn, until one survives the rounding.
 3. :func:`_exact_steps` turns a solution into steps, with waits between them and with the draws that it needs.
 4. :func:`_execute` takes these steps. Only this execution is reported, so a wrong solution cannot cause a false alarm.
+
+The ``kind`` of a failure is ``failed`` (an exception of a node), ``check``, ``always`` (an invariant), ``waits`` (a
+deadlock) or ``eventually``. The first two are raised by a step, whereas the others are found in the last state.
 """
 
 from __future__ import annotations
@@ -56,14 +59,18 @@ Row = dict[int, Rational]
 
 
 class _Margins(NamedTuple):
-    """The seconds by which strict constraints and the other comparisons must hold, and by which timers may be late."""
+    """The room that a solution leaves for rounding errors, in seconds."""
 
     strict_s: Fraction
+    """What a strict constraint must have to spare. The solver knows no strict inequalities, so this is positive."""
     comparison_s: Fraction = Fraction(0)
+    """What any other comparison of the protocol must have to spare."""
     timer_s: Fraction = Fraction(0)
+    """How late a timer may fire."""
 
 
 _EXACT: Final = _Margins(Fraction(1, 2**32))
+"""The least margins: a strict constraint must hold by less than a nanosecond, the unit of all bounds."""
 
 _ATTEMPTS: Final = (
     _Margins(Fraction(1, 1_000), Fraction(1, 1_000)),
@@ -71,7 +78,11 @@ _ATTEMPTS: Final = (
     _Margins(Fraction(1, 2**21), Fraction(1, 2**21), Fraction(TOLERANCE_S) / 2),
     _EXACT,
 )
-"""Rounding can tip a comparison that holds exactly. Margins and powers of two avoid that where they are possible."""
+"""The margins that are tried, from the widest to the narrowest.
+
+Rounding can change the result of a comparison that holds exactly. A margin avoids that, and so does a power of two,
+which a float represents exactly. But not every execution has room for them.
+"""
 
 _LATE: Final = _Margins(Fraction(1, 2**21), timer_s=Fraction(TOLERANCE_S) / 2)
 """The margins for an execution in which a timer fires just after its deadline."""
@@ -80,7 +91,8 @@ _LATE: Final = _Margins(Fraction(1, 2**21), timer_s=Fraction(TOLERANCE_S) / 2)
 class _Moment(NamedTuple):
     """A step, or the end of the execution if ``step`` is None.
 
-    ``now`` is the real time of the step, and ``values`` has the value of each variable on its clock at that time.
+    ``outcome`` is the step's outcome over zones, and None at the end. ``now`` is the real time of the step, and
+    ``values`` has the value of each variable on its clock at that time.
     """
 
     step: TokenStep | None
@@ -90,26 +102,32 @@ class _Moment(NamedTuple):
 
 
 def with_exact_times(config: Setup, findings: Findings) -> Findings:
-    """Return ``findings`` with exact times in their counterexample, or with an approximation in its place."""
+    """Return ``findings`` with exact times in their counterexample, or with an approximation in its place.
+
+    Findings without a counterexample over zones are returned unchanged.
+    """
     if findings.counterexample is None:
         return findings
     rules, failure = findings.counterexample
     timing = rules.timing
+    # Without symbolic readings or a bound on delays, the zones only order the timers, and the steps need no times.
     if not isinstance(timing, ContinuousTime) or not timing.follows_messages:
         return findings
 
-    # The exact execution does not judge a deadlock again, so it cannot confirm one that may rest on a guess.
+    # A check that knows no zones has to guess the results of comparisons. The exact execution does not judge a deadlock
+    # again, so it cannot confirm one that may rest on such a guess.
     is_guess = failure.kind == "waits" and isinstance(rules.nodes, SymbolicTransitions) and rules.nodes.has_guessed
     if not is_guess:
         confirmed = next(exact_counterexamples(config, rules, failure), None)
         if confirmed is not None:
             return replace(findings, counterexample=confirmed)
 
-    # The violation is neither confirmed nor refuted, which an approximation must record.
+    # The violation is neither confirmed nor refuted. So the search no longer counts as complete (``covered``), and an
+    # approximation gives the reason, unless one about the clock does so already.
     findings = replace(findings, counterexample=None, covered=None)
     if any(cause is Cause.CLOCK for cause, _ in findings.approximations):
         return findings
-    claim = " ".join(failure.what.split())
+    claim = " ".join(failure.what.split())  # on a single line
     text = f"no exact times reproduce a suspected violation ({claim})"
     if timing.inexact:
         text += f", because the use of clock readings{timing.inexact} is modelled only roughly"
@@ -122,11 +140,12 @@ def exact_counterexamples(
     """Yield executions with exact times that take the steps of ``failure``.
 
     Each of the ``endings`` is a set of constraints on the time after the last step, and an execution satisfies one of
-    them. For an invariant, the endings are instead the constraints under which it is violated.
+    them. The default is a single ending that demands nothing. For an invariant, the endings are instead the constraints
+    under which it is violated. Nothing is yielded if no exact times reproduce a violation.
     """
     exact_rules = config.rules(rules.network, rules.budget, EXACT)
     is_at_start = not failure.steps or failure.steps[-1].kind == StepKind.START
-    if is_at_start:
+    if is_at_start:  # Only first starts have happened, and they may fail with plain numbers too.
         try:
             exact_rules.started(failure.steps)
         except ViolationFound as error:
@@ -135,7 +154,8 @@ def exact_counterexamples(
             return
     program = _LinearProgram(rules, failure.steps)
     if failure.kind == "always":
-        cases = program.timing.cases(program.last.time, *invariant_test(rules, config.invariants, program.last))
+        cache_key, find_violation = invariant_test(rules, config.invariants, program.last)
+        cases = program.timing.cases(program.last.time, cache_key, find_violation)
         endings = [guards for guards, violation in cases if violation]
     for ending in endings:
         for margins in _margins_to_try(program, ending):
@@ -149,9 +169,10 @@ def exact_counterexamples(
 def _margins_to_try(program: _LinearProgram, ending: Guards) -> list[_Margins]:
     """Return the margins with which ``program`` is solved for ``ending``, in the order of preference."""
     attempts: list[_Margins] = []
+    # The attempts serve to survive rounding, so they are made only if the constraints themselves can be satisfied.
     if program.solution(ending, _EXACT) is not None:
         attempts += _ATTEMPTS
-    if program.has_late_timer:
+    if program.has_late_timer:  # Such an execution may have no solution in which every timer is on time.
         attempts.append(_LATE)
     return attempts
 
@@ -166,27 +187,34 @@ class _LinearProgram:
         self.opening = [step for step in steps if step.kind == StepKind.START]
         """The leading steps, which replace the first starts of some nodes."""
         self.first_starts = rules.first_starts()
+        """The outcome of each node's first start."""
         self.moments: list[_Moment] = []
+        """One moment for each step after the opening, and one for the end."""
         self.has_late_timer = False
+        """Whether a step needs a timer to fire just after its deadline."""
         self._drift = exact(self.timing.zones.drift)
         self._presents = [present_of(node) for node in range(rules.count)]
         self._unknowns = count(len(steps) + 1)
         """Yields the indexes of new unknowns. The lower indexes are the real durations before the moments."""
         self._real: dict[TimeVariable, Row] = {variable: {} for variable in (ORIGIN, *self._presents)}
-        """The real time of each variable."""
+        """The real time of each variable whose real time is known or constrained. The empty row is the time 0."""
         self._values = dict(self._real)
         """The value of each variable on the clock of its node."""
         self._rates: list[Row] = []
         """The rows that limit how much a clock can gain."""
         self._rows: list[tuple[Row, Constraint]] = []
-        """The constraints of the steps, each after its row."""
+        """The constraints of the steps, as (row, constraint). The constraint decides the margin of its row."""
 
+        # The first starts all happen at the time 0, so they have no moments.
         walk = Walk(rules)
         for step in self.opening:
             self.first_starts[step.node] = rules.outcome(walk.state, step)
             walk.take(step)
-        first_update = self.timing.first_update(rules, *rules.started(self.opening))
+        first_state, start_outcomes = rules.started(self.opening)
+        first_update = self.timing.first_update(rules, first_state, start_outcomes)
         self.first_values = self._apply(first_update)
+        """The value of each variable during the first starts."""
+
         for step in steps[len(self.opening) :]:
             self._take(walk, step)
         self.last: GlobalState = walk.state
@@ -202,6 +230,7 @@ class _LinearProgram:
         """Let time pass, take ``step`` with ``walk``, and record its constraints and its moment."""
         rules = walk.rules
         before = walk.state
+        # The exact execution numbers its messages differently, so the step is kept in the form that a token stores.
         encoded = walk.encode(step)
         self._pass_time()
         exact_step = step
@@ -230,7 +259,7 @@ class _LinearProgram:
             self._real[present] = {**self._real[present], duration: 1}
             self._values[present] = {**self._values[present], duration: 1 - self._drift}
             if self._drift:
-                gain = next(self._unknowns)
+                gain = next(self._unknowns)  # Like every unknown, it is at least 0.
                 self._values[present][gain] = 1
                 self._rates.append({duration: 2 * self._drift, gain: -1})
 
@@ -240,15 +269,17 @@ class _LinearProgram:
         sources = {variable: variable for variable in (ORIGIN, *self._presents)}
         sources.update(update.sources)
 
-        # Time only advances, so a timer or a message that is not overdue at its end has never been overdue.
+        # A variable that is no source ends here, as when a timer fires or a message arrives. It suffices to demand now
+        # that it is not overdue: time only advances, so it was not overdue earlier either.
         ended = [variable for variable in self._values if variable not in sources.values()]
         constraints = (*update.constraints, *self.timing.zones.time_limits(ended))
         self._rows += map(self._row_of, constraints)
 
-        during = self._values
-        self._values = {variable: during[source] for variable, source in sources.items()}
+        values_during_step = self._values
+        self._values = {variable: values_during_step[source] for variable, source in sources.items()}
+        # A variable that only constraints on the clocks mention, such as a deadline, has no real time.
         self._real = {variable: self._real[source] for variable, source in sources.items() if source in self._real}
-        return during
+        return values_during_step
 
     def _row_of(self, constraint: Constraint) -> tuple[Row, Constraint]:
         """Return the row ``bound - sum of terms``, which is at least 0 if ``constraint`` holds, and the constraint.
@@ -266,14 +297,17 @@ class _LinearProgram:
         return row, constraint
 
     def solution(self, ending: Guards, margins: _Margins) -> list[Rational] | None:
-        """Return values of the unknowns with which the constraints ``ending`` hold after the last step, or None."""
+        """Return a value for each unknown, or None if the constraints cannot hold with these ``margins``.
+
+        The constraints are those of the steps, and ``ending`` for the time after the last step.
+        """
         rows = list(self._rates)
         nothing_overdue = self.timing.zones.time_limits(self._values)
         final_rows = [self._row_of(constraint) for constraint in (*ending, *nothing_overdue)]
         for row, constraint in (*self._rows, *final_rows):
             constant = row.get(CONSTANT, 0) - _margin_of(constraint, margins)
             rows.append({**row, CONSTANT: constant})
-        unknown_count = next(self._unknowns)
+        unknown_count = next(self._unknowns)  # All indexes in use are below the next free one.
         return solve(rows, unknown_count)
 
 
@@ -283,12 +317,14 @@ def _margin_of(constraint: Constraint, margins: _Margins) -> Rational:
         return margins.strict_s
     kinds = {variable.kind for variable, _ in constraint.terms}
     if VariableKind.DEADLINE in kinds:
-        # A timer may be a little late, but never early. So only ``present - deadline <= 0`` is relaxed.
+        # A timer may be a little late, but never early. So only ``present - deadline <= 0`` is relaxed, which is the
+        # constraint in which the deadline has a negative factor.
         forbids_lateness = any(
             variable.kind is VariableKind.DEADLINE and factor < 0 for variable, factor in constraint.terms
         )
         return -margins.timer_s if forbids_lateness else 0
-    if VariableKind.NEW_DEADLINE in kinds or constraint.is_real:  # These are rules of the model, not comparisons.
+    # The duration of a new timer and the bounds in real time are rules of the model, not comparisons of the protocol.
+    if VariableKind.NEW_DEADLINE in kinds or constraint.is_real:
         return 0
     return margins.comparison_s
 
@@ -299,7 +335,10 @@ def _value_of(row: Row, solution: Sequence[Rational]) -> float:
 
 
 def _random_times(rules: Rules, outcome: Outcome) -> Iterator[JitteredTime]:
-    """Yield the deadlines and the readings that the draws of a callback decide."""
+    """Yield the times that the random draws of a callback decide.
+
+    These are the deadlines of timers with a random duration, and the readings to which a random duration was added.
+    """
     use = outcome.clock or NO_USE
     state = rules.nodes.states[outcome.state]
     random_durations = dict(use.random_timers)
@@ -307,12 +346,15 @@ def _random_times(rules: Rules, outcome: Outcome) -> Iterator[JitteredTime]:
         jitter = random_durations.get(name)
         if jitter is not None:
             deadline = TimeVariable(VariableKind.NEW_DEADLINE, state.node, index)
-            yield JitteredTime(deadline, present_of(state.node), 1, jitter)
+            yield JitteredTime(deadline, base=present_of(state.node), factor=1, jitter=jitter)
     yield from use.jittered
 
 
 def _draws_of(rules: Rules, outcome: Outcome, values: dict[TimeVariable, Row], solution: Sequence[Rational]) -> Draws:
-    """Return the draws of ``outcome``, with those that give its random times their solved values."""
+    """Return the random draws of ``outcome``, changed so that its random times are as near as possible to ``solution``.
+
+    ``values`` has the row of each variable during the callback. A draw that decides no time is kept.
+    """
     draws = list(outcome.draws)
     for random_time in _random_times(rules, outcome):
         if random_time.variable not in values:  # No constraint mentions it, so its draw can stay.
@@ -328,7 +370,8 @@ def _exact_opening(rules: Rules, program: _LinearProgram, solution: Sequence[Rat
     starts = {step.node: step for step in program.opening}
     for node, outcome in enumerate(program.first_starts):
         draws = _draws_of(program.rules, outcome, program.first_values, solution)
-        if draws != rules.nodes.start(node).draws:
+        default_draws = rules.nodes.start(node).draws  # those of a start that no step replaces
+        if draws != default_draws:
             start = starts.get(node, Step(StepKind.START, node))
             starts[node] = start._replace(draws=draws)
     return opening_of(starts.values())
@@ -337,6 +380,7 @@ def _exact_opening(rules: Rules, program: _LinearProgram, solution: Sequence[Rat
 def _exact_steps(walk: Walk, program: _LinearProgram, solution: Sequence[Rational]) -> Iterator[Step]:
     """Yield the steps and waits of a solution. The caller takes each with ``walk`` before it asks for the next."""
     yield from _exact_opening(walk.rules, program, solution)
+    # A solution counts from the first starts, so its values are added to what the clocks show then.
     first_clocks_s = walk.state.time.clocks_s
     for moment in program.moments:
         now_s = _value_of(moment.now, solution)
@@ -345,9 +389,12 @@ def _exact_steps(walk: Walk, program: _LinearProgram, solution: Sequence[Rationa
                 first_s + _value_of(moment.values[present_of(node)], solution)
                 for node, first_s in enumerate(first_clocks_s)
             ]
-            yield Step(StepKind.WAIT, 0, (now_s, *clocks_s))
+            # A wait belongs to no node. It names the real time and the value of each clock at which it ends.
+            yield Step(StepKind.WAIT, node=0, what=(now_s, *clocks_s))
         if moment.step is None or moment.outcome is None:  # the end of the execution
             continue
+
+        # Empty draws select the callback's default branch. The step names its draws only if it needs other ones.
         step = walk.step_of(moment.step)._replace(draws=())
         draws = _draws_of(program.rules, moment.outcome, moment.values, solution)
         default_draws = walk.rules.outcome(walk.state, step).draws
@@ -359,7 +406,11 @@ def _exact_steps(walk: Walk, program: _LinearProgram, solution: Sequence[Rationa
 def _execute(
     config: Setup, rules: Rules, failure: Failure, program: _LinearProgram, solution: Sequence[Rational]
 ) -> Failure | None:
-    """Take the steps of a solution with plain numbers, and return the violation in which they end, if any."""
+    """Take the steps of a solution with plain numbers, and return the violation in which they end.
+
+    ``rules`` are those with exact times, and ``failure`` is the counterexample over zones. The result is None if a step
+    is impossible at its time, or if the violation does not recur. A step that raises any violation ends the execution.
+    """
     assert isinstance(rules.timing, ExactTime)
     walk = Walk(rules)
     steps = list[Step]()
@@ -378,6 +429,7 @@ def _execute(
     if failure.kind == "always":
         violation = violation_in(rules, config.invariants, walk.state)
     elif failure.kind in ("waits", "eventually") and _have_same_shape(rules, walk.state, program):
+        # That something never happens is not decided again here. The verdict over zones is kept if the ends are alike.
         violation = failure.what
     return Failure(violation, failure.kind, steps) if violation else None
 
@@ -386,9 +438,10 @@ def _is_possible(rules: Rules, state: GlobalState, step: Step) -> bool:
     """Return whether the request, the message and the crash point that ``step`` refers to exist in ``state``."""
     if step.kind == StepKind.REQUEST and step.what not in rules.clients.can_ask(state.clients):
         return False
-    arriving = [number for number in rules.in_flight(state) if rules.nodes.messages[number].to == step.node]
-    if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE) and step.what not in arriving:
+    incoming = [number for number in rules.in_flight(state) if rules.nodes.messages[number].to == step.node]
+    if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE) and step.what not in incoming:
         return False
+    # ``abs(cut)`` counts the outcome's crash points from 1, and is 0 for a step without a crash.
     return abs(step.cut) <= len(rules.outcome(state, step).cuts)
 
 
