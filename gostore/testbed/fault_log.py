@@ -58,6 +58,7 @@ class FaultLog:
 
     def _event_of(self, kind: object, arguments: object) -> EventId | None:
         """Return the id of the event of the latest fault with this kind and these arguments, if there is one."""
+        fault: InjectedFault
         for fault in reversed(self.recent):
             if fault.kind == kind and fault.arguments == arguments:
                 return fault.event_id

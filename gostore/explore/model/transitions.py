@@ -79,9 +79,6 @@ class Event(NamedTuple):
     clock: Any = None
 
 
-_START: Final = Event("start")
-
-
 class Message(NamedTuple):
     """A message between two nodes, given by index. ``copy`` distinguishes equal messages in flight at once."""
 

@@ -778,8 +778,3 @@ def _size_limit_write(limit: int) -> list[Any]:
 def _failed(error: GoStoreError) -> Outcome:
     """Return the outcome of a commit whose proposal raised ``error``."""
     return ["failed", error.to_wire()]
-
-
-def refusal(error: GoStoreError) -> Outcome:
-    """Return ``error`` in the form of a state machine's result, for a commit that could not be sent to its shard."""
-    return ["error", error.code, error.message]
