@@ -147,6 +147,7 @@ def _repeated_violation(trace: Trace, rules: Rules, failure: Failure) -> str:
 def _violated_property(config: Setup, kind: FailureKind, failure: Failure) -> str:
     """Return the name of the property that ``failure`` violates."""
     spec = config.spec
+    # Each goal has a search of its own, whose configuration has only that goal.
     if kind is FailureKind.LIVENESS and len(spec.goals) == 1:
         return name_of(spec.goals[0])
     if kind is FailureKind.INVARIANT:

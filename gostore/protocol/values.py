@@ -106,10 +106,10 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
             else:  # a typed message, which msgpack would only hand back through its hook
                 code, parts = encoder(value)
                 data = _pack_fields(parts)
-                # The head of a small dataclass is in a table. It has few enough bytes to be within both limits.
+                # The head of a small dataclass is in a table. It is within the limits of size and depth.
                 if code == DATACLASS and (size := len(data)) < 256:
                     return _DATACLASS_HEADS[size] + data
-                _has_converted[0] = True
+                _has_converted[0] = True  # tells _check_limits that its test for built-in types does not apply
                 data = _packer.pack(_new_tuple(msgpack.ExtType, (code, _limited(data))))
         except RecursionError:  # too deep for the hooks, so start again without recursion
             _reset_packers()
@@ -121,7 +121,7 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
         if not isinstance(error, _UNFIT):
             raise
         raise ValueError(f"this value cannot be sent: {_why(error)}") from None
-    if len(data) > DEPTH_MAX:  # each level takes at least one byte, so a shorter value is within both limits
+    if len(data) > DEPTH_MAX:  # each level takes at least one byte, so a shorter value is neither too deep nor large
         _check_limits(value, data)
     return data
 

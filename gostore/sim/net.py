@@ -351,14 +351,15 @@ class Network:
         departs, latency_s = self.transit(link, source, host, data)
         if link.reorder:
             latency_s = self._reordered_s(link, source, latency_s)
-        # Datagrams with a random latency are shuffled already, so they need no tie breaker.
+        # Datagrams with the link's own random latency are shuffled already, so they need no tie breaker. A user's
+        # latency may be constant, so it does not count as random; nor does that of a link that reorders.
         has_random_latency = self.latency is None and link.latency is None and link.sigma and not link.reorder
         if has_random_latency or self.ties is None or len(data) > FRAME_BYTES:
             scheduler.at(departs + latency_s, self._arrive, packet)
         else:
             # A datagram that has waited for a slow link must not change places with one that has not.
             moment = departs if self.is_limited(link, source) else scheduler.now
-            self.ties.add(departs + latency_s, moment + latency_s, packet)
+            self.ties.add(slot=departs + latency_s, moment=moment + latency_s, message=packet)
         # A duplicate leaves together with the original, but has a latency of its own.
         if link.duplicate and rng.random() < link.duplicate:
             self.duplicated += 1

@@ -66,9 +66,10 @@ class AttachedCluster(Testbed):
         """Members that were reported as offline or as having left, and have not returned yet."""
         self._asked_about: dict[str, None] = {}
         """New members whose addresses are being requested from the node that reported them."""
-        self._record_faults(connection.env, lambda: asyncio.get_running_loop().time(), "client")
+        self._record_faults(connection.env, time_s=lambda: asyncio.get_running_loop().time(), node="client")
         # The events carry the time of the event loop. Its origin for display is the moment of attaching.
-        self.events.origin_s = asyncio.get_running_loop().time() - self._time()[0]
+        since_attaching_s, _ = self._time()
+        self.events.origin_s = asyncio.get_running_loop().time() - since_attaching_s
         self.faults = AttachedFaults(self, lambda name: self.process_state(name).answers)
         self._receive_events(connection)
 

@@ -483,7 +483,7 @@ class GraphCluster(Cluster):
         topology = self.topology or self._unlinked_nodes()
         objects, sent = self._graph_state()
         own_keys = {name: {"name": name, "alive": True} for name in objects}  # what the graph adds to a running node
-        _warn_of_gaps(objects, own_keys, "replaces")
+        _warn_of_lost_attributes(objects, own_keys, relation="replaces")
         if edges is not None:
             graph = pointer_graph(topology, objects, edges, hidden)
         else:
@@ -507,7 +507,7 @@ class GraphCluster(Cluster):
         except GoStoreError as error:
             warnings.warn(f"the graph lacks the nodes' attributes: {error.message}", RuntimeWarning, stacklevel=3)
             return graph
-        _warn_of_gaps(objects, graph.nodes, "is hidden by")
+        _warn_of_lost_attributes(objects, graph.nodes, "is hidden by")
         with_state = state_graph(self._unlinked_nodes(), objects, hidden)
         if plain:
             with_state = plain_graph(with_state)
@@ -543,7 +543,9 @@ def _add_message_counts(graph: Any, topology: Topology, sent: Mapping[str, Mappi
         graph.edges[topology.labels[source], topology.labels[target]]["messages"] = count
 
 
-def _warn_of_gaps(objects: Mapping[str, Any], own_keys: Mapping[str, Mapping[str, Any]], relation: str) -> None:
+def _warn_of_lost_attributes(
+    objects: Mapping[str, Any], own_keys: Mapping[str, Mapping[str, Any]], relation: str
+) -> None:
     """Warn of attributes that are missing in the copies of real nodes, or that collide with the graph's own keys.
 
     ``own_keys`` has those keys and their values for each node. ``relation`` is the verb that says which one wins.
