@@ -57,6 +57,7 @@ extend(
     }
 
     drawMoved() {
+      this.layers.moved.classList.toggle("gs-joined", Boolean(this.ring.joined));
       this.drawBand(this.layers.moved, this.outer + 4, this.outer + 9, this.ring.joined?.ranges ?? this.moved, false);
     }
 
