@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -58,8 +58,8 @@ class FaultLog:
 
     def _event_of(self, kind: object, arguments: object) -> EventId | None:
         """Return the id of the event of the latest fault with this kind and these arguments, if there is one."""
-        fault: InjectedFault
-        for fault in reversed(self.recent):
+        latest_first: Iterator[InjectedFault] = reversed(self.recent)
+        for fault in latest_first:
             if fault.kind == kind and fault.arguments == arguments:
                 return fault.event_id
         return None
