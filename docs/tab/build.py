@@ -75,6 +75,13 @@ def write_gostore(folder: Path) -> None:
     (about / "METADATA").write_text(f"Metadata-Version: 2.1\nName: gostore\nVersion: {__version__}\n", encoding="utf-8")
 
 
+def place_in_archive(file: Path) -> tuple[Path, str, str, str]:
+    """Return a sort key that puts byte code right after its source, so that gzip stores their common text once."""
+    folder = file.parent.parent if file.parent.name == "__pycache__" else file.parent
+    module = file.name.partition(".")[0]
+    return folder, module, file.suffix, file.name
+
+
 def write_packages(tools: Path, wheels: Iterable[Path], target: Path) -> None:
     """All packages in one file, which ``python.js`` reads, with byte code for those with which a page begins."""
     with tempfile.TemporaryDirectory() as place:
@@ -91,7 +98,7 @@ def write_packages(tools: Path, wheels: Iterable[Path], target: Path) -> None:
             for file in sorted(library.rglob("*.pyc")):
                 archive.write(file, file.relative_to(library))
         shutil.rmtree(library)
-        files = [file for file in sorted(folder.rglob("*")) if file.is_file()]
+        files = sorted((file for file in folder.rglob("*") if file.is_file()), key=place_in_archive)
         names = json.dumps([[file.relative_to(folder).as_posix(), file.stat().st_size] for file in files])
         content = b"".join((names.encode(), b"\n", *(file.read_bytes() for file in files)))
         (target / "packages.bin").write_bytes(gzip.compress(content, mtime=0))
