@@ -27,6 +27,7 @@ from gostore.check.models import (
 )
 from gostore.check.request_mapping import WITHDRAW, client_of
 from gostore.core.errors import BadRequest
+from gostore.core.user_arguments import is_exact_int
 
 ACQUIRE: Final = ("acquire", "enter", "lock")
 RELEASE: Final = ("release", "leave", "unlock", WITHDRAW)
@@ -288,7 +289,7 @@ class Counter(BuiltinModel):
     initial: State = 0
 
     def _first(self, value: Any) -> State:
-        if type(value) is int:
+        if is_exact_int(value):
             return value
         raise BadRequest(f"a counter begins with an integer, such as initial=5, not with {value!r:.60}")
 

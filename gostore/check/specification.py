@@ -28,7 +28,7 @@ from gostore.check.predicates import (
 )
 from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
-from gostore.core.user_arguments import from_numpy_scalar
+from gostore.core.user_arguments import from_numpy_scalar, is_exact_int
 from gostore.protocol import NodePrograms, prepare_nodes
 from gostore.protocol.assumptions import ASSUMED, assumptions_of
 from gostore.protocol.graph_conversion import keyed_by_name, resolve_nodes
@@ -240,7 +240,7 @@ class Specification:
 
     def _validate_scenario(self) -> None:
         nodes = self.nodes
-        is_count = type(nodes) is int and 1 <= nodes <= NODES_MAX
+        is_count = is_exact_int(nodes, at_least=1, at_most=NODES_MAX)
         is_names = isinstance(nodes, list | tuple) and all(isinstance(name, str) and name for name in nodes)
         if not (is_count or (is_names and 1 <= len(set(self.names)) == len(self.names) <= NODES_MAX)):
             raise ConfigError(f"nodes = {nodes!r:.100}: expected a number of nodes, or a list of distinct names")
@@ -288,7 +288,7 @@ class Specification:
         least_s, most_s = RESOLUTIONS_S
         if resolution_s is not None and not (type(resolution_s) in (int, float) and least_s <= resolution_s <= most_s):
             raise ConfigError(f"clock_resolution_s must be between {least_s} and {most_s:,}, got {resolution_s!r:.100}")
-        if ticks is not None and not (type(ticks) is int and 1 <= ticks <= TICKS_MAX):
+        if ticks is not None and not is_exact_int(ticks, at_least=1, at_most=TICKS_MAX):
             raise ConfigError(f"clock_ticks must be between 1 and {TICKS_MAX:,}, got {ticks!r:.100}")
         if drift is None and (resolution_s is not None or ticks is not None):
             raise ConfigError("clock_resolution_s= and clock_ticks= need clock_drift=; pass 0 for perfect clocks")
@@ -627,7 +627,7 @@ def _filled(roles: Mapping[str, Any], protocol: Any) -> Mapping[str, Any]:
 
 
 def _validate_budget(name: str, value: Any, most: int = TIMERS_MAX) -> None:
-    if type(value) is not int or not 0 <= value <= most:
+    if not is_exact_int(value, at_least=0, at_most=most):
         raise ConfigError(f"{name} must be between 0 and {most:,}, got {value!r}")
 
 

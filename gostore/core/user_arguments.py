@@ -1,6 +1,16 @@
 """Helpers for user-supplied arguments: numbers, NumPy scalars, and callbacks that name only the parameters they need.
 
 NumPy scalars come from rows of pandas tables, for example. Such a callback looks like ``lambda rng, sender: ...``.
+
+Three predicates validate numbers. All of them refuse a bool, although Python counts it as an ``int``.
+
+* :func:`is_exact_int` accepts only the type ``int`` itself. It is the usual check for a count, an index or a limit.
+* :func:`is_integer` also accepts whatever passes ``isinstance(value, int)``, such as an ``IntEnum`` or a symbolic
+  integer of the model checker.
+* :func:`is_number` also accepts floats.
+
+NumPy's integers pass none of the three, so convert them first with :func:`from_numpy_scalar`. Code that runs for each
+message, call or state writes its check inline, which saves a function call.
 """
 
 from __future__ import annotations
@@ -17,11 +27,17 @@ def from_numpy_scalar(value: Any) -> Any:
     return value.item() if type(value).__module__ == "numpy" and getattr(value, "ndim", 1) == 0 else value
 
 
-def is_integer(value: object) -> TypeGuard[int]:
-    """Return whether ``value`` is an ``int`` other than a bool.
+def is_exact_int(value: object, *, at_least: int | None = None, at_most: int | None = None) -> TypeGuard[int]:
+    """Return whether ``value`` has exactly the type ``int``, and lies within the given bounds, which are inclusive."""
+    if type(value) is not int:
+        return False
+    if at_least is not None and value < at_least:
+        return False
+    return at_most is None or value <= at_most
 
-    Unlike ``type(value) is int``, this accepts subclasses such as ``IntEnum``. NumPy's integers are not subclasses.
-    """
+
+def is_integer(value: object) -> TypeGuard[int]:
+    """Return whether ``value`` is an instance of ``int`` or of a subclass, but not a bool."""
     return isinstance(value, int) and not isinstance(value, bool)
 
 

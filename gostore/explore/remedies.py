@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
+from gostore.core.user_arguments import is_exact_int
 from gostore.explore.model.approximations import Remedy
 from gostore.explore.search_config import validate_combination
 
@@ -41,13 +42,13 @@ class SearchOptions:
             raise ConfigError(f"seed = {seed!r}: expected an integer or a string")
         if seed is not None and mode == "exhaustive":
             raise ConfigError(f"seed = {seed!r}: an exhaustive search has no seed; add mode='random', or leave it out")
-        if mode == "simulation" and (type(seed) is not int or not 0 <= seed < SIMULATIONS_MAX):
+        if mode == "simulation" and not is_exact_int(seed, at_least=0, at_most=SIMULATIONS_MAX - 1):
             raise ConfigError(
                 f"seed = {seed!r}: mode='simulation' needs a verdict's seed, from 0 to {SIMULATIONS_MAX - 1:,}"
             )
         if type(self.reductions) is not bool:
             raise ConfigError(f"reductions must be True or False, got {self.reductions!r:.100}")
-        if type(self.simulations) is not int or not 0 <= self.simulations <= SIMULATIONS_MAX:
+        if not is_exact_int(self.simulations, at_least=0, at_most=SIMULATIONS_MAX):
             raise ConfigError(f"simulations must be between 0 and {SIMULATIONS_MAX:,}, got {self.simulations!r:.100}")
         if spec.has_ticks and mode == "random":
             raise ConfigError("mode='random' draws exact times; leave out clock_resolution_s= and clock_ticks=")

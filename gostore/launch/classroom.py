@@ -23,6 +23,7 @@ from gostore.client.nodes import ProcessState
 from gostore.cluster.classroom_placement import AnchoredRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.notebook_markup import html_output, volatile
+from gostore.core.user_arguments import is_exact_int
 from gostore.launch.classroom_code import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode
 from gostore.launch.process_cluster import ProcessCluster, weak_callback
 from gostore.system.net_interfaces import own_address
@@ -203,7 +204,7 @@ def classroom(
     """
     from gostore.launch import launch
 
-    if type(nodes) is not int or nodes < ANCHORS:
+    if not is_exact_int(nodes, at_least=ANCHORS):
         raise ConfigError(f"nodes = {nodes!r}: expected at least {ANCHORS}, so that the cluster survives losing a node")
     record = read_record(Path(path)) if path is not None else None
     shard_settings: dict[str, Any] = {} if shards is None else {"db": {"shards": shards}}

@@ -25,6 +25,7 @@ from gostore.client.status.wait_conditions import Condition, Missing, Statuses
 from gostore.config import NodeConfig, merged
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, Unavailable, error_from_wire
+from gostore.core.user_arguments import is_exact_int
 from gostore.env import resolve
 from gostore.faults.injector import cover_new_nodes
 from gostore.launch.cleanup import ClusterResources
@@ -143,7 +144,7 @@ class ProcessClusterBase(Cluster):
         The values come from the arguments and, for an existing cluster, from its ``cluster.json``. Raises
         :class:`ConfigError`.
         """
-        if nodes is not None and (type(nodes) is not int or not 1 <= nodes <= NODES_MAX):
+        if nodes is not None and not is_exact_int(nodes, at_least=1, at_most=NODES_MAX):
             raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         for reserved in ("name", "data_dir", "cluster", "join", "tcp_port", "udp_port", "policies"):
             if reserved in settings:

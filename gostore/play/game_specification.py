@@ -7,6 +7,7 @@ from typing import Any
 from gostore.check.planned_requests import parse_client_requests
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
+from gostore.core.user_arguments import is_exact_int
 from gostore.explore.counterexample_token import Token
 from gostore.protocol import prepare_nodes
 from gostore.protocol.request_discovery import ROUNDS, find_request_kinds
@@ -54,6 +55,6 @@ def fault_limit(name: str, value: Any, default: int) -> int:
 
     Raises :class:`ConfigError`, naming the argument ``name``, unless the value is an integer of 0 or more.
     """
-    if value is not None and (type(value) is not int or value < 0):
+    if value is not None and not is_exact_int(value, at_least=0):
         raise ConfigError(f"{name} = {value!r}: expected a number, 0 or more")
     return default if value is None else value

@@ -15,6 +15,7 @@ from typing import Any, Final, TypeVar
 
 from gostore.core.errors import ConfigError
 from gostore.core.plural import plural
+from gostore.core.user_arguments import is_exact_int
 from gostore.protocol import CHANNELS
 from gostore.protocol.roles import NODES_MAX, Role, node_names, roles_in
 from gostore.protocol.rounds import SYNCHRONOUS
@@ -80,9 +81,9 @@ class Assumptions:
         _check_choice("channels", self.channels, CHANNELS)
         _check_choice("topology", self.topology, SHAPES)
         _check_choice("faults", self.faults, FAULT_MODELS)
-        if self.nodes_min is not None and not (type(self.nodes_min) is int and 1 <= self.nodes_min <= NODES_MAX):
+        if self.nodes_min is not None and not is_exact_int(self.nodes_min, at_least=1, at_most=NODES_MAX):
             raise ConfigError(f"nodes_min must be a number from 1 to {NODES_MAX:,}, got {self.nodes_min!r:.60}")
-        is_node_count = type(self.tolerates) is int and self.tolerates >= 0
+        is_node_count = is_exact_int(self.tolerates, at_least=0)
         if not is_node_count:
             _check_choice("tolerates", self.tolerates, tuple(_TOLERANCES), "a number of nodes or ")
         if self.tolerates is not None and self.faults is None:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import ConfigError
-from gostore.core.user_arguments import from_numpy_scalar
+from gostore.core.user_arguments import from_numpy_scalar, is_exact_int
 from gostore.protocol.peer_names import OtherNodes
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ def role(protocol: ProtocolArgument | None, /, count: int | None = None, **param
             assert await cluster.ask("server2", "greet") == "hi"
     """
     count = from_numpy_scalar(count)
-    if count is not None and (type(count) is not int or not 0 <= count <= NODES_MAX):
+    if count is not None and not is_exact_int(count, at_least=0, at_most=NODES_MAX):
         raise ConfigError(
             f"role(..., {count!r:.100}): the count is a number of nodes from 0 to {NODES_MAX:,}; "
             "pass parameters by keyword, as in gs.role(Server, 3, timeout_s=0.3)"

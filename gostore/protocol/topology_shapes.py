@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
+from gostore.core.user_arguments import is_exact_int
 from gostore.protocol.roles import NODES_MAX
 from gostore.protocol.topology import Topology
 
@@ -21,7 +22,7 @@ def with_shape(nodes: Any, shape: str) -> Any:
     """
     if isinstance(nodes, Topology):
         return nodes
-    if type(nodes) is int and 1 <= nodes <= NODES_MAX:
+    if is_exact_int(nodes, at_least=1, at_most=NODES_MAX):
         names = [f"n{number}" for number in range(1, nodes + 1)]
     elif isinstance(nodes, list | tuple) and _are_distinct_names(nodes):
         names = list(nodes)

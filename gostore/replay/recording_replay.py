@@ -20,6 +20,7 @@ from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
+from gostore.core.user_arguments import is_exact_int
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint
 from gostore.explore.replay.result import ReplayResult
@@ -180,7 +181,7 @@ class RecordingReplay(ReplayResult):
         Raises:
             BadRequest: The run has fewer steps.
         """
-        if type(step) is not int or not 0 <= step <= len(self.steps):
+        if not is_exact_int(step, at_least=0, at_most=len(self.steps)):
             raise BadRequest(f"at({step!r}): this recording has the steps 1 to {len(self.steps):,}")
         return RecordingReplay(self.recording, self._programs, self.spec, step, self.steps)
 

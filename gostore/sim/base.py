@@ -14,6 +14,7 @@ from gostore.client.nodes import ProcessState
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.core.sync_wrappers import sync_twin
+from gostore.core.user_arguments import is_exact_int
 from gostore.faults import Nemesis, Step, draw
 from gostore.faults.assumed_faults import DEFAULT_PROFILE, FaultPlan
 from gostore.faults.generators import GAP_S, NETWORK, FaultKinds, kinds_of
@@ -201,7 +202,7 @@ class SimulatedCluster(Cluster):
     ) -> list[Step]:  # fmt: skip
         if "copy_disks" in kinds_of(profile) and not hasattr(self, "can_spare"):
             raise NotSupported("copy_disks and the profile 'disks' need a cluster of the store; list 'lose_disk' alone")
-        if max_down is not None and (type(max_down) is not int or max_down < 0):
+        if max_down is not None and not is_exact_int(max_down, at_least=0):
             raise BadRequest(f"max_down must be a number of nodes, 0 or more, got {max_down!r}")
         if max_down is None and len(self.nodes) == 1 and self._client_machines:
             max_down = 1

@@ -23,6 +23,7 @@ from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.events import Event, Events
 from gostore.core.policy_slots import SERVICE_PREFIX
+from gostore.core.user_arguments import is_exact_int
 from gostore.faults.injector import cover_new_nodes
 from gostore.node import Node
 from gostore.protocol.value_walk import ATOMS
@@ -138,7 +139,7 @@ class SimCluster(SimulatedCluster, Testbed):
     def __init__(
         self, nodes: int, options: SimOptions, policies: Mapping[str, type], settings: Mapping[str, Any] | None = None
     ) -> None:
-        if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
+        if not is_exact_int(nodes, at_least=1, at_most=NODES_MAX):
             raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         for reserved in _RESERVED:
             if reserved in (settings or {}):

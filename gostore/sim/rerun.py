@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
+from gostore.core.user_arguments import is_exact_int
 from gostore.protocol.state_outline import fields_in
 from gostore.protocol.values import unpack
 from gostore.sim.duration_log import ENTRIES_MAX, DurationLog
@@ -232,7 +233,7 @@ class StepIndex:
 
     def position_of(self, step: int) -> tuple[float, int]:
         """Return the time of a step, and the number of steps and interventions up to it. Raises :class:`BadRequest`."""
-        if type(step) is not int or not 0 <= step <= self.last:
+        if not is_exact_int(step, at_least=0, at_most=self.last):
             raise BadRequest(f"step must be an integer from 0 to {self.last:,}, got {step!r:.40}")
         step = self.steps[bisect_left(self.steps, step)]
         time_s = self._times[step]

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.history import OPERATIONS_MAX
 from gostore.core.durations import waiting_time_of
 from gostore.core.errors import BadRequest, ConfigError, RequestFailed, Timeout, Unavailable
-from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
+from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar, is_exact_int
 from gostore.testbed.base import check_number
 from gostore.testbed.retries import attempt_timeout_of
 from gostore.testbed.sampling import import_pandas
@@ -84,7 +84,7 @@ class LoadOptions:
             if value is None or (may_be_zero and value == 0):
                 continue
             check_number(name, value)
-            if name in ("count", "clients", "keys") and type(value) is not int:
+            if name in ("count", "clients", "keys") and not is_exact_int(value):
                 raise ConfigError(f"{name} = {value!r}: expected a whole number")
 
     def expected_requests(self) -> float:

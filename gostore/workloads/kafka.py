@@ -13,6 +13,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from gostore.check.history import History
+from gostore.core.user_arguments import is_exact_int
 from gostore.workloads.kafka_checker import REQUIREMENTS, KafkaChecker
 from gostore.workloads.requests import ARRAY, INTEGER, Kind, Request
 from gostore.workloads.workload import Judgement, Workload
@@ -26,13 +27,13 @@ ASSIGN: Final = 0.05
 
 
 def _is_offsets(value: Any) -> bool:
-    return isinstance(value, dict) and all(type(offset) is int for offset in value.values())
+    return isinstance(value, dict) and all(is_exact_int(offset) for offset in value.values())
 
 
 def _is_messages(value: Any) -> bool:
     return isinstance(value, dict) and all(
         ARRAY.holds(pairs)
-        and all(isinstance(pair, list) and len(pair) == 2 and type(pair[0]) is int for pair in pairs or [])
+        and all(isinstance(pair, list) and len(pair) == 2 and is_exact_int(pair[0]) for pair in pairs or [])
         for pairs in value.values()
     )
 

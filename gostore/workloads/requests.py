@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from gostore.core.user_arguments import is_exact_int
 from gostore.protocol.values import short
 
 SHOWN: Final = 300
@@ -21,7 +22,7 @@ class Kind:
 
 
 ANY: Final = Kind("any value", lambda value: True)
-INTEGER: Final = Kind("an integer", lambda value: type(value) is int)
+INTEGER: Final = Kind("an integer", is_exact_int)
 ARRAY: Final = Kind("an array", lambda value: value is None or isinstance(value, list))
 """The type of a JSON array. It also accepts null, which is how Go may encode an empty array."""
 

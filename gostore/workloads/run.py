@@ -18,7 +18,7 @@ from gostore.check.history import History, Operation, Outcome
 from gostore.compat.renames import renamed_keywords
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
-from gostore.core.user_arguments import from_numpy_scalar, is_number
+from gostore.core.user_arguments import from_numpy_scalar, is_exact_int, is_number
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, outcome_of
 from gostore.faults.generators import AlternatingFaults, check_alternating_kinds
 from gostore.programs.messages import SERVICES
@@ -165,7 +165,7 @@ def workload(
     if availability is not None and not (_is_finite_number(availability) and 0 <= availability <= 1):
         raise BadRequest(f"availability = {availability!r}: expected a fraction from 0 to 1")
     workers = kind.clients * nodes if concurrency is None else concurrency
-    if type(workers) is not int or workers < 1:
+    if not is_exact_int(workers, at_least=1):
         raise BadRequest(f"concurrency = {concurrency!r}: expected a number of clients, 1 or more")
     node_program = command if isinstance(command, Program) else program(command, services=SERVICES, logs=logs)
     node_program = replace(node_program, first=0)  # solutions written for Maelstrom expect n0
@@ -200,7 +200,7 @@ def _check_numbers(positive: Mapping[str, Any], counts: Mapping[str, Any]) -> No
         if not _is_finite_number(value) or value <= 0:
             raise BadRequest(f"{name} = {value!r}: expected a number above 0")
     for name, value in counts.items():
-        if type(from_numpy_scalar(value)) is not int or value < 1:
+        if not is_exact_int(from_numpy_scalar(value)) or value < 1:
             raise BadRequest(f"{name} = {value!r}: expected a whole number, 1 or more")
 
 

@@ -39,7 +39,7 @@ from gostore.check.io.invocation_pairing import (
 )
 from gostore.check.io.list_append import REGISTERS, transactions_history
 from gostore.check.io.maelstrom import KAFKA_FIELDS, OPERATIONS, workload_history, workload_of
-from gostore.core.user_arguments import is_number
+from gostore.core.user_arguments import is_integer, is_number
 from gostore.system.files.input_limits import deep_values
 
 LOG_LINE: Final = "INFO jepsen.util - PROCESS :invoke|:ok|:fail|:info :read|:write|:cas VALUE"
@@ -119,7 +119,7 @@ def _entry(form: Any, line: int, name: str, text: str, report: ReadingReport) ->
             f"the field {unknown[0]!r} is unknown and could change the verdict: rename or remove it", text,
         )  # fmt: skip
     type_ = str(fields.get("type", "")).removeprefix(":")
-    if type_ not in TYPES or not isinstance(process, int | str) or isinstance(process, bool):
+    if type_ not in TYPES or not (is_integer(process) or isinstance(process, str)):
         raise line_error(name, line, f"an operation such as {MAP_LINE}", text)
     f = str(fields.get("f") or "txn").removeprefix(":")
     if "f" not in fields and not isinstance(fields.get("value"), list):

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from gostore.check.history import History, Operation, line_error
 from gostore.check.io.invocation_pairing import HistoryLine, HistoryReadOptions, finish, pair_completions
+from gostore.core.user_arguments import is_exact_int
 
 OPERATIONS: Final[dict[str, tuple[str, ...]]] = {
     "echo": ("echo",),
@@ -77,7 +78,7 @@ def _key_and_argument(entry: HistoryLine, workload: str) -> tuple[Any, Any]:
             return str(key), message
         case "send", _:
             raise _MisfitError("the value [[:send KEY MESSAGE]]")
-        case "add", value if workload != "g-set" and type(value) is not int:
+        case "add", value if workload != "g-set" and not is_exact_int(value):
             raise _MisfitError("an integer")
     return None, entry.value
 
@@ -109,7 +110,7 @@ def _result(entry: HistoryLine, workload: str, operation: Operation) -> Any:
 
 def _read_result(value: Any, workload: str) -> Any:
     if workload.endswith("counter"):
-        if type(value) is not int:
+        if not is_exact_int(value):
             raise _MisfitError("an integer")
         return value
     if not isinstance(value, list | None):
@@ -120,7 +121,7 @@ def _read_result(value: Any, workload: str) -> Any:
 def _is_log(pairs: Any) -> bool:
     if not isinstance(pairs, list):
         return pairs is None
-    return all(isinstance(pair, list) and len(pair) == 2 and type(pair[0]) is int for pair in pairs)
+    return all(isinstance(pair, list) and len(pair) == 2 and is_exact_int(pair[0]) for pair in pairs)
 
 
 def _mark_final_reads(history: History) -> None:

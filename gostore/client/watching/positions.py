@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest, NotSupported
+from gostore.core.user_arguments import is_exact_int
 from gostore.core.watched_keys import KeyPattern
 
 _FORMAT: Final = "p1"
@@ -112,12 +113,12 @@ class Start:
 
 
 def _is_version(value: object) -> bool:
-    return type(value) is int and value >= 0
+    return is_exact_int(value, at_least=0)
 
 
 def _is_shard(key: object) -> bool:
     # JSON turns the keys of Watch.position into strings.
-    return type(key) is int or (isinstance(key, str) and _SHARD_NUMBER.fullmatch(key) is not None)
+    return is_exact_int(key) or (isinstance(key, str) and _SHARD_NUMBER.fullmatch(key) is not None)
 
 
 def _malformed(since: object) -> BadRequest:

@@ -14,6 +14,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
+from gostore.core.user_arguments import is_exact_int
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import Token, hash_of
 from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint, turning_point
@@ -119,7 +120,7 @@ class CounterexampleReplay(ReplayResult):
         Raises:
             BadRequest: The run has fewer steps.
         """
-        if type(step) is not int or not 0 <= step <= len(self.token.steps):
+        if not is_exact_int(step, at_least=0, at_most=len(self.token.steps)):
             raise BadRequest(f"at({step!r}): this token has the steps 1 to {len(self.token.steps):,}")
         director = Director(self.token, self._director.found, self._director.seed, step)
         director.perform()

@@ -13,6 +13,7 @@ import traitlets
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.plural import plural
+from gostore.core.user_arguments import is_exact_int
 from gostore.protocol.layer_views import Hide
 from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds
 from gostore.viz.film.export import is_film_path, save_film
@@ -84,7 +85,7 @@ class FilmPlayer(PictureView):
         frames = self._film.frames
         first = frames[0].picture["step"]
         last = frames[-1].picture["step"]
-        if type(step) is not int or not first <= step <= last:
+        if not is_exact_int(step, at_least=first, at_most=last):
             raise BadRequest(f"step must be an integer from {first:,} to {last:,}, got {step!r:.40}")
         return next(frame.position for frame in frames if frame.picture["step"] >= step)
 

@@ -20,6 +20,7 @@ from gostore.cluster.classroom_placement import is_anchor
 from gostore.cluster.ring import HashRing
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.hlc import stamp_wall_ms
+from gostore.core.user_arguments import is_exact_int
 from gostore.viz.cluster.headline import names_of, number_of
 from gostore.viz.cluster.networkx_graph import width_of
 
@@ -399,7 +400,7 @@ class DemoRunner:
     def choose(self, number: Any) -> None:
         """Record the index of the answer that the audience chose, and let the lecture demo continue."""
         choices = self.shown["choices"] if self.shown and self.shown["step"] == "ask" else ()
-        if type(number) is int and 0 <= number < len(choices):
+        if is_exact_int(number, at_least=0, at_most=len(choices) - 1):
             self._show(chosen=number)
             self._go.set()
 

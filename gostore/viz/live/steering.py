@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
+from gostore.core.user_arguments import is_exact_int
 from gostore.core.view_arguments import Encoding, Layout
 from gostore.sim.protocol_control import ProtocolControl
 from gostore.sim.rerun import StepIndex
@@ -307,7 +308,7 @@ class Steering:
 
 
 def _check_count(name: str, value: object) -> None:
-    if type(value) is not int or value < 0:
+    if not is_exact_int(value, at_least=0):
         raise BadRequest(f"{name} must be an integer of at least 0, got {value!r:.40}")
 
 
