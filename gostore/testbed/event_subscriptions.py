@@ -15,7 +15,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES
 
 if TYPE_CHECKING:
-    from gostore.testbed.base import Cluster
+    from gostore.testbed.cluster_views import ClusterViews
 
 FOLLOWED: Final = ("cls", "repair", "fault", "policy", "protocol")
 """Event categories that the journal always collects, without sampling. Events of these categories are rare."""
@@ -53,7 +53,7 @@ def categories_in(subscriptions: Iterable[Subscription]) -> list[str]:
     return [category for subscription in subscriptions for category in subscription.categories]
 
 
-async def renew_subscriptions(cluster: Cluster, node: str) -> None:
+async def renew_subscriptions(cluster: ClusterViews, node: str) -> None:
     """Make all subscriptions of the cluster at a node that has just started, retrying for as long as it is alive."""
     connection = cluster._connection
     pending = list(cluster._subscriptions)
@@ -69,7 +69,7 @@ async def renew_subscriptions(cluster: Cluster, node: str) -> None:
 
 
 async def subscribe_remotely(
-    cluster: Cluster, node: str, subscription: str, categories: Sequence[str], messages_per_s: float
+    cluster: ClusterViews, node: str, subscription: str, categories: Sequence[str], messages_per_s: float
 ) -> bool:
     """Ask a real node to send its events of these categories to the journal. Return whether it has agreed.
 

@@ -16,7 +16,7 @@ from gostore.core.events import Event
 from gostore.testbed.event_subscriptions import FOLLOWED
 
 if TYPE_CHECKING:
-    from gostore.testbed.base import Cluster
+    from gostore.testbed.cluster_queries import ClusterQueries
 
 WAIT_STATUS_TIMEOUT_S: Final = 1.0
 """Initial timeout, in seconds, of the status requests of a ``wait_*`` method, which can overrun its own timeout by this
@@ -31,7 +31,7 @@ by half after each poll.
 """
 
 
-async def poll_until(cluster: Cluster, condition: Condition, what: str, timeout_s: float) -> None:
+async def poll_until(cluster: ClusterQueries, condition: Condition, what: str, timeout_s: float) -> None:
     """Poll until ``condition`` finds nothing missing. ``what`` begins the message of a :class:`Timeout`."""
     loop = asyncio.get_running_loop()
     deadline_s = loop.time() + timeout_s
@@ -69,7 +69,7 @@ async def poll_until(cluster: Cluster, condition: Condition, what: str, timeout_
         unsubscribe()
 
 
-def _explain(cluster: Cluster, missing: Missing) -> str:
+def _explain(cluster: ClusterQueries, missing: Missing) -> str:
     """Say why a wait has failed, followed by the end of the log of the first node that lacks something."""
     first_node, _ = missing[0]
     log_end = cluster._log_end(first_node)

@@ -63,9 +63,9 @@ def test_an_entry_and_its_members_have_docstrings(kind: str, name: str, options:
     assert kind == "data" or (entry.__doc__ and not entry.__doc__.startswith(f"{entry.__name__}("))
     if kind == "class" and ":members:\n" in options:
         excluded = re.findall(r"\w+", " ".join(re.findall(r"(?::exclude-members:|::) (.*)", options)))
-        members = [
-            key for key, value in vars(entry).items() if inspect.isfunction(value) or isinstance(value, property)
-        ]
+        owners = entry.__mro__ if ":inherited-members:" in options else [entry]
+        attributes = [item for owner in owners for item in vars(owner).items()]
+        members = [key for key, value in attributes if inspect.isfunction(value) or isinstance(value, property)]
         public = [key for key in members if not key.startswith("_") and key not in excluded]
         assert [key for key in public if not inspect.getdoc(getattr(entry, key))] == []
 

@@ -35,10 +35,12 @@ class Register:
 
 def documented_members(cls, options):
     """Return the names that the API reference describes in the entry of a class."""
-    source = inspect.getsource(cls)
-    described = {
-        name for name, value in vars(cls).items() if callable(value) or isinstance(value, property | cached_property)
-    }
+    owners = [cls]
+    if ":inherited-members:" in options:
+        owners = [base for base in cls.__mro__ if base.__module__.startswith("gostore.")]
+    source = "".join(map(inspect.getsource, owners))
+    attributes = [item for owner in owners for item in vars(owner).items()]
+    described = {name for name, value in attributes if callable(value) or isinstance(value, property | cached_property)}
     described |= set(re.findall(r'^ +(?:self\.)?(\w+)(?::| =).*\n +"""', source, re.M))
     listed = re.search(r":members:(.*)", options)
     members = set(re.findall(r"\w+", listed[1])) or described if listed else set()
