@@ -50,7 +50,7 @@ LIMITS: Final[dict[str, tuple[tuple[str, str, str], ...]]] = {
     "cluster": (
         ("real processes", "launch.process_cluster:NODES_MAX", ""),
         ("simulated nodes of the store", "sim.cluster:NODES_MAX", ""),
-        ("simulated nodes of a protocol", "sim.protocol_cluster:NODES_MAX", ""),
+        ("simulated nodes of a protocol", "sim.protocol_membership:NODES_MAX", ""),
         ("virtual time of one call", "sim.world:VIRTUAL_S_MAX", "virtual_s_max="),
         ("callbacks of one call", "sim.world:CALLBACKS_MAX", "callbacks_max="),
         ("events kept", "trace.journal:EVENTS_KEPT_MAX", ""),

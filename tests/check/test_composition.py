@@ -609,7 +609,7 @@ RUNNERS = {
     ),
     "cluster.always": Runner(
         watched_run,
-        ("sim/protocol_cluster", "sim/protocol_control", "sim/invariant_log", "testbed/protocol_cluster"),
+        ("sim/protocol_inspection", "sim/protocol_control", "sim/invariant_log", "testbed/protocol_cluster"),
         refused=tuple(PROPERTIES.keys() - _INVARIANTS),
     ),
     "game": Runner(
