@@ -403,6 +403,7 @@ class Connection:
             if reply.value.get("cut_off"):
                 return True
 
+    # Every operation of a client passes here. Grouping these keywords would cost a second object for each request.
     async def call(
         self,
         service: str,
@@ -436,10 +437,10 @@ class Connection:
             return await self._ask(request, wait_s, after)
 
     async def _ask(self, request: _Request, timeout_s: float, last_error: GoStoreError | None) -> Reply:
-        """Try the nodes in rounds, with a growing pause between two rounds, until one replies or the time is up.
+        """Try the nodes in rounds, with a growing pause between two rounds, until one replies or the call times out.
 
         ``last_error`` is the error of an attempt that the caller has already made, if any. An error after which a retry
-        is unsafe or useless is raised at once. When the time is up, :meth:`_final_error` chooses the error.
+        is unsafe or useless is raised at once. After the timeout, :meth:`_final_error` chooses the error.
         """
         via = request.via
         if via is not None:
@@ -456,7 +457,7 @@ class Connection:
                 left_s = deadline_s - loop.time()
                 if left_s <= 0:
                     break
-                # How long this node may be silent. There is no limit if no other node could be tried.
+                # The failover timeout: how long this node may be unresponsive. None if no other node could be tried.
                 patience_s = None
                 if via is None and len(self.members) > 1:
                     # An unresponsive node must not use up the whole timeout, but the wait grows if every node is slow.
@@ -486,7 +487,7 @@ class Connection:
                     may_retry = error.definite or request.repeatable
                     if self._closed or not may_retry:
                         raise
-                    if not isinstance(error, Unavailable):  # ``Unavailable`` is no sign that the node is down.
+                    if not isinstance(error, Unavailable):  # ``Unavailable`` does not mean that the node failed.
                         self.shun(node)
             if loop.time() + pause_s >= deadline_s:
                 raise self._final_error(last_error, all_definite)

@@ -333,7 +333,7 @@ class FsHandle(SyncTwins):
         async def read(wanted: ReadRange) -> bytes | memoryview:
             return await self._read_range(path, header, wanted, local, via)
 
-        # If the caller has chosen the node, there is no need to know who stores the chunks.
+        # Look up the chunks' replicas only to route the reads. That is unnecessary if the caller has chosen a node.
         owners = {} if local or via else await owners_of(self._connection(), header, end - start)
         ranges = pieces(header, start, end, owners)
         async with aclosing(map_in_order(ranges, read, READS_AHEAD)) as results:

@@ -572,7 +572,7 @@ class Callee:
         The endpoint must drop hellos that the caller sent before its latest restart.
         """
         session = self._sessions.get(name)
-        # A repeated hello keeps the session. A restarted caller numbers its requests anew, so it needs a new one.
+        # A duplicate hello keeps the session. A restarted caller reuses request ids, so it needs a new session.
         if session is None or session.incarnation != incarnation:
             self.forget(name)
             self._last_session += 1

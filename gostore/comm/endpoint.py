@@ -546,11 +546,11 @@ class Endpoint:
     async def _contact(self, address: Address, deadline_s: float) -> str:
         """Handshake with ``address``, and return and cache the name of the RPC endpoint there.
 
-        Uses TCP if the UDP port is 0. Raises ``Timeout`` if there is no reply by ``deadline_s``.
+        Uses TCP if the UDP port is 0. Raises ``Timeout`` if no reply arrives before the deadline ``deadline_s``.
         """
         if address == self.address:
             return self.name
-        # The peer has no name yet. It and its connection serve only this handshake.
+        # The peer's name is still unknown, so the handshake uses a temporary peer and connection.
         call = self._requests.start(Peer("", address), Frame(HELLO), deadline_s, None)
         try:
             name = cast(str, await call.payload.future)

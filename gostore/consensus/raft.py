@@ -242,14 +242,14 @@ class Raft:
             raise Unavailable(f"{self._tunables.reads_max} reads wait for the leader already: try again later")
 
     def campaign(self, now_s: float) -> bool:
-        """Start an election without waiting for a timeout. Return False if this replica is the leader or not a voter.
+        """Start an election before the election timeout. Return False if this replica is the leader or not a voter.
 
         The first node in a Raft group's order of preferred leaders calls this when the group is new or has lost its
         leader. Replicas that still hear from a leader refuse their votes.
         """
         if self._leading is not None or not self.log.may_stand(self.name):
             return False
-        if self.role != CANDIDATE:  # A candidate's election is under way already.
+        if self.role != CANDIDATE:  # A candidate has already started an election.
             self._start_election(now_s)
         return True
 
@@ -496,9 +496,9 @@ class Raft:
         if type(message) is ReadRequest:
             accepted = leading.read((source, message.number), now_s)
             if not accepted:
-                self._send(source, ReadReply(self.term, message.number, None))  # No index means a refusal.
+                self._send(source, ReadReply(self.term, message.number, None))  # Without an index, it is a rejection.
         elif progress is None:
-            return False  # a reply from a replica that is no longer tracked
+            return False  # The leader no longer tracks the sender's replication progress.
         elif type(message) is HeartbeatReply:
             leading.on_heartbeat_reply(progress, message)
         elif type(message) is AppendReply:
