@@ -114,10 +114,10 @@ class FileSystem:
         self._room = TransferBudget(config.fs.chunk_size_bytes)
         # These reads have a separate memory budget: they finish on their own, and must not wait for slow clients.
         self._reads = TransferBudget(READ_SIZE_BYTES_MAX)
-        self.shop = WriterContext(
+        self.writer_context = WriterContext(
             env, config.fs, self._transactions, self.tree, self.intents, self.replicas, self.collector, self._room
         )
-        self.sessions = UploadSessions(self.shop)
+        self.sessions = UploadSessions(self.writer_context)
         self._transactions.on_sealed = self.holder.on_loose = self.collector.want
         self.replicas.on_abandoned = self.collector.want_twice
         endpoint.register(
@@ -237,7 +237,7 @@ class FileSystem:
         request: ClientRequest | None = None,
     ) -> Writer:
         """Return a :class:`Writer` that streams content into the file ``path``. Raises ``BadRequest``."""
-        return Writer(self.shop, path, type_, attributes, condition, place, request)
+        return Writer(self.writer_context, path, type_, attributes, condition, place, request)
 
     async def committed(self, writer: Writer) -> Header:
         header = await writer.commit()
@@ -284,7 +284,7 @@ class FileSystem:
     ) -> Header:
         """Rename a file or directory atomically; see :func:`gostore.services.fs.ops.renames.move`."""
         return await renames.move(
-            self.shop, path, target, overwrite=overwrite, condition=condition, replacing=replacing
+            self.writer_context, path, target, overwrite=overwrite, condition=condition, replacing=replacing
         )
 
     async def copy(
@@ -304,9 +304,9 @@ class FileSystem:
         if recursive and (await self.tree.find(path)).is_directory:
             if replacing is not ALWAYS:
                 raise BadRequest("copying a directory is not atomic, so conditions do not apply; leave them out")
-            await renames.copy_tree(self.shop, path, target, overwrite=overwrite)
+            await renames.copy_tree(self.writer_context, path, target, overwrite=overwrite)
             return await self.tree.find(target)
-        return await renames.copy(self.shop, path, target, overwrite=overwrite, replacing=replacing)
+        return await renames.copy(self.writer_context, path, target, overwrite=overwrite, replacing=replacing)
 
     async def describe(
         self, path: str, type_: str, attributes: Mapping[str, Any], condition: Condition = ALWAYS

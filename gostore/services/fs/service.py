@@ -99,7 +99,7 @@ class FsService(FileSystem):
         """
         small_files = SmallFile.all_from_wire(files, memoryview(call.data))
         client_request = ClientRequest.from_wire(request, repeated)
-        if not await write_file_batch(self.shop, small_files, client_request):
+        if not await write_file_batch(self.writer_context, small_files, client_request):
             return False
         self.counts["writes"] += len(small_files)
         self.counts["written_bytes"] += len(call.data)

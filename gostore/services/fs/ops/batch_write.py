@@ -76,25 +76,25 @@ class SmallFile:
         return files
 
 
-async def write_file_batch(shop: WriterContext, files: Sequence[SmallFile], request: ClientRequest) -> bool:
+async def write_file_batch(context: WriterContext, files: Sequence[SmallFile], request: ClientRequest) -> bool:
     """Write all ``files`` atomically and return True, or return False if none was or ever will be written.
 
     The files must be in one directory, which is created if it is missing. Raises an error if the outcome is unknown.
     """
-    batch = _BatchWrite(shop, request)
+    batch = _BatchWrite(context, request)
     try:
         if await batch.write(files):
             return True
     except GoStoreError as error:
         if not error.definite:
             raise
-        shop.env.log.info("%d files could not be written as one batch: %s", len(files), error)
+        context.env.log.info("%d files could not be written as one batch: %s", len(files), error)
     return await batch.end_attempts()
 
 
 class _BatchWrite:
-    def __init__(self, shop: WriterContext, request: ClientRequest) -> None:
-        self._shop = shop
+    def __init__(self, context: WriterContext, request: ClientRequest) -> None:
+        self._context = context
         self._request = request
         self._write_id = request.write_id
 
@@ -108,7 +108,7 @@ class _BatchWrite:
         folder = writers[0].names[:-1]
         if any(writer.names[:-1] != folder for writer in writers) or len({w.names for w in writers}) < len(writers):
             raise BadRequest("files that are written together need different names in one directory")
-        tree = self._shop.tree
+        tree = self._context.tree
         self._request.log = tree.transactions.logs.deciding(self._request.client, folder)
         intent = await self._store(writers)
         old: Sequence[EntryLookup] = ()
@@ -121,13 +121,13 @@ class _BatchWrite:
             self._give_up(intent)
             raise
         if intent is not None:
-            self._shop.intents.consumed(intent)
+            self._context.intents.consumed(intent)
         has_garbage = self._request.repeated or any(entry.header is not None for entry in old)
-        if has_garbage or (intent is not None and await self._shop.intents.may_remain(intent)):
-            self._shop.collector.want()
+        if has_garbage or (intent is not None and await self._context.intents.may_remain(intent)):
+            self._context.collector.want()
         duration_s = asyncio.get_running_loop().time() - started_s
         for header in headers:
-            self._shop.env.events.publish(
+            self._context.env.events.publish(
                 "fs_write", path=header.path, size=header.size, version=header.version, chunks=len(header.chunks),
                 write=header.write_id, repeated=self._request.repeated, done_before=False,
                 commit=self._request.committed, duration_s=duration_s,
@@ -138,7 +138,7 @@ class _BatchWrite:
         attributes, condition = parse(file.options)
         if condition is not ALWAYS:
             raise BadRequest("a batch does not support conditions; write this file separately")
-        writer = Writer(self._shop, file.path, file.type, attributes)
+        writer = Writer(self._context, file.path, file.type, attributes)
         writer.take(file.data)
         return writer
 
@@ -151,15 +151,15 @@ class _BatchWrite:
         budget = INLINE_SIZE_BYTES_MAX
         pieces: list[tuple[Chunk, bytes]] = []
         for writer in writers:
-            inline = writer.size <= min(budget, self._shop.config.inline_size_bytes_max)
+            inline = writer.size <= min(budget, self._context.config.inline_size_bytes_max)
             budget -= writer.size * inline
             pieces += writer.prepare(inline=inline)
         if not pieces:
             return None
-        directory_id = await self._shop.tree.directory_for(writers[0].names, ALWAYS)
-        intent = await self._shop.intents.open(directory_id, [chunk for chunk, _ in pieces])
+        directory_id = await self._context.tree.directory_for(writers[0].names, ALWAYS)
+        intent = await self._context.intents.open(directory_id, [chunk for chunk, _ in pieces])
         try:
-            await self._shop.replicas.store(pieces)
+            await self._context.replicas.store(pieces)
         except BaseException:
             self._give_up(intent)
             raise
@@ -168,11 +168,11 @@ class _BatchWrite:
     def _give_up(self, intent: Intent | None) -> None:
         if intent is not None:
             with suppress(RuntimeError):  # the node is stopping; a later collection deletes the intent
-                self._shop.env.tasks.start(self._given_up(intent), name="give up an intent")
+                self._context.env.tasks.start(self._given_up(intent), name="give up an intent")
 
     async def _given_up(self, intent: Intent) -> None:
-        await self._shop.intents.give_up(intent)
-        self._shop.collector.want()
+        await self._context.intents.give_up(intent)
+        self._context.collector.want()
 
     async def _look(self, writers: Sequence[Writer], folder: tuple[str, ...]) -> list[EntryLookup]:
         """Return the current directory entries for the batch's file names, or an empty list if their directory is
@@ -180,7 +180,7 @@ class _BatchWrite:
 
         Does not retry. Raises ``IsADirectory``.
         """
-        tree = self._shop.tree
+        tree = self._context.tree
         directory = await tree.folder(folder)
         if directory.making is not None:
             return []
@@ -201,7 +201,7 @@ class _BatchWrite:
 
         ``old`` holds the directory entries to be replaced. If it is empty, the files are assumed not to exist.
         """
-        tree = self._shop.tree
+        tree = self._context.tree
         directory = await tree.retry(lambda: tree.folder(folder), folder)
         if old and old[0].directory_id != directory.directory_id:
             raise Conflict("the directory of these files was replaced meanwhile")
@@ -223,11 +223,11 @@ class _BatchWrite:
             writes.append(Write("set", ENTRIES, key, header.to_value()))
             headers.append(header)
         if intent is not None:
-            more_reads, more_writes = await self._shop.intents.consume(intent)
+            more_reads, more_writes = await self._context.intents.consume(intent)
             reads += more_reads
             writes += more_writes
         try:
-            await self._shop.transactions.commit(reads, writes, self._request)
+            await self._context.transactions.commit(reads, writes, self._request)
         except Conflict:
             tree.lookup.forget(folder)
             return None
@@ -241,4 +241,4 @@ class _BatchWrite:
         """Prevent this write's earlier attempts, on any node, from taking effect. Return whether one had already
         committed.
         """
-        return self._request.repeated and await self._shop.transactions.end(self._request, ATTEMPTS)
+        return self._request.repeated and await self._context.transactions.end(self._request, ATTEMPTS)

@@ -36,7 +36,7 @@ class _ChunkReservation:
     It lists them in a database record, the *intent*.
     """
 
-    shop: WriterContext
+    context: WriterContext
     intent: Intent | None = None
     keys: dict[str, None] = field(default_factory=dict)
     attempts: int = 0
@@ -51,16 +51,16 @@ class _ChunkReservation:
         new = [chunk for chunk in header.referenced() if chunk.key not in self.keys]
         if new:
             if self.intent is None:
-                self.intent = await self.shop.intents.open(directory_id, new)
+                self.intent = await self.context.intents.open(directory_id, new)
             else:
-                await self.shop.intents.extend(self.intent, new)
-            await self.shop.replicas.hold(new)
+                await self.context.intents.extend(self.intent, new)
+            await self.context.replicas.hold(new)
             self.keys.update(dict.fromkeys(chunk.key for chunk in new))
-        return await self.shop.intents.consume(self.intent) if self.intent is not None else ([], [])
+        return await self.context.intents.consume(self.intent) if self.intent is not None else ([], [])
 
 
 async def move(
-    shop: WriterContext,
+    context: WriterContext,
     source: str,
     target: str,
     *,
@@ -75,8 +75,8 @@ async def move(
     ``replacing`` one on the target. Raises ``NotFound``, ``AlreadyExists``, ``PreconditionFailed``, or ``BadRequest``
     for the root or for moving a directory into itself.
     """
-    tree = shop.tree
-    old, new = _both(shop, source, target)
+    tree = context.tree
+    old, new = _both(context, source, target)
     if new[: len(old)] == old:
         if new == old:
             return await tree.find(source)
@@ -90,7 +90,7 @@ async def move(
         assert origin.header is not None, "entry() raises"
         check(condition, origin.header.path, origin.header)
         header = replace(origin.header, path=paths.join(new))
-        destination = await _aim(shop, new, header, overwrite, replacing)
+        destination = await _aim(context, new, header, overwrite, replacing)
         reads: list[Read] = [PointRead(ENTRIES, entry_key(origin.directory_id, old[-1]), origin.version)]
         more_reads, writes = await tree.guard(destination, new)
         reads += more_reads
@@ -110,22 +110,22 @@ async def move(
         return header, destination.header
 
     await tree.ready()
-    header, replaced = await _announcing(shop, lambda announced: tree.retry(lambda: attempt(announced), old, new))
+    header, replaced = await _announcing(context, lambda announced: tree.retry(lambda: attempt(announced), old, new))
     if replaced is not None and replaced.size:
-        shop.collector.want()
-    shop.env.events.publish("fs_move", path=paths.join(old), target=header.path)
+        context.collector.want()
+    context.env.events.publish("fs_move", path=paths.join(old), target=header.path)
     return header
 
 
 async def copy(
-    shop: WriterContext, source: str, target: str, *, overwrite: bool = False, replacing: Condition = ALWAYS
+    context: WriterContext, source: str, target: str, *, overwrite: bool = False, replacing: Condition = ALWAYS
 ) -> Header:
     """Copy a file by writing new metadata (:class:`Header`) that references the same chunks.
 
     Raises the same errors as :func:`move`.
     """
-    tree = shop.tree
-    old, new = _both(shop, source, target)
+    tree = context.tree
+    old, new = _both(context, source, target)
     write_id = tree.transactions.new_id()
 
     async def attempt(announced: _ChunkReservation) -> Header:
@@ -133,7 +133,7 @@ async def copy(
         assert origin.header is not None, "entry() raises"
         if origin.header.is_directory:
             raise IsADirectory(f"{origin.header.path} is a directory; copy it recursively")
-        destination = await _aim(shop, new, origin.header, overwrite, replacing)
+        destination = await _aim(context, new, origin.header, overwrite, replacing)
         version = destination.header.version + 1 if destination.header is not None else 1
         header = replace(
             origin.header.alone(), path=paths.join(new), version=version, write_id=write_id,
@@ -154,15 +154,15 @@ async def copy(
     await tree.ready()
     if old == new:
         raise BadRequest(f"{paths.join(old)} cannot be copied onto itself")
-    header = await _announcing(shop, lambda announced: tree.retry(lambda: attempt(announced), new, old))
+    header = await _announcing(context, lambda announced: tree.retry(lambda: attempt(announced), new, old))
     if overwrite:
-        shop.collector.want()
+        context.collector.want()
     return header
 
 
-async def copy_tree(shop: WriterContext, source: str, target: str, *, overwrite: bool = False) -> int:
+async def copy_tree(context: WriterContext, source: str, target: str, *, overwrite: bool = False) -> int:
     """Copy a directory recursively, not atomically, and return the number of entries copied."""
-    old, new = _both(shop, source, target)
+    old, new = _both(context, source, target)
     if new[: len(old)] == old:
         raise BadRequest(f"{paths.join(old)} cannot be copied into itself, to {paths.join(new)}")
     count = 0
@@ -170,17 +170,17 @@ async def copy_tree(shop: WriterContext, source: str, target: str, *, overwrite:
     async def one(header: Header, target: str) -> None:
         nonlocal count
         if header.is_directory:
-            directory = await shop.tree.mkdir(target, attributes=header.attributes)
+            directory = await context.tree.mkdir(target, attributes=header.attributes)
             if header.attributes != directory.attributes:  # the directory already existed
-                await shop.tree.change(target, lambda it: replace(it, attributes=header.attributes))
+                await context.tree.change(target, lambda it: replace(it, attributes=header.attributes))
         else:
-            await copy(shop, header.path, target, overwrite=overwrite)
+            await copy(context, header.path, target, overwrite=overwrite)
         count += 1
 
-    top = await shop.tree.find(source)
+    top = await context.tree.find(source)
     await one(top, paths.join(new))
     try:
-        await _copy_below(shop, top.path, paths.join(new), one)
+        await _copy_below(context, top.path, paths.join(new), one)
     except GoStoreError as error:
         error.definite = False  # a part was copied
         raise
@@ -188,7 +188,7 @@ async def copy_tree(shop: WriterContext, source: str, target: str, *, overwrite:
 
 
 async def _copy_below(
-    shop: WriterContext, source: str, target: str, one: Callable[[Header, str], Awaitable[None]]
+    context: WriterContext, source: str, target: str, one: Callable[[Header, str], Awaitable[None]]
 ) -> None:
     """Call ``one(metadata, target path)`` for every entry in the tree below the directory ``source``."""
     stack = [(source, target)]
@@ -196,26 +196,26 @@ async def _copy_below(
         here, there = stack.pop()
         start: str | None = ""
         while start is not None:
-            page = await shop.tree.children(here, start, COPY_PAGE)
+            page = await context.tree.children(here, start, COPY_PAGE)
             start = page.next_start
             below = [(child, paths.child(there, child.name)) for child in page.children]
             await gather_bounded([partial(one, *child) for child in below])
             stack += [(child.path, path) for child, path in below if child.is_directory]
 
 
-def _both(shop: WriterContext, source: str, target: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    old = shop.tree.parts(source)
-    new = shop.tree.parts(target)
+def _both(context: WriterContext, source: str, target: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    old = context.tree.parts(source)
+    new = context.tree.parts(target)
     if not old or not new:
         raise BadRequest("the root cannot be moved, copied or replaced; name a file or directory in it")
     return old, new
 
 
 async def _aim(
-    shop: WriterContext, names: tuple[str, ...], header: Header, overwrite: bool, replacing: Condition
+    context: WriterContext, names: tuple[str, ...], header: Header, overwrite: bool, replacing: Condition
 ) -> EntryLookup:
     """Look up the target entry of a rename or copy. Raises ``AlreadyExists`` if it must not be replaced."""
-    destination = await shop.tree.entry_for(names, replacing)
+    destination = await context.tree.entry_for(names, replacing)
     check(replacing, paths.join(names), destination.header)
     if destination.header is not None and (not overwrite or destination.header.is_directory or header.is_directory):
         kind = " and is a directory" if destination.header.is_directory else ""
@@ -224,25 +224,25 @@ async def _aim(
     return destination
 
 
-async def _announcing(shop: WriterContext, job: Callable[[_ChunkReservation], Awaitable[T]]) -> T:
+async def _announcing(context: WriterContext, job: Callable[[_ChunkReservation], Awaitable[T]]) -> T:
     """Run a rename or copy ``job`` while the chunks that it reuses are protected from garbage collection, and return
     its result.
 
     The protecting db record (the *intent*) is closed on success and aborted on failure.
     """
-    announced = _ChunkReservation(shop)
+    announced = _ChunkReservation(context)
     try:
         result = await job(announced)
     except BaseException:
         if announced.intent is not None:
             try:
-                await shop.intents.give_up(announced.intent)
+                await context.intents.give_up(announced.intent)
             except GoStoreError:
                 pass
-            shop.collector.want()  # the chunks' file may have been deleted in the meantime
+            context.collector.want()  # the chunks' file may have been deleted in the meantime
         raise
     if announced.intent is not None:
-        shop.intents.consumed(announced.intent)
+        context.intents.consumed(announced.intent)
         if announced.attempts > 1:
-            shop.collector.want()  # an earlier attempt may have pinned chunks of a version that is gone
+            context.collector.want()  # an earlier attempt may have pinned chunks of a version that is gone
     return result

@@ -114,7 +114,7 @@ def test_many_uploads_share_the_memory(kit: SimpleNamespace) -> None:
             await asyncio.gather(*(upload(number) for number in rng.sample(range(WRITERS), WRITERS)))
             # A small beginning needs no place; the last piece of a chunk may reach into the next.
             assert most <= 6 * CHUNK + WRITERS * CHUNK // 2
-            assert fs.shop.room.held == 0
+            assert fs.writer_context.room.held == 0
             for number in range(WRITERS):
                 if number % 4 == 0:
                     with pytest.raises(NotFound):
@@ -123,7 +123,7 @@ def test_many_uploads_share_the_memory(kit: SimpleNamespace) -> None:
                 header = await fs.find(f"/{number}")
                 content = b"".join([piece async for piece in fs.stream(header, 0, header.size)])
                 assert content == b"".join(bytes([number, piece]) * (CHUNK // 4) for piece in range(10))
-            assert fs.shop.room.held == 0
+            assert fs.writer_context.room.held == 0
 
     kit.run(main)
 
@@ -146,7 +146,7 @@ def test_a_small_file_waits_for_no_large_one(kit: SimpleNamespace) -> None:
             assert asyncio.get_running_loop().time() - since_s < STALLED_S / 2
             for transfer in stalled:
                 await transfer.aclose()
-            assert fs.shop.room.held == 0
+            assert fs.writer_context.room.held == 0
 
     kit.run(main)
 
@@ -168,7 +168,7 @@ def test_small_files_keep_no_large_one_waiting(kit: SimpleNamespace) -> None:
                 await asyncio.sleep(STALLED_S / 4)
             for transfer in transfers:
                 await transfer.aclose()
-            assert fs.shop.room.held == 0
+            assert fs.writer_context.room.held == 0
 
     kit.run(main)
 
