@@ -30,6 +30,7 @@ from gostore.check import Outcome
 from gostore.core.events import Event
 from gostore.experiments.consistency_workload import Workload
 from gostore.experiments.run_checks import judge_clients, published_defects
+from gostore.testbed import Testbed
 
 NODES = 5
 ROUNDS_A_CLUSTER = 20
@@ -102,7 +103,7 @@ async def run_copy(directory: str) -> None:
 
 
 async def run_rounds(
-    cluster: gs.Testbed, directory: str, workload: Workload, rounds: int, rng: random.Random, tally: Tally
+    cluster: Testbed, directory: str, workload: Workload, rounds: int, rng: random.Random, tally: Tally
 ) -> None:
     """Kills under load. A client that fails in another way than by being refused ends them at once."""
     async with asyncio.TaskGroup() as group:

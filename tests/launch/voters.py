@@ -17,6 +17,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 
 import gostore as gs
+from gostore.testbed import Testbed
 
 NODES = (3, 5, 20)
 NODES_BESIDE = 3
@@ -43,7 +44,7 @@ class Tally:
         )
 
 
-async def work(cluster: gs.Testbed, tally: Tally) -> None:
+async def work(cluster: Testbed, tally: Tally) -> None:
     """For ever: one write after the other, so that the disks and the processors have something to do."""
     await cluster.db.create_container("work")
     number = 0

@@ -45,8 +45,7 @@ from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.keyvalue import CommitResult, PointRead, RangeRead
 from gostore.core.optimistic_transaction import Transaction
 from gostore.experiments import consistency_workload, simulation
-from gostore.services.db import coordinator, mvcc, state_machine, transaction_validation
-from gostore.services.db import service as db_service
+from gostore.services.db import coordinator, mvcc, shard_host, state_machine, transaction_validation
 from gostore.services.fs.content import chunks
 from gostore.services.fs.maintenance import gc, repair
 from gostore.services.fs.namespace import transactions as fs_transactions
@@ -500,13 +499,13 @@ def saved_view_is_trusted() -> Any:
 
 
 @bug(
-    "services.db.service",
+    "services.db.shard_host",
     "a node keeps the ring of its first view: joins and losses do not reach it",
     dense("kill"),
     tune=short_settling,
 )
 def stale_ring() -> Any:
-    original = db_service.DbService._owners
+    original = shard_host.ShardHost._owners
 
     def owners(self: Any, view: Any, number: int) -> tuple[str, ...]:
         found = original(self, view, number)
@@ -515,7 +514,7 @@ def stale_ring() -> Any:
         kept = self.__dict__.setdefault("_kept", {})
         return kept.setdefault(number, found) if len(found) > 2 else found
 
-    return patch.object(db_service.DbService, "_owners", owners)
+    return patch.object(shard_host.ShardHost, "_owners", owners)
 
 
 # fs
