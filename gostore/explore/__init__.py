@@ -179,18 +179,21 @@ def explore(
 
     def run() -> Exploration:
         with collection_paused():  # The first import creates many objects, and none of them is garbage.
-            from gostore.explore.run import search
+            from gostore.explore.remedies import SearchOptions
+            from gostore.explore.run import as_specification, search
 
-        return search(
+        spec = as_specification(
             protocol, nodes, others=others, byzantine=byzantine,
             channels=channels, ask=ask, timers=timers, crashes=crashes, check=check,
             initial=initial, kinds=kinds, always=always, peek=peek, symmetric=symmetric, sometimes=sometimes,
             eventually=eventually, partition=partition, prune=prune, consistency=consistency, clock_drift=clock_drift,
-            clock_resolution_s=clock_resolution_s, clock_ticks=clock_ticks, deadlock=deadlock, start=start, mode=mode,
-            max_delay_s=max_delay_s, fair_draws=fair_draws, reductions=reductions, simulations=simulations,
-            eventually_always=eventually_always, restarts=restarts,
-            seed=seed, limit_s=limit_s, max_states=max_states, max_memory=max_memory, interrupts=interrupts,
+            clock_resolution_s=clock_resolution_s, clock_ticks=clock_ticks, deadlock=deadlock,
+            max_delay_s=max_delay_s, fair_draws=fair_draws, eventually_always=eventually_always, restarts=restarts,
         )  # fmt: skip
+        options = SearchOptions(start, mode, seed, reductions, simulations)
+        return search(
+            spec, options, limit_s=limit_s, max_states=max_states, max_memory=max_memory, interrupts=interrupts
+        )
 
     return interrupts.run(run)
 

@@ -27,10 +27,10 @@ class SearchOptions:
     """The arguments of a search that are neither limits nor fields of its specification."""
 
     start: Any
-    mode: str
-    seed: int | str | None
-    reductions: bool
-    simulations: int
+    mode: str = "exhaustive"
+    seed: int | str | None = None
+    reductions: bool = True
+    simulations: int = 0
 
     def validate(self, spec: Specification) -> None:
         """Raise :class:`ConfigError` unless these options are valid, and can be combined with ``spec``."""

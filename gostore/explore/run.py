@@ -12,7 +12,6 @@ from functools import partial
 from typing import Any, cast
 
 from gostore.check.specification import Specification
-from gostore.compat.renames import renamed_keywords
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import check_positive_number, from_numpy_scalar
@@ -31,25 +30,33 @@ from gostore.explore.search_config import Setup, setup_for
 from gostore.system.gc_tuning import fewer_collections
 
 
-@renamed_keywords(worlds_max="max_states")
-def search(
-    protocol: Any, nodes: Any = 3, *, start: Any, limit_s: float, max_states: int,
-    max_memory: float | str | None = None, mode: str = "exhaustive", seed: int | str | None = None,
-    reductions: bool = True, simulations: int = 0, interrupts: Interrupts | None = None,
-    **fields: Any,
-) -> Exploration:  # fmt: skip
-    """Validate the limits and run the model checker. :func:`gostore.explore` documents the arguments.
+def as_specification(protocol: Any, nodes: Any, **fields: Any) -> Specification:
+    """Return ``protocol`` if it is a specification, or else the one that it forms with ``nodes`` and ``fields``."""
+    if isinstance(protocol, Specification):
+        return protocol
+    return Specification(protocol, nodes, **fields)
 
-    ``protocol`` is a complete specification, or a class that forms one with ``nodes`` and ``fields``.
-    """
-    spec = protocol if isinstance(protocol, Specification) else Specification(protocol, nodes, **fields)
+
+def search(
+    spec: Specification,
+    options: SearchOptions,
+    *,
+    limit_s: float,
+    max_states: int,
+    max_memory: float | str | None = None,
+    interrupts: Interrupts | None = None,
+) -> Exploration:
+    """Validate the options and limits, and run the model checker. :func:`gostore.explore` documents them."""
     limit_s = from_numpy_scalar(limit_s)
     max_states = from_numpy_scalar(max_states)
-    seed = from_numpy_scalar(seed)
     _validate_limits(limit_s, max_states)
-    start = getattr(start, "cluster", start)  # a replay is accepted in place of its cluster
-    options = SearchOptions(start, mode, seed, reductions, from_numpy_scalar(simulations))
-    if reductions is False:
+    options = replace(
+        options,
+        start=getattr(options.start, "cluster", options.start),  # a replay is accepted in place of its cluster
+        seed=from_numpy_scalar(options.seed),
+        simulations=from_numpy_scalar(options.simulations),
+    )
+    if options.reductions is False:
         spec = spec.replace(symmetric=None)
     options.validate(spec)
     memory = MemoryLimit(parse_max_memory(from_numpy_scalar(max_memory)), len(spec.names))

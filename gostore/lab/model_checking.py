@@ -30,6 +30,7 @@ from gostore.explore.limits import INTERRUPTED
 from gostore.explore.memory_limit import MachineIsFull
 from gostore.explore.model.approximations import Approximation, Approximations, Cause
 from gostore.explore.model.copying import frame_state
+from gostore.explore.remedies import SearchOptions
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
 from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
@@ -83,7 +84,9 @@ def model_check(
     try:
         with_class = spec.replace(protocol=subject.program())
         with subject.on_one_cpu():
-            run = partial(search, with_class, start=start, limit_s=UNLIMITED_S, max_memory=SEARCH_BYTES, **options)
+            run = partial(
+                search, with_class, SearchOptions(start, **options), limit_s=UNLIMITED_S, max_memory=SEARCH_BYTES
+            )
             result = None if frame_state.is_readable() else run(max_states=min(max_states, UNMERGED_STATES_MAX))
             if result is None or not result.unidentified:
                 result = run(max_states=max_states)

@@ -19,6 +19,7 @@ from gostore.core.verdict import INCONCLUSIVE, verdict_line
 from gostore.explore.counterexample_token import Token
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.global_state import Budget
+from gostore.explore.remedies import SearchOptions
 from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
@@ -64,10 +65,11 @@ def find_violation(found: Setup, budget: Budget, limit_s: float, *, is_partial: 
     found = replace(found, spec=found.spec.without("sometimes"))
     whole = found.spec.with_timers(budget.timers).replace(crashes=min(budget.crashes, BUDGET_MAX))
     part = _small_part(whole)
-    result = search(part, start=found.start, limit_s=(1 - RANDOM_SHARE) * limit_s, max_states=PART_WORLDS)
+    options = SearchOptions(found.start)
+    result = search(part, options, limit_s=(1 - RANDOM_SHARE) * limit_s, max_states=PART_WORLDS)
     covers_game = result.complete and part is whole
     if result.complete and not covers_game and (left_s := exhaustive_end_s - time.monotonic()) > 0:
-        wider = search(whole, start=found.start, limit_s=left_s, max_states=WHOLE_WORLDS)
+        wider = search(whole, options, limit_s=left_s, max_states=WHOLE_WORLDS)
         if wider.complete or wider.violation:
             result = wider
             covers_game = wider.complete

@@ -3,7 +3,6 @@
 import pytest
 
 import gostore as gs
-from gostore.explore.run import search
 from gostore.lab.checks import Wrong
 from gostore.lab.random_orders import random_orders
 
@@ -24,11 +23,3 @@ class OpenDoor:
 def test_random_orders_takes_the_scenario_as_keywords():
     with pytest.raises(Wrong):
         random_orders(lambda seed: gs.simulate(2, protocol=OpenDoor, seed=seed), ask=ASK, check="lock")
-
-
-def test_search_takes_a_class_and_keywords():
-    result = search(
-        OpenDoor, 2, ask=ASK, check="lock", always=None, peek=None, timers=0, crashes=0, others=None, channels="lossy",
-        start=None, limit_s=60, worlds_max=1000,
-    )  # fmt: skip
-    assert (result.outcome, result.spec.names) == ("violated", ("n1", "n2"))
