@@ -2,6 +2,9 @@
 
 Importing this package loads none of a node's code. Each exported name imports its module on first use. The main modules
 are :mod:`gostore.client.files`, :mod:`gostore.client.objects` and :mod:`gostore.client.connection`.
+
+The top level is flat, because its modules are the handles that users hold and the parts of the connection that they
+share. Larger jobs, such as transfers and watching, have subpackages.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from fsspec.asyn import AsyncFileSystem, sync
 from fsspec.compression import compr
@@ -31,7 +31,7 @@ from fsspec.spec import AbstractBufferedFile
 from fsspec.utils import tokenize
 
 from gostore.client.cluster_location import absolute
-from gostore.client.files import FsHandle
+from gostore.client.file_operations import FileOperations
 from gostore.client.fsspec_connection import LazyConnection
 from gostore.client.fsspec_move import CheckedMove
 from gostore.client.transfer.local_files import LINK_TYPE, NAME_NOT_ALLOWED
@@ -46,6 +46,9 @@ from gostore.core.errors import (
     PreconditionFailed,
 )
 from gostore.system.files.local_paths import is_forbidden_name, long_path
+
+if TYPE_CHECKING:
+    from gostore.client.files import FsHandle
 
 SPOOL_SIZE_BYTES_MAX: Final = 8 * 1024 * 1024
 """The amount of data written to an open file that is buffered in memory. More is spooled to a temporary file."""
@@ -130,7 +133,7 @@ class GoStoreFileSystem(CheckedMove, metaclass=_AbsoluteLocationMeta):
         """
         return str(tokenize(type(self), self.storage_options))
 
-    def _ready(self) -> FsHandle | None:
+    def _ready(self) -> FileOperations | None:
         """Return the client for the cluster's file system, or None if a connection must be opened first."""
         if self._given is None and self._at.startswith(_ONLY_HERE):
             raise NotSupported(
@@ -139,10 +142,10 @@ class GoStoreFileSystem(CheckedMove, metaclass=_AbsoluteLocationMeta):
             )
         return self._given or self._located.ready
 
-    async def _fs(self) -> FsHandle:
+    async def _fs(self) -> FileOperations:
         return self._ready() or await self._located.fs()
 
-    def _fs_sync(self) -> FsHandle:
+    def _fs_sync(self) -> FileOperations:
         return self._ready() or self._located.fs_sync()
 
     @classmethod
@@ -393,7 +396,7 @@ class _Writer(_DiscardOnError, tempfile.SpooledTemporaryFile[bytes]):
     transaction, which ends with :meth:`commit` or :meth:`discard`.
     """
 
-    def __init__(self, fs: FsHandle, path: str, mode: str, *, deferred: bool) -> None:
+    def __init__(self, fs: FileOperations, path: str, mode: str, *, deferred: bool) -> None:
         super().__init__(SPOOL_SIZE_BYTES_MAX)
         self._fs = fs
         self.path = path

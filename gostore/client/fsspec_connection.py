@@ -12,15 +12,15 @@ import os
 import weakref
 from typing import TYPE_CHECKING
 
+from gostore.client.bootstrap import open_connection
 from gostore.client.cluster_file import RECORD
 from gostore.client.cluster_location import Target, read_connection
+from gostore.client.file_operations import FileOperations
 from gostore.client.io_thread import ClientThread, client_thread
-from gostore.client.store_client import StoreClient
 from gostore.core.sync_wrappers import SyncTwins, sync_twin
 
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
-    from gostore.client.files import FsHandle
 
 _Stamp = tuple[int, int, int] | None
 
@@ -35,12 +35,13 @@ class LazyConnection(SyncTwins):
         self._runner: ClientThread = client_thread()
         self._at = at
         self._opening = asyncio.Lock()
-        self._current: tuple[_Stamp, Target, StoreClient] | None = None
+        self._current: tuple[_Stamp, Target, FileOperations] | None = None
 
-    async def fs(self) -> FsHandle:
+    async def fs(self) -> FileOperations:
         """Return the client for the cluster's file system, connecting first if necessary.
 
-        Raises the errors of :func:`~gostore.client.cluster_location.read_connection` and of :meth:`StoreClient.open`.
+        Raises the errors of :func:`~gostore.client.cluster_location.read_connection` and of
+        :func:`~gostore.client.bootstrap.open_connection`.
         """
         async with self._opening:
             current = self._current
@@ -48,21 +49,30 @@ class LazyConnection(SyncTwins):
             if current is None or current[0] != stamp:
                 target = read_connection(self._at)
                 if current is None or current[1] != target:
-                    client = await StoreClient(target).open()
-                    # A replaced client stays open until its last user drops it.
-                    weakref.finalize(client, _close, client._connected(), self._runner)
+                    client = await self._open(target)
                 else:
                     client = current[2]
                 current = self._current = stamp, target, client
-            return current[2].fs
+            return current[2]
 
     fs_sync = sync_twin(fs)
 
+    async def _open(self, target: Target) -> FileOperations:
+        """Return a client with a new connection, which stays open until its last user drops it."""
+        connection = await open_connection(target)
+
+        def get_connection() -> Connection:
+            return connection
+
+        # The client and its uploads each hold this function, so it is collected only after all of them.
+        weakref.finalize(get_connection, _close, connection, self._runner)
+        return FileOperations(self._runner, get_connection)
+
     @property
-    def ready(self) -> FsHandle | None:
+    def ready(self) -> FileOperations | None:
         """The client for the cluster's file system if the connection is open and up to date, otherwise None."""
         current = self._current
-        return current[2].fs if current is not None and current[0] == self._stamp() else None
+        return current[2] if current is not None and current[0] == self._stamp() else None
 
     def _stamp(self) -> _Stamp:
         """Return a fingerprint of the cluster's connection file, ``cluster.json``, or None if the file is missing.

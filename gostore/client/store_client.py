@@ -4,21 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Generator
-from pathlib import Path
 from typing import Any, Self
 
-from gostore.client.cluster_location import Target, host_for
-from gostore.client.connection import Connection, client_env
+from gostore.client.bootstrap import open_connection
+from gostore.client.cluster_location import Target
+from gostore.client.connection import Connection
 from gostore.client.decommission import retire
 from gostore.client.files import FsHandle
 from gostore.client.io_thread import client_thread
 from gostore.client.objects import DbHandle
-from gostore.client.status.unreachable import any_listens, explain_unreachable, may_be_running, not_running_message
 from gostore.comm import Reply
-from gostore.core.errors import Timeout, Unavailable, UnknownFunction, Unreachable
+from gostore.core.errors import Unavailable, UnknownFunction
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 
-CONNECT_TIMEOUT_S = 10.0
 STATUS_TIMEOUT_S = 2.0
 
 UNREPORTED_VERSION = "<=0.2.0"
@@ -118,39 +116,10 @@ class StoreClient(SyncTwins):
         name of the cluster or the port is wrong.
         """
         if self._open is None:
-            target = self._target
-            connection = Connection(
-                client_env(), cluster=target.cluster, secret=target.secret, members=target.members,
-                seeds=target.seeds, host=host_for([*target.members.values(), *target.seeds]),
-            )  # fmt: skip
-            await connection.open()
-            try:
-                await self._find_members(connection)
-            except BaseException:
-                await connection.close()
-                raise
-            self._open = connection
+            self._open = await open_connection(self._target)
         return self
 
     open_sync = sync_twin(open)
-
-    async def _find_members(self, connection: Connection) -> None:
-        target = self._target
-        root = Path(target.at) if target.members else None
-        addresses = [*target.seeds, *target.members.values()]
-        try:
-            # Without a local lock, the nodes may still run on other machines, or the cluster may be starting.
-            if (
-                root is not None
-                and not may_be_running(root)
-                and not await any_listens(addresses)
-                and not may_be_running(root)
-            ):
-                raise Unreachable(not_running_message(root))
-            await connection.refresh(CONNECT_TIMEOUT_S)
-        except Timeout as error:
-            why = await explain_unreachable(addresses)
-            raise Timeout(f"no node of the cluster answers: {why}", definite=True) from error
 
     async def close(self) -> None:
         """Close the connection. The cluster keeps running. Calling it again has no effect."""

@@ -3,7 +3,7 @@
 Inspired by ipyparallel's ``_async.py``, with two differences. First, each wrapper (a *twin*) is declared explicitly
 below its coroutine, so that type checkers and editors see its signature:
 
-    class FsHandle(SyncTwins):
+    class FileOperations(SyncTwins):
         async def read(self, path: str) -> bytes: ...
         read_sync = sync_twin(read)
 

@@ -47,7 +47,7 @@ def test_connect_by_address_and_by_directory(cluster: Testbed, monkeypatch: pyte
 
 @pytest.mark.processes
 def test_a_wrong_secret_or_port_is_named_at_once(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gostore.client.store_client.CONNECT_TIMEOUT_S", 1e6)
+    monkeypatch.setattr("gostore.client.bootstrap.CONNECT_TIMEOUT_S", 1e6)
     with pytest.raises(Unauthorized, match="the secret is wrong"):
         gs.connect(address(cluster), SECRET).open_sync()
     with pytest.raises(Unauthorized, match="this address belongs to a cluster with another name than 'other'"):
@@ -82,7 +82,7 @@ def test_the_record_is_read(tmp_path: Path) -> None:
 
 
 def test_nobody_there_is_an_error_soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gostore.client.store_client.CONNECT_TIMEOUT_S", 0.5)
+    monkeypatch.setattr("gostore.client.bootstrap.CONNECT_TIMEOUT_S", 0.5)
     begun = time.monotonic()
     with pytest.raises((Unreachable, Timeout)):
         gs.connect("127.0.0.1:1", SECRET).open_sync()

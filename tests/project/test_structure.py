@@ -114,9 +114,6 @@ def imports_that_run(statements: list[ast.AST], modules: set[str]) -> Iterator[s
 def test_no_import_cycle_hides_in_a_function(package: str) -> None:
     trees = {module_of(file): ast.parse(file.read_text(encoding="utf-8")) for file in (ROOT / package).rglob("*.py")}
     graph = {module: set(imports_that_run(tree.body, set(trees))) for module, tree in trees.items()}
-    if package == "client":
-        # The public API is circular in this one place: FsHandle.to_fsspec() returns a file system that opens FsHandles.
-        graph["gostore.client.files"].remove("gostore.client.fsspec")
     assert len(list(TopologicalSorter(graph).static_order())) == len(trees)  # raises CycleError with the cycle
 
 

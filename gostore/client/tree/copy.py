@@ -44,7 +44,7 @@ from gostore.system.files.local_metadata import read_link
 from gostore.system.files.local_paths import extended_path, is_forbidden_name
 
 if TYPE_CHECKING:
-    from gostore.client.files import FsHandle
+    from gostore.client.file_operations import FileOperations
 
 Progress = Callable[[int], None]
 """A progress callback, which gets the number of bytes copied since its last call."""
@@ -65,8 +65,10 @@ CHANGED: Final = (*GONE, Conflict, IsADirectory)
 """
 
 
-async def put_tree(fs: FsHandle, source: Local, path: str, *, in_flight: int, progress: Progress) -> dict[str, Any]:
-    """Upload a local directory tree to ``path`` in the cluster. See :meth:`FsHandle.put_tree`."""
+async def put_tree(
+    fs: FileOperations, source: Local, path: str, *, in_flight: int, progress: Progress
+) -> dict[str, Any]:
+    """Upload a local directory tree to ``path`` in the cluster. See :meth:`FileOperations.put_tree`."""
     if not os.path.isdir(extended_path(os.fsencode(source))):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory; use write() for a file")
     await fs.mkdir(path)
@@ -90,7 +92,13 @@ class UploadTotals:
 
 
 async def store_files(
-    fs: FsHandle, base: str, entries: Iterable[Entry], skipped: SkippedEntries, *, in_flight: int, progress: Progress
+    fs: FileOperations,
+    base: str,
+    entries: Iterable[Entry],
+    skipped: SkippedEntries,
+    *,
+    in_flight: int,
+    progress: Progress,
 ) -> UploadTotals:
     """Upload local files and symbolic links to the cluster's directory ``base``, and return the totals.
 
@@ -166,7 +174,7 @@ def _read_small(base: str, entries: Iterable[Entry]) -> list[SmallFile] | None:
 
 
 async def make_directories(
-    fs: FsHandle, base: str, entries: Iterable[Entry], skipped: SkippedEntries, *, in_flight: int
+    fs: FileOperations, base: str, entries: Iterable[Entry], skipped: SkippedEntries, *, in_flight: int
 ) -> None:
     """Create the counterparts of local directories below ``base`` in the cluster.
 
@@ -191,8 +199,10 @@ async def make_directories(
                 pass
 
 
-async def get_tree(fs: FsHandle, path: str, target: Local, *, in_flight: int, progress: Progress) -> dict[str, Any]:
-    """Download the directory tree at ``path`` into a local directory. See :meth:`FsHandle.get_tree`."""
+async def get_tree(
+    fs: FileOperations, path: str, target: Local, *, in_flight: int, progress: Progress
+) -> dict[str, Any]:
+    """Download the directory tree at ``path`` into a local directory. See :meth:`FileOperations.get_tree`."""
     skipped = SkippedEntries(log.warning)
     folders: list[tuple[bytes, dict[str, Any]]] = []
     with temporarily_writable() as unlock:
@@ -205,7 +215,7 @@ async def get_tree(fs: FsHandle, path: str, target: Local, *, in_flight: int, pr
 
 
 async def _get_tree(
-    fs: FsHandle,
+    fs: FileOperations,
     top: str,
     target: Local,
     folders: list[tuple[bytes, dict[str, Any]]],
@@ -295,9 +305,9 @@ def make_folder(local: bytes, skipped: SkippedEntries, *, top: bool, whole: bool
 
 
 async def get_file(
-    fs: FsHandle, path: str, target: Local, *, progress: Progress, follow: bool = True, known: Known = None
+    fs: FileOperations, path: str, target: Local, *, progress: Progress, follow: bool = True, known: Known = None
 ) -> int:
-    """Download one file and return its size (see :meth:`FsHandle.get`).
+    """Download one file and return its size (see :meth:`FileOperations.get`).
 
     ``known`` holds the file's metadata and data if they were prefetched.
     """
@@ -316,7 +326,7 @@ async def get_file(
     raise AssertionError("GET_ATTEMPTS_MAX is at least 1")
 
 
-async def _get_file(fs: FsHandle, path: str, target: Local, progress: Progress, follow: bool) -> int:
+async def _get_file(fs: FileOperations, path: str, target: Local, progress: Progress, follow: bool) -> int:
     async with aclosing(fs._pieces(path)) as pieces:
         header, piece = await anext(pieces)  # Fail before any local file is touched.
         with atomic_replace(target, header, follow=follow) as out:

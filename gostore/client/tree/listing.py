@@ -18,7 +18,7 @@ from gostore.core import mtime as modified
 from gostore.core.errors import NotADirectory, NotFound, Timeout, UnknownFunction
 
 if TYPE_CHECKING:
-    from gostore.client.files import FsHandle
+    from gostore.client.file_operations import FileOperations
 
 FOLDERS_MAX: Final = 256
 """The maximum number of directories to list in one request. Nodes reject more."""
@@ -47,7 +47,7 @@ class ListedEntry(NamedTuple):
 
     @classmethod
     def from_header(cls, header: dict[str, Any]) -> ListedEntry:
-        """Create an entry from the metadata of a file or directory that :meth:`FsHandle.list` returned."""
+        """Create an entry from the metadata of a file or directory that :meth:`FileOperations.list` returned."""
         common_fields = header["name"], header.get("mode"), modified.unpack(header)
         if header["directory"]:
             return cls("dir", *common_fields)
@@ -83,11 +83,11 @@ The entries are None for a directory that does not exist.
 """
 
 
-async def list_tree(fs: FsHandle, path: str) -> dict[str, list[ListedEntry]]:
+async def list_tree(fs: FileOperations, path: str) -> dict[str, list[ListedEntry]]:
     """List a directory recursively, and return the entries of each directory by its path, which begins with ``path``.
 
-    A directory that is removed during the listing is omitted. For ``path`` itself, the errors of :meth:`FsHandle.list`
-    are raised.
+    A directory that is removed during the listing is omitted. For ``path`` itself, the errors of
+    :meth:`FileOperations.list` are raised.
     """
     top = file_name_encoding.from_text(path)
     connection = fs._connection()
@@ -124,7 +124,7 @@ async def list_tree(fs: FsHandle, path: str) -> dict[str, list[ListedEntry]]:
     return {folder: list(entries.values()) for folder, entries in listings.items()}
 
 
-async def _list(fs: FsHandle, places: list[Place], leader: str | None) -> Answer:
+async def _list(fs: FileOperations, places: list[Place], leader: str | None) -> Answer:
     for attempt in range(1, ATTEMPTS_MAX + 1):
         try:
             answer = await fs._ask_tree("list_together", places, what=places[0][0], first=leader, repeatable=True)
@@ -142,7 +142,7 @@ async def _list(fs: FsHandle, places: list[Place], leader: str | None) -> Answer
     return await _list_alone(fs, [path for path, *_ in places])
 
 
-async def _list_alone(fs: FsHandle, paths: list[str]) -> Answer:
+async def _list_alone(fs: FileOperations, paths: list[str]) -> Answer:
     """List directories with one request each, as a fallback for nodes that cannot list in batches."""
 
     async def list_one(path: str) -> tuple[str, list[ListedEntry] | None]:

@@ -46,7 +46,7 @@ from gostore.system.files.local_metadata import has_permissions, latest_change_s
 from gostore.system.files.local_paths import extended_path
 
 if TYPE_CHECKING:
-    from gostore.client.files import FsHandle
+    from gostore.client.file_operations import FileOperations
 
 
 @dataclass(slots=True)
@@ -67,7 +67,7 @@ class SyncPlan:
         return {"copied": len(self.copy), "deleted": len(self.drop), "same": self.same}
 
 
-async def tree_of(fs: FsHandle, path: str) -> dict[str, ListedEntry]:
+async def tree_of(fs: FileOperations, path: str) -> dict[str, ListedEntry]:
     """Return all entries below a directory of the cluster by relative path, each directory before its content.
 
     Raises :class:`NotFound` and :class:`NotADirectory` for ``path`` itself. Entries that are deleted during the listing
@@ -225,9 +225,9 @@ async def _scanned(source: Local, skipped: SkippedEntries) -> list[Entry]:
 
 
 async def upload(
-    fs: FsHandle, source: Local, path: str, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
+    fs: FileOperations, source: Local, path: str, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
 ) -> dict[str, Any]:
-    """Make a directory in the cluster equal to a local directory. See :meth:`FsHandle.sync_up`."""
+    """Make a directory in the cluster equal to a local directory. See :meth:`FileOperations.sync_up`."""
     root = extended_path(os.fsencode(source))
     if not os.path.isdir(root):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory")
@@ -263,9 +263,9 @@ async def upload(
 
 
 async def download(
-    fs: FsHandle, path: str, target: Local, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
+    fs: FileOperations, path: str, target: Local, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
 ) -> dict[str, Any]:
-    """Make a local directory equal to a directory in the cluster. See :meth:`FsHandle.sync_down`."""
+    """Make a local directory equal to a directory in the cluster. See :meth:`FileOperations.sync_down`."""
     skipped = SkippedEntries(log.warning)
     there = await tree_of(fs, path)
     root = extended_path(os.fsencode(target))

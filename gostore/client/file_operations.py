@@ -1,0 +1,961 @@
+"""The client's operations on a cluster's files and directories.
+
+Two interfaces are built on them: ``cluster.fs`` (:class:`~gostore.client.files.FsHandle`), whose docstring states the
+guarantees and errors of all operations, and the fsspec adapter (:mod:`gostore.client.fsspec`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import builtins
+import io
+import os
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
+from contextlib import aclosing
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.client.connection import Connection
+from gostore.client.transfer.batch_read import folder_of, read_together
+from gostore.client.transfer.batch_write import SmallFile, batch_small_files, directory_and_size
+from gostore.client.transfer.bounded_tasks import map_as_completed, map_in_order
+from gostore.client.transfer.consistent_read import check_same, read_verified
+from gostore.client.transfer.local_files import attributes
+from gostore.client.transfer.range_reads import ReadRange, owners_of, pieces, read_parts
+from gostore.client.transfer.upload import FileWriter, Header, stored_path, write_options
+from gostore.client.transfer.upload_sources import Content, open_source
+from gostore.client.tree import copy as trees
+from gostore.client.tree import sync
+from gostore.client.tree.batch_mkdir import mkdir_in_batches, request_mkdir_once
+from gostore.client.tree.listing import list_tree
+from gostore.core.errors import (
+    BadRequest,
+    Conflict,
+    Corrupt,
+    GoStoreError,
+    NotFound,
+    PreconditionFailed,
+    Timeout,
+    Unavailable,
+    UnknownFunction,
+    Unreachable,
+)
+from gostore.core.sync_wrappers import Runner, SyncTwins, sync_iterator_twin, sync_twin
+
+if TYPE_CHECKING:
+    from gostore.public_types import Report
+
+READS_AHEAD: Final = 8
+"""The maximum number of concurrent range reads for one file."""
+
+IN_FLIGHT: Final = 16
+"""The default number of files that a bulk operation transfers concurrently."""
+
+FLUSH_PAUSE_S: Final = 0.1
+"""The initial pause between two checks of :meth:`FileOperations.flush`, in seconds. It doubles up to ten times this."""
+
+TREE_TIMEOUT_S: Final = 3600.0
+"""The timeout for a node's operation on a whole directory tree, such as a recursive copy or delete, in seconds."""
+
+TREE_ATTEMPTS_MAX: Final = 4
+"""The maximum number of attempts at an operation on a whole directory tree."""
+
+
+class FileOperations(SyncTwins):
+    """The operations on a cluster's files and directories, sent over the connection that ``connection()`` returns."""
+
+    def __init__(self, runner: Runner, connection: Callable[[], Connection]) -> None:
+        self._runner = runner
+        self._connection = connection
+        self._writer = FileWriter(connection)
+        self.at = ""
+        """The location at which other processes reach this cluster: its directory or HOST:PORT. Empty if they cannot.
+        """
+
+    async def _ask(self, function: str, *args: Any, via: str | None = None, repeatable: bool = True) -> Any:
+        """Call a remote function of the ``fs`` service, and return the value of its reply.
+
+        A ``repeatable`` call is retried at another node even if it may already have run.
+        """
+        reply = await self._connection().call("fs", function, *args, via=via, repeatable=repeatable)
+        return reply.value
+
+    async def _ask_tree(
+        self,
+        function: str,
+        *args: Any,
+        what: str = "",
+        via: str | None = None,
+        first: str | None = None,
+        repeatable: bool = False,
+    ) -> Any:
+        """Run a long operation on a directory tree at one node, and wait for as long as the node replies to pings.
+
+        ``what`` names the subject in error messages; the default is the first argument, a path. ``first``: the node to
+        try first. ``repeatable``: another node may continue an interrupted operation, provided that the first node has
+        replied with an error or exited. A node that is merely unresponsive may still be working, so ``Timeout`` is
+        raised and the outcome is unknown.
+
+        Returns the value of the reply. After :data:`TREE_ATTEMPTS_MAX` attempts, the last error is raised.
+        """
+        connection = self._connection()
+        # The error of the latest attempt that may have taken effect.
+        indefinite_error: GoStoreError | None = None
+        for attempt in range(1, TREE_ATTEMPTS_MAX + 1):
+            node = via or connection.pick(first)
+            try:
+                subject = what or args[0]
+                reply = await connection.call_alive(node, "fs", function, *args, what=subject, timeout_s=TREE_TIMEOUT_S)
+                return reply.value
+            except (Unavailable, Unreachable) as error:
+                may_retry = error.definite or repeatable
+                if not may_retry or attempt == TREE_ATTEMPTS_MAX:
+                    raise
+                if not error.definite:
+                    indefinite_error = error
+                connection.shun(node)
+            except (NotFound, PreconditionFailed):
+                if indefinite_error is None:
+                    raise
+                # An earlier attempt may itself have removed or changed the tree, so the outcome is unknown.
+                raise indefinite_error from None
+        raise AssertionError("TREE_ATTEMPTS_MAX is at least 1")
+
+    # files
+
+    async def write(
+        self,
+        path: str,
+        content: Content,
+        *,
+        type: str = "",
+        via: str | None = None,
+        if_match: str = "",
+        if_none_match: str = "",
+        mode: int | None = None,
+        modified_ns: int | None = None,
+        meta: Mapping[str, str] | None = None,
+        keep: int | None = None,
+    ) -> Header:
+        """Write a whole file atomically and return its metadata (header). Missing parent directories are created.
+
+        After a :class:`Timeout`, read the file to find out whether it was written.
+
+        Example::
+
+            async with gs.simulate(3) as cluster:
+                header = await cluster.fs.write("/notes/a.txt", "first")
+                await cluster.fs.write("/notes/a.txt", "second", if_match=header["etag"])
+                assert await cluster.fs.read("/notes/a.txt") == b"second"
+
+        Args:
+            path: The absolute path in the cluster.
+            content: Bytes, a text (stored as UTF-8), a ``pathlib.Path`` of a local file, or an open binary file.
+            type: The MIME type; by default guessed from the name.
+            via: The name of the node that the client asks. By default the client chooses one.
+            if_match: An ``etag`` from a header. The call raises ``PreconditionFailed`` unless the file still has it.
+            if_none_match: With ``"*"``, the file is written only if it does not exist.
+            mode: The permission bits; by default those of the local file, if it is given by its path.
+            modified_ns: The time of the last modification, with the same default.
+            meta: Your own metadata, as names and values.
+            keep: The number of previous versions to keep from now on.
+
+        Raises:
+            PreconditionFailed: The condition of ``if_match`` or ``if_none_match`` does not hold.
+        """
+        source = open_source(content)
+        try:
+            # A local file that is given by its path supplies the default mode and modification time.
+            local_attributes = attributes(os.fstat(source.fileno())) if isinstance(content, os.PathLike) else {}
+            default_options = write_options(**local_attributes)
+            given_options = write_options(
+                if_match=if_match,
+                if_none_match=if_none_match,
+                mode=mode,
+                modified_ns=modified_ns,
+                meta=dict(meta) if meta is not None else None,
+                keep=keep,
+            )
+            options = default_options | given_options
+            return await self._writer.write(stored_path(path), source, type, options, None, via)
+        finally:
+            if source is not content:  # A file that the caller has opened stays open.
+                source.close()
+
+    write_sync = sync_twin(write)
+
+    async def append(self, path: str, content: Content, *, via: str | None = None) -> Header:
+        """Append to a file atomically and return its metadata (header). A missing file is created.
+
+        Several clients may append concurrently: each content appears exactly once and is not interleaved with others.
+
+        Args:
+            path: The absolute path in the cluster.
+            content: Bytes, a text (stored as UTF-8), a ``pathlib.Path`` of a local file, or an open binary file.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
+        return await self._patch(path, offset=None, cut=False, content=content, via=via)
+
+    append_sync = sync_twin(append)
+
+    async def write_at(self, path: str, offset: int, content: Content, *, via: str | None = None) -> Header:
+        """Overwrite a file's bytes from ``offset`` on, atomically, and return its new metadata (header).
+
+        The rest of the file is unchanged.
+
+        Args:
+            path: The absolute path in the cluster.
+            offset: The position of the first byte to write. If it is beyond the end, the gap is filled with zeros.
+            content: Bytes, a text (stored as UTF-8), a ``pathlib.Path`` of a local file, or an open binary file.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
+        return await self._patch(path, offset=offset, cut=False, content=content, via=via)
+
+    write_at_sync = sync_twin(write_at)
+
+    async def truncate(self, path: str, size: int = 0, *, via: str | None = None) -> Header:
+        """Truncate a file to ``size`` bytes, or extend it with zeros. Returns its new metadata (header).
+
+        Args:
+            path: The absolute path in the cluster.
+            size: The new size in bytes.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
+        # The condition "*" requires that the file exists, so that a missing one is not created.
+        return await self._patch(path, offset=size, cut=True, content=b"", via=via, if_match="*")
+
+    truncate_sync = sync_twin(truncate)
+
+    async def _patch(
+        self, path: str, offset: int | None, cut: bool, content: Content, via: str | None, **options: Any
+    ) -> Header:
+        """Write ``content`` into a file at ``offset``, or at its end if that is None, and return the new header.
+
+        With ``cut``, the file ends after the written bytes. ``options`` are sent to the node with the write.
+        """
+        source = open_source(content)
+        try:
+            unchanged_type = ""
+            place = [offset, cut]
+            return await self._writer.write(stored_path(path), source, unchanged_type, options, place, via)
+        finally:
+            if source is not content:  # A file that the caller has opened stays open.
+                source.close()
+
+    async def read(
+        self,
+        path: str,
+        offset: int = 0,
+        size: int | None = None,
+        *,
+        version: int = 0,
+        local: bool = False,
+        via: str | None = None,
+    ) -> bytes:
+        """Return the bytes of a file, or of a part of it.
+
+        Args:
+            path: The absolute path in the cluster.
+            offset: The position of the first byte.
+            size: The number of bytes, or None to read up to the end. Fewer are returned if the file ends before.
+            version: The version to read, or 0 for the newest.
+            local: If true, only the node ``via`` is read. The call raises ``NotFound`` if that node holds no replica.
+            via: The name of the node that the client asks. By default the client chooses one.
+
+        Raises:
+            Conflict: The file has a newer version than ``version``, and that one was not kept.
+        """
+        for attempt in range(1, trees.GET_ATTEMPTS_MAX + 1):
+            try:
+                return await _concatenate(self._pieces(path, offset, size, version, local, via))
+            except Conflict:
+                # The file was replaced during the read. Start again, unless the caller wants a particular version.
+                if version or attempt == trees.GET_ATTEMPTS_MAX:
+                    raise
+        raise AssertionError("GET_ATTEMPTS_MAX is at least 1")
+
+    read_sync = sync_twin(read)
+
+    async def stream(self, path: str, *, version: int = 0, via: str | None = None) -> AsyncIterator[bytes]:
+        """Yield a file's content in blocks of a few MiB, all from one version.
+
+        Args:
+            path: The absolute path in the cluster.
+            version: The version to read, or 0 for the newest.
+            via: The name of the node that the client asks. By default the client chooses one.
+
+        Raises:
+            Conflict: The file is replaced during the read. Concurrent appends do no harm.
+        """
+        async with aclosing(self._pieces(path, version=version, via=via)) as pieces:
+            async for _, piece in pieces:
+                yield bytes(piece)
+
+    stream_sync = sync_iterator_twin(stream)
+
+    async def _pieces(
+        self,
+        path: str,
+        offset: int = 0,
+        size: int | None = None,
+        version: int = 0,
+        local: bool = False,
+        via: str | None = None,
+        known: Header | None = None,
+    ) -> AsyncGenerator[tuple[Header, bytes | memoryview], None]:
+        """Yield ``(header, data)`` for consecutive byte ranges of a file. The arguments are those of :meth:`read`.
+
+        The first read returns the header, which determines the size and the version. The remaining ranges are read
+        concurrently. All come from the same content, even if the file has grown since. Raises :class:`Conflict` if it
+        was replaced.
+
+        ``known`` is the header from an earlier read. It replaces the first read, to continue with the same content.
+        """
+        if size is not None and size < 0:
+            raise BadRequest(f"size = {size}: expected 0 or more, or None to read to the end")
+        start = offset
+        if known is None:
+            wire_size = -1 if size is None else size
+            header, first_piece = await self._read(path, offset, wire_size, version, local, via)
+            yield header, first_piece
+            start += len(first_piece)
+        else:
+            header = known
+        end = header["size"]
+        if size is not None:
+            end = min(offset + size, end)
+
+        async def read(wanted: ReadRange) -> bytes | memoryview:
+            return await self._read_range(path, header, wanted, local, via)
+
+        # Look up the chunks' replicas only to route the reads. That is unnecessary if the caller has chosen a node.
+        owners = {} if local or via else await owners_of(self._connection(), header, end - start)
+        ranges = pieces(header, start, end, owners)
+        async with aclosing(map_in_order(ranges, read, READS_AHEAD)) as results:
+            async for piece in results:
+                yield header, piece
+
+    async def _read_range(
+        self, path: str, header: Header, wanted: ReadRange, local: bool, via: str | None
+    ) -> bytes | memoryview:
+        """Read one byte range of the content that ``header`` describes.
+
+        The range is read by the keys of its chunks if possible, and otherwise by the file's path and version. If that
+        version is gone, the bytes come from the newest version, and are verified against ``header``. Raises
+        :class:`Conflict` if they differ, and :class:`Corrupt` if a node returns the wrong number of bytes.
+        """
+
+        async def read_newest(start: int, size: int) -> bytes:
+            newest_version = 0
+            _, data = await self._read(path, start, size, newest_version, local, via)
+            return data
+
+        piece = None if local else await read_parts(self._connection(), wanted, via)
+        if piece is None:
+            try:
+                current_header, piece = await self._read(path, wanted.start, wanted.size, header["version"], local, via)
+                check_same(path, header, current_header)
+            except Conflict:
+                piece = await read_verified(path, header, wanted.start, wanted.size, read_newest)
+        if len(piece) != wanted.size:
+            raise Corrupt(f"{path}: asked for {wanted.size} bytes at offset {wanted.start}, got {len(piece)}")
+        return piece
+
+    async def _read_more(self, path: str, offset: int, size: int, known: Header) -> bytes:
+        """Read a byte range of the file content that ``known``, the metadata from an earlier read, describes.
+
+        Raises :class:`Conflict` if that content is gone.
+        """
+        return await _concatenate(self._pieces(path, offset, size, known["version"], known=known))
+
+    _read_more_sync = sync_twin(_read_more)
+
+    async def _read(
+        self, path: str, offset: int, size: int, version: int, local: bool, via: str | None
+    ) -> tuple[Header, bytes]:
+        """Send one read request, and return the file's header and the bytes. A ``size`` of -1 means "to the end".
+
+        The node may return only the beginning of a large range.
+        """
+        reply = await self._connection().call(
+            "fs", "read", stored_path(path), offset, size, version, local, via=via, repeatable=True
+        )
+        return reply.value, bytes(reply.data)
+
+    async def header(self, path: str, *, local: bool = False, via: str | None = None) -> Header:
+        """Return the header (the metadata) of a file or directory: path, name, type, size, version, ...
+
+        Args:
+            path: The absolute path in the cluster.
+            local: If true, only the node ``via`` is read. The call raises ``NotFound`` if that node holds no replica.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
+        return dict(await self._ask("header", stored_path(path), local, via=via))
+
+    header_sync = sync_twin(header)
+
+    async def stat(self, path: str, *, via: str | None = None) -> Header:
+        """Return the metadata of a file or directory, with the added key ``place``, which says where it is stored.
+
+        ``place`` has the positions of the entry and its chunks on the consistent-hashing ring, and their nodes.
+
+        Args:
+            path: The absolute path in the cluster.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
+        return dict(await self._ask("stat", stored_path(path), via=via))
+
+    stat_sync = sync_twin(stat)
+
+    async def exists(self, path: str, *, via: str | None = None) -> bool:
+        """Return whether a file or directory exists.
+
+        Args:
+            path: The absolute path in the cluster.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
+        return bool(await self._ask("exists", stored_path(path), via=via))
+
+    exists_sync = sync_twin(exists)
+
+    async def get(
+        self, path: str, target: str | os.PathLike[str], *, progress: trees.Progress = lambda size: None
+    ) -> int:
+        """Copy a file to the local path ``target`` and return its size.
+
+        An existing local file is replaced only when the new content is complete.
+
+        Args:
+            path: The absolute path in the cluster.
+            target: The local path. If it is a directory, or ends with a slash, the file keeps its name. Missing
+                directories are made.
+            progress: A function that is called with the size in bytes of each part that was transferred.
+        """
+        path = stored_path(path)
+        return await trees.get_file(self, path, trees.directory_target(path, target), progress=progress)
+
+    get_sync = sync_twin(get)
+
+    async def delete(self, path: str, *, recursive: bool = False, via: str | None = None, if_match: str = "") -> int:
+        """Delete a file or directory.
+
+        Args:
+            path: The absolute path in the cluster.
+            recursive: If true, a directory is deleted with its content.
+            via: The name of the node that the client asks. By default the client chooses one.
+            if_match: An ``etag`` from a header. The call raises ``PreconditionFailed`` unless the file still has it.
+
+        Returns:
+            The number of deleted entries.
+
+        Raises:
+            NotEmpty: The directory is not empty, and ``recursive`` is false.
+        """
+        path = stored_path(path)
+        if recursive and not if_match:
+            return await self._delete_current_tree(path, recursive, via)
+        # From here on, a recursive delete has the caller's etag, which makes it safe to repeat.
+        options = [write_options(if_match=if_match)] if if_match else []
+        ask = self._ask_tree if recursive else self._ask
+        report = await ask("delete", path, recursive, *options, via=via, repeatable=recursive)
+        return int(report["entries"])
+
+    async def _delete_current_tree(self, path: str, recursive: bool, via: str | None) -> int:
+        """Delete the tree that is now at ``path``, and return the number of deleted entries.
+
+        Each attempt reads the tree's etag, and makes its request conditional on it. Another node can therefore continue
+        an interrupted request without deleting a tree that has replaced this one. If the etag has changed before
+        anything was deleted, the next attempt reads it again. ``recursive`` is true, and is only passed on.
+        """
+        previous_etag = ""
+        for attempt in range(1, TREE_ATTEMPTS_MAX + 1):
+            header = await self._ask("header", path)
+            etag = header["etag"]
+            # Nodes of an earlier release cannot tell trees apart by etag, so they get an unconditional request.
+            # Such a node sends an etag with no id after its dash, or rejects an etag that has not changed.
+            conditional = etag != previous_etag and not etag.endswith("-")
+            try:
+                options = [write_options(if_match=etag)] if conditional else []
+                report = await self._ask_tree("delete", path, recursive, *options, via=via, repeatable=conditional)
+                return int(report["entries"])
+            except PreconditionFailed:
+                if attempt == TREE_ATTEMPTS_MAX:
+                    raise
+                previous_etag = etag
+        raise AssertionError("TREE_ATTEMPTS_MAX is at least 1")
+
+    delete_sync = sync_twin(delete)
+
+    async def move(self, path: str, target: str, *, overwrite: bool = False, if_match: str = "") -> Header:
+        """Move or rename a file or a directory with its content, atomically. Returns its metadata (header).
+
+        Args:
+            path: The absolute path in the cluster.
+            target: The new path. Missing parent directories are created.
+            overwrite: If true, a file may replace an existing file.
+            if_match: An ``etag`` from a header. The call raises ``PreconditionFailed`` unless the file still has it.
+
+        Raises:
+            AlreadyExists: ``target`` exists, unless ``overwrite`` is set and both are files.
+        """
+        options = write_options(if_match=if_match)
+        header = await self._ask("rename", stored_path(path), stored_path(target), overwrite, options, repeatable=False)
+        return dict(header)
+
+    move_sync = sync_twin(move)
+
+    async def copy(self, path: str, target: str, *, recursive: bool = False, overwrite: bool = False) -> Header:
+        """Copy a file without transferring its data. Returns the metadata (header) of the copy.
+
+        Args:
+            path: The absolute path in the cluster.
+            target: The path of the copy.
+            recursive: If true, a directory is copied with its content, file by file.
+            overwrite: If true, a file may replace an existing file.
+
+        Raises:
+            AlreadyExists: ``target`` exists, and may not be replaced.
+        """
+        args = (stored_path(path), stored_path(target), recursive, overwrite)
+        ask = self._ask_tree if recursive else self._ask
+        # Only with ``overwrite`` is a retry possible, because it meets the files that the first attempt has copied.
+        return dict(await ask("duplicate", *args, repeatable=recursive and overwrite))
+
+    copy_sync = sync_twin(copy)
+
+    async def update(
+        self,
+        path: str,
+        *,
+        type: str = "",
+        mode: int | None = None,
+        meta: Mapping[str, str] | None = None,
+        keep: int | None = None,
+        if_match: str = "",
+    ) -> Header:
+        """Change a file's MIME type, permission bits, user-defined metadata, or number of versions to keep.
+
+        Whatever you leave out stays as it is.
+
+        Args:
+            path: The absolute path in the cluster.
+            type: The MIME type.
+            mode: The permission bits.
+            meta: Your own metadata, as names and values.
+            keep: The number of previous versions to keep from now on.
+            if_match: An ``etag`` from a header. The call raises ``PreconditionFailed`` unless the file still has it.
+
+        Returns:
+            The file's new metadata (header).
+        """
+        options = write_options(if_match=if_match, mode=mode, meta=dict(meta) if meta is not None else None, keep=keep)
+        return dict(await self._ask("update", stored_path(path), type, options, repeatable=False))
+
+    update_sync = sync_twin(update)
+
+    # versions
+
+    async def versions(self, path: str) -> builtins.list[Header]:
+        """Return the metadata (header) of each retained version of a file, newest first.
+
+        Read one with ``read(path, version=...)``. Previous versions are retained if the file's ``keep`` (see
+        :meth:`write` and :meth:`update`) or the setting ``fs.versions_kept`` asks for it.
+
+        Args:
+            path: The absolute path in the cluster.
+        """
+        return [dict(header) for header in await self._ask("versions", stored_path(path))]
+
+    versions_sync = sync_twin(versions)
+
+    async def restore(self, path: str, version: int) -> Header:
+        """Make a previous version of a file the current one and return the file's new metadata (header).
+
+        Args:
+            path: The absolute path in the cluster.
+            version: The number of the version, as :meth:`versions` lists it.
+
+        Raises:
+            NotFound: That version was not retained.
+        """
+        return dict(await self._ask("revert", stored_path(path), version, repeatable=False))
+
+    restore_sync = sync_twin(restore)
+
+    async def prune(self, path: str, keep: int = 0) -> int:
+        """Delete previous versions of a file.
+
+        Args:
+            path: The absolute path in the cluster.
+            keep: How many of the newest previous versions remain.
+
+        Returns:
+            The number of deleted versions.
+        """
+        return int(await self._ask("forget", stored_path(path), keep, repeatable=False))
+
+    prune_sync = sync_twin(prune)
+
+    # directories
+
+    async def mkdir(
+        self,
+        path: str,
+        *,
+        exist_ok: bool = True,
+        via: str | None = None,
+        mode: int | None = None,
+        modified_ns: int | None = None,
+    ) -> Header:
+        """Create a directory and its missing parents, and return its metadata (header).
+
+        Args:
+            path: The absolute path in the cluster.
+            exist_ok: If false, an existing directory raises :class:`AlreadyExists`.
+            via: The name of the node that the client asks. By default the client chooses one.
+            mode: The permission bits, which are restored when the directory is copied out.
+            modified_ns: The time of the last modification, which is restored too.
+        """
+        options = write_options(mode=mode, modified_ns=modified_ns)
+        args = [stored_path(path), exist_ok, options]
+        # A second attempt would find the directory that the first has made, so a retry needs ``exist_ok``.
+        if exist_ok:
+            return dict(await request_mkdir_once(self._connection(), "mkdir", *args, via=via))
+        return dict(await self._ask("mkdir", *args, via=via, repeatable=False))
+
+    mkdir_sync = sync_twin(mkdir)
+
+    async def list(self, path: str = "/", *, via: str | None = None) -> list[Header]:
+        """Return the metadata (header) of each entry of a directory, sorted by name.
+
+        Each has name, directory, type, size, version and mtime_ms.
+
+        Args:
+            path: The absolute path in the cluster.
+            via: The name of the node that the client asks. By default the client chooses one.
+        """
+        entries: list[Header] = []
+        start: str | None = ""  # Where the next page begins, or None after the last page.
+        while start is not None:
+            page = await self._ask("list", stored_path(path), start, via=via)
+            entries += page["children"]
+            start = page["next_start"]
+        return entries
+
+    list_sync = sync_twin(list)
+
+    async def size(self, path: str = "/") -> int:
+        """Return the size in bytes of a file, or of all files below a directory, not counting replicas or versions.
+
+        Args:
+            path: The absolute path in the cluster.
+        """
+        header = await self.stat(path)
+        if not header["directory"]:
+            return int(header["size"])
+        entries_by_directory = await list_tree(self, path)
+        return sum(entry.size for entries in entries_by_directory.values() for entry in entries)
+
+    size_sync = sync_twin(size)
+
+    # bulk operations
+
+    async def mkdir_many(self, paths: Iterable[str]) -> None:
+        """Create many directories and their missing parents in batched transactions, which is faster than one by one.
+
+        Existing directories are left unchanged. Raises the same errors as :meth:`mkdir`; some directories may have been
+        created by then.
+
+        Args:
+            paths: The absolute paths of the directories.
+        """
+        # Each directory with its attributes, of which there are none here.
+        wanted: dict[str, dict[str, Any]] = {stored_path(path): {} for path in paths}
+        remaining = await mkdir_in_batches(self._connection(), wanted)
+        for path in remaining:  # Those that could not be part of a batch.
+            await self.mkdir(path)
+
+    mkdir_many_sync = sync_twin(mkdir_many)
+
+    async def write_many(self, files: Iterable[tuple[str, Content]], *, in_flight: int = IN_FLIGHT) -> dict[str, int]:
+        """Write many files. The first error stops the call, and the files that were already written remain.
+
+        Args:
+            files: Pairs of a path and its content, as for :meth:`write`.
+            in_flight: The number of transfers that run at the same time.
+
+        Returns:
+            A dictionary with the numbers of ``files`` and ``bytes`` that were written.
+        """
+        total = {"files": 0, "bytes": 0}
+
+        async def write(group: builtins.list[tuple[str, Content]]) -> None:
+            """Write a group of files as one batch if possible, and otherwise one by one."""
+            if len(group) > 1:
+                batch = [SmallFile.of(*file) for file in group]
+                if await self._writer.write_together(batch):
+                    total["files"] += len(batch)
+                    total["bytes"] += sum(len(file.data) for file in batch)
+                    return
+            for path, content in group:
+                header = await self.write(path, content)
+                total["files"] += 1
+                total["bytes"] += header["size"]
+
+        groups = batch_small_files(files, directory_and_size)
+        async with aclosing(map_as_completed(groups, write, in_flight)) as done:
+            async for _ in done:  # Iterating runs the writes, which add to ``total``.
+                pass
+        return total
+
+    write_many_sync = sync_twin(write_many)
+
+    async def read_many(
+        self, paths: Iterable[str], *, in_flight: int = IN_FLIGHT
+    ) -> AsyncIterator[tuple[str, bytes | GoStoreError]]:
+        """Read many files. Yields (path, bytes or error) in the order in which they arrive.
+
+        Args:
+            paths: The absolute paths of the files.
+            in_flight: The number of transfers that run at the same time.
+        """
+
+        async def read(group: builtins.list[str]) -> builtins.list[tuple[str, bytes | GoStoreError]]:
+            """Read a group of files as one batch, and then one by one those that the batch did not return."""
+            batch_results = await read_together(self._connection(), group)
+            contents: builtins.list[tuple[str, bytes | GoStoreError]] = []
+            for path, batch_result in zip(group, batch_results, strict=True):
+                if batch_result is None:
+                    contents.append((path, await read_alone(path)))
+                else:
+                    _header, content = batch_result
+                    contents.append((path, content))
+            return contents
+
+        async def read_alone(path: str) -> bytes | GoStoreError:
+            """Read one file. An error is returned, not raised, so that the other files are still read."""
+            try:
+                return await self.read(path)
+            except GoStoreError as error:
+                return error
+
+        groups = batch_small_files(paths, folder_of)
+        async with aclosing(map_as_completed(groups, read, in_flight)) as done:
+            async for results in done:
+                for result in results:
+                    yield result
+
+    read_many_sync = sync_iterator_twin(read_many)
+
+    async def put_tree(
+        self,
+        source: str | os.PathLike[str],
+        path: str,
+        *,
+        in_flight: int = IN_FLIGHT,
+        progress: trees.Progress = lambda size: None,
+    ) -> Report:
+        """Store a local directory with its content below ``path``.
+
+        This includes empty directories, symbolic links (as links), permissions, times, and names that are not valid
+        UTF-8.
+
+        Args:
+            source: The local directory.
+            path: The absolute path in the cluster.
+            in_flight: The number of transfers that run at the same time.
+            progress: A function that is called with the size in bytes of each part that was transferred.
+
+        Returns:
+            A dictionary with the numbers of ``files`` and ``bytes``. Entries that cannot be stored are logged, and
+            listed as ``[name, reason]`` under ``skipped``.
+
+        Raises:
+            BadRequest: ``source`` is not a directory.
+        """
+        return await trees.put_tree(self, source, stored_path(path), in_flight=in_flight, progress=progress)
+
+    put_tree_sync = sync_twin(put_tree)
+
+    async def get_tree(
+        self,
+        path: str,
+        target: str | os.PathLike[str],
+        *,
+        in_flight: int = IN_FLIGHT,
+        progress: trees.Progress = lambda size: None,
+    ) -> Report:
+        """Copy everything below ``path`` in the cluster into a local directory.
+
+        Args:
+            path: The absolute path in the cluster.
+            target: The local directory.
+            in_flight: The number of transfers that run at the same time.
+            progress: A function that is called with the size in bytes of each part that was transferred.
+
+        Returns:
+            A dictionary with the numbers of ``files`` and ``bytes``. Entries that cannot be copied are listed under
+            ``skipped``.
+        """
+        return await trees.get_tree(self, stored_path(path), target, in_flight=in_flight, progress=progress)
+
+    get_tree_sync = sync_twin(get_tree)
+
+    async def sync_up(
+        self,
+        source: str | os.PathLike[str],
+        path: str,
+        *,
+        delete: bool = False,
+        dry_run: bool = False,
+        in_flight: int = IN_FLIGHT,
+        progress: trees.Progress = lambda size: None,
+    ) -> Report:
+        """Make the cluster's directory ``path`` equal to a local directory, copying only what differs.
+
+        Args:
+            source: The local directory.
+            path: The absolute path in the cluster.
+            delete: If true, whatever exists only in the cluster is deleted.
+            dry_run: If true, nothing is changed, and the result reports what would be done.
+            in_flight: The number of transfers that run at the same time.
+            progress: A function that is called with the size in bytes of each part that was transferred.
+
+        Returns:
+            A dictionary with the keys ``copied``, ``deleted`` and ``same``.
+        """
+        return await sync.upload(
+            self, source, stored_path(path), delete=delete, dry_run=dry_run, in_flight=in_flight, progress=progress
+        )
+
+    sync_up_sync = sync_twin(sync_up)
+
+    async def sync_down(
+        self,
+        path: str,
+        target: str | os.PathLike[str],
+        *,
+        delete: bool = False,
+        dry_run: bool = False,
+        in_flight: int = IN_FLIGHT,
+        progress: trees.Progress = lambda size: None,
+    ) -> Report:
+        """Make a local directory equal to the cluster's directory ``path``, copying only what differs.
+
+        Args:
+            path: The absolute path in the cluster.
+            target: The local directory.
+            delete: If true, whatever exists only in the local directory is deleted.
+            dry_run: If true, nothing is changed, and the result reports what would be done.
+            in_flight: The number of transfers that run at the same time.
+            progress: A function that is called with the size in bytes of each part that was transferred.
+
+        Returns:
+            A dictionary with the keys ``copied``, ``deleted`` and ``same``.
+        """
+        return await sync.download(
+            self, stored_path(path), target, delete=delete, dry_run=dry_run, in_flight=in_flight, progress=progress
+        )
+
+    sync_down_sync = sync_twin(sync_down)
+
+    # housekeeping
+
+    async def flush(self, path: str = "/", *, timeout_s: float = 60.0) -> None:
+        """Wait until every chunk of the files below ``path`` is stored on all nodes that should hold it.
+
+        This is not needed for durability: an acknowledged write is already on a majority of them.
+
+        Args:
+            path: The absolute path in the cluster.
+            timeout_s: How long to wait.
+
+        Raises:
+            Unavailable: Replicas are still missing after ``timeout_s``.
+        """
+        loop = asyncio.get_running_loop()
+        deadline_s = loop.time() + timeout_s
+        pause_s = FLUSH_PAUSE_S
+        while True:
+            # The last check gets a short time to reply, even if the deadline has just passed.
+            left_s = max(deadline_s - loop.time(), FLUSH_PAUSE_S)
+            reply = await self._connection().call("fs", "flush", stored_path(path), repeatable=True, timeout_s=left_s)
+            missing_copies = reply.value
+            if not missing_copies:
+                return
+            if loop.time() + pause_s > deadline_s:
+                raise Unavailable(f"{path}: {missing_copies} copies are still missing after {timeout_s:g} s; try again")
+            await asyncio.sleep(pause_s)
+            pause_s = min(2 * pause_s, 10 * FLUSH_PAUSE_S)
+
+    flush_sync = sync_twin(flush)
+
+    async def scrub(self) -> Report:
+        """Make every node verify all its chunks and repair damaged ones from intact replicas.
+
+        Returns the numbers of ``checked`` and ``damaged`` chunks, the nodes that did not reply (``unreached``), and any
+        files that could not be repaired (``lost``; see :meth:`lost`). The nodes also scrub in the background, every
+        ``fs.scrub_interval_s`` seconds.
+        """
+        summary: dict[str, Any] = {"checked": 0, "damaged": 0, "unreached": []}
+        for node in sorted(self._connection().members):
+            start: str | None = None  # Where the next page begins, or None before the first page.
+            while start != "":  # The last page has an empty ``next_start``.
+                try:
+                    page = await self._ask("scrub", start or "", via=node)
+                except (Timeout, Unreachable, Unavailable, BadRequest):
+                    summary["unreached"].append(node)
+                    break
+                summary["checked"] += page["checked"]
+                summary["damaged"] += page["damaged"]
+                start = page["next_start"]
+        if lost := await self.lost():
+            summary["lost"] = lost
+        return summary
+
+    scrub_sync = sync_twin(scrub)
+
+    async def lost(self, *, away: bool = False) -> builtins.list[Report]:
+        """Return the files that are known to have a chunk without an intact replica. :meth:`scrub` detects such damage.
+
+        Args:
+            away: If true, the result includes files with a chunk that can exist only on nodes that are not online.
+
+        Returns:
+            An entry for each file, with ``path``, ``version`` (0 for the newest), ``nodes`` (those with a damaged
+            replica), ``reason`` and ``action``.
+        """
+        # The argument is sent only if it is needed, so that a node that does not know it can still reply.
+        args = [True] if away else []
+        try:
+            return builtins.list(await self._ask("lost", *args, via=None))
+        except UnknownFunction:  # The node runs an earlier release.
+            return []
+
+    lost_sync = sync_twin(lost)
+
+    async def check(self) -> Mapping[str, int]:
+        """Check the consistency of the file system, and return counts of its files, chunks and defects.
+
+        The defects include ``orphans`` (stored chunks that nothing references) and ``under_replicated`` (chunks that
+        are missing on a node that should hold them).
+        """
+        return dict(await self._ask("check", via=None))
+
+    check_sync = sync_twin(check)
+
+    async def collect(self) -> Mapping[str, int]:
+        """Garbage-collect the chunks that no file uses, on all nodes. Returns counts of the work done."""
+        return dict(await self._ask("collect", via=None))
+
+    collect_sync = sync_twin(collect)
+
+
+async def _concatenate(pieces: AsyncIterator[tuple[Header, bytes | memoryview]]) -> bytes:
+    """Return the data of a file's consecutive byte ranges, concatenated.
+
+    Each range is copied on arrival, so that its memory can be reused for the next.
+    """
+    out = io.BytesIO()
+    async for _, piece in pieces:
+        out.write(piece)
+    return out.getvalue()
