@@ -148,7 +148,10 @@ def bench_explore(peers: Sequence[str], *, rounds: int, full: bool, progress: Ca
         need_program("spin", "apt-get install spin (macOS: brew install spin), or leave out --vs spin")
         need_program("gcc", "apt-get install gcc; Spin needs it to compile its verifier")
     cases: list[Case] = []
-    for instance in (*INSTANCES, *(FULL_INSTANCES if full else ())):
+    instances = list(INSTANCES)
+    if full:
+        instances += FULL_INSTANCES
+    for instance in instances:
         has_peer = bool(peers) and instance.protocol == TWO_PHASE and instance.size <= SPIN_MANAGERS_MAX
         ours = []
         theirs = []

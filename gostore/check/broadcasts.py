@@ -158,8 +158,9 @@ class BroadcastRun:
         """
         ambiguous = {number for origins in self._origins if len(origins) > 1 for number in origins}
         received: dict[str, list[tuple[int, Delivery, int]]] = defaultdict(list)
-        for entry in reversed(list(self._certain()) if is_causal else ()):
-            received[entry[1].node].append(entry)
+        if is_causal:
+            for entry in reversed(list(self._certain())):
+                received[entry[1].node].append(entry)
         pending: dict[str, dict[int, Delivery | None]] = defaultdict(dict)
         predecessors = {}
         for number, sent in enumerate(self.submissions):

@@ -59,7 +59,8 @@ def prepare_history(history: History, model: Any, kinds: Mapping[str, str | None
             'name the model of the requests: gs.check(history, "lock"), or queue, set, log, counter, register, '
             "key_value, transactions"
         )
-    if (model if history.model == REQUESTS else history.model) == TRANSACTIONS and has_steps(history):
+    effective_model = model if history.model == REQUESTS else history.model
+    if effective_model == TRANSACTIONS and has_steps(history):
         return as_transactions(history, kinds)
     return as_model(history, model, kinds)
 
@@ -161,7 +162,8 @@ def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> Ch
             )  # fmt: skip
             continue
         models[name] = check_history(history, model, name, strict=False, steps_max=steps_max, initial=initial)
-        best += [name] * (models[name].outcome == HOLDS)
+        if models[name].outcome == HOLDS:
+            best.append(name)
     for name, answer in models.items():  # a model is violated if a weaker one is
         weaker = (other for other in models.values() if other.outcome == VIOLATED and implies(name, other.consistency))
         if answer.outcome == INCONCLUSIVE and (violated := next(weaker, None)) is not None:

@@ -608,7 +608,8 @@ def accepts_specification(engine: Callable[P, R]) -> Callable[P, R]:
 
     @functools.wraps(engine)
     def call(*args: P.args, **kwargs: P.kwargs) -> R:
-        if not isinstance(spec := args[0] if args else kwargs.get(first), Specification):
+        spec = args[0] if args else kwargs.get(first)
+        if not isinstance(spec, Specification):
             return engine(*args, **kwargs)
         bound = signature.bind(*args, **kwargs)
         if changes := {name: bound.arguments.pop(name) for name in names if name in bound.arguments}:

@@ -148,9 +148,12 @@ def _account_for_gaps(subject: ProtocolSubject, spec: Specification, result: Exp
     if result.unidentified:  # the search has spent its limit on repetitions
         subject.withhold_points(f"{NOT_JUDGED}: {result.unidentified}", NOT_SEARCHABLE)
         return
-    if gap := result.vacuous or ("" if result.stopped else _approximations(result, Cause.UNEVALUATED, Cause.UNDECIDED)):
+    unchecked = result.vacuous
+    if not unchecked and not result.stopped:
+        unchecked = _approximations(result, Cause.UNEVALUATED, Cause.UNDECIDED)
+    if unchecked:
         too_few = f"{UNANSWERED} The search lets {plural(spec.timer_budget, 'timer')} expire."
-        subject.withhold_points(f"{NOT_JUDGED}: {gap}", TOO_MANY_STATES if result.stopped else too_few)
+        subject.withhold_points(f"{NOT_JUDGED}: {unchecked}", TOO_MANY_STATES if result.stopped else too_few)
 
 
 def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyError, start: Any, answers: bool) -> None:

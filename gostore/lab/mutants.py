@@ -116,7 +116,9 @@ class _Source:
     def meaning(self, start: int, text: str) -> object:
         """Return the structure of ``text``, a statement at offset ``start``, to compare code regardless of layout."""
         column = start - self.text.rfind("\n", 0, start) - 1
-        return structure_of(parse("if 1:\n" * (column > 0) + " " * column + text))
+        if column > 0:  # an indented statement parses only inside a block
+            text = "if 1:\n" + " " * column + text
+        return structure_of(parse(text))
 
 
 def mutants_of(name: str, text: str, *, more: bool = False) -> list[Mutant]:
@@ -128,7 +130,10 @@ def mutants_of(name: str, text: str, *, more: bool = False) -> list[Mutant]:
     seen: dict[int, set[object]] = {}
     names: dict[str, int] = {}
     mutants = []
-    for edit in (*_edits(source), *(_rare(source) if more else ())):
+    edits = list(_edits(source))
+    if more:
+        edits += _rare(source)
+    for edit in edits:
         start, end = source.part(source.tree.body, edit.start, edit.end) or (0, len(text))
         if start not in seen:
             seen[start] = {source.meaning(start, text[start:end])}

@@ -37,7 +37,10 @@ class RestartLoss(NamedTuple):
 
 
 def _listed(names: list[str]) -> str:
-    return ", ".join(f"`{name}`" for name in names[:NAMES_MAX]) + ", ..." * (len(names) > NAMES_MAX)
+    shown = [f"`{name}`" for name in names[:NAMES_MAX]]
+    if len(names) > NAMES_MAX:
+        shown.append("...")
+    return ", ".join(shown)
 
 
 def has_restarts(cluster: Any) -> bool:

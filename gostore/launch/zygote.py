@@ -89,7 +89,8 @@ class Zygote(Supervisor):
             self._end()
 
     def _handle_next(self) -> None:
-        for key, _ in self._selector.select(OWNER_POLL_S if self._owner_fd < 0 else None):
+        timeout_s = OWNER_POLL_S if self._owner_fd < 0 else None
+        for key, _ in self._selector.select(timeout_s):
             key.data()
         if self._owner_fd < 0 and os.getppid() != self._owner:
             self._end()

@@ -133,7 +133,8 @@ def _suspended(things: Iterable[Any]) -> list[Any]:
                 closed_over += (thing.__closure__ or ()) + (thing.__defaults__ or ())
             elif kind not in _DEAD_ENDS and not _leads_out(thing):
                 to_expand.append(thing)
-                if _is_suspended(thing) if kind in _SUSPENDABLE else _must_not_finalize(thing):
+                needs_silencing = _is_suspended(thing) if kind in _SUSPENDABLE else _must_not_finalize(thing)
+                if needs_silencing:
                     coroutines.append(thing)
         layer = closed_over + gc.get_referents(*to_expand)
     return coroutines

@@ -304,7 +304,8 @@ class _Narrator:
             )
             yield self._hop("no majority", caption, [], roles, proposal)
             return
-        majority = [leader] * (leader in voters and leader in syncs and syncs[leader].seq < committed.seq)
+        leader_counts = leader in voters and leader in syncs and syncs[leader].seq < committed.seq
+        majority = [leader] if leader_counts else []
         majority += acknowledged
         if 2 * len(majority) > len(voters):
             caption = (

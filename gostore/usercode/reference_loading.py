@@ -57,7 +57,8 @@ def load_reference(
             raise error(f"{context}: {location} has no variable {name!r}")
         return module, value
     has_roles = kind == "protocol" and (isinstance(value, Mapping) or hasattr(value, "parameters"))
-    if not (has_roles or (callable(value) if kind == "function" else isinstance(value, type))):
+    is_of_kind = callable(value) if kind == "function" else isinstance(value, type)
+    if not (has_roles or is_of_kind):
         raise error(f"{context}: {location} has no {'function' if kind == 'function' else 'class'} {name!r}")
     return module, value
 

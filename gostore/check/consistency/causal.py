@@ -105,10 +105,11 @@ class ForcedOrder:
                 self._direct[base].add(latest)
                 missed &= ~(before[latest] | 1 << latest)
                 added += 1
-            for earlier, later in pairwise(seen if ordered else ()):
-                if not before[later] >> earlier & 1:
-                    self._direct[later].add(earlier)
-                    added += 1
+            if ordered:
+                for earlier, later in pairwise(seen):
+                    if not before[later] >> earlier & 1:
+                        self._direct[later].add(earlier)
+                        added += 1
         return added
 
     def order_reads(self) -> int:

@@ -86,8 +86,9 @@ def _has_order(found: ReadsFrom, observations: Sequence[Observation]) -> bool:
             before[base] |= overwritten
         elif overwritten:
             return False
-        for earlier, later in pairwise(seen if ordered else ()):
-            before[later].add(earlier)
+        if ordered:
+            for earlier, later in pairwise(seen):
+                before[later].add(earlier)
         visible.update(seen, overwritten)
     if not before:
         return True

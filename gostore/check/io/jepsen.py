@@ -186,7 +186,8 @@ def read_log(text: str | Iterable[str], name: str, report: ReadingReport) -> lis
     """Parse the text or the lines of ``history.txt`` or a Jepsen log, skipping the messages of other loggers."""
     entries: list[HistoryLine] = []
     foreign = False
-    for number, line in enumerate(text.split("\n") if isinstance(text, str) else text, 1):
+    lines: Iterable[str] = text.split("\n") if isinstance(text, str) else text
+    for number, line in enumerate(lines, 1):
         stripped = _COLOUR.sub("", line).strip()
         parsed = _OPERATION.fullmatch(stripped)
         if parsed is None:

@@ -216,7 +216,9 @@ class _ListVersions:
             foreign = [item for item in items if self.writers.get((key, item)) is not operation]
             known = [item for item in foreign if (key, item) in self.writers]
             dirty = self._dirty_reads(me, key, label, known, in_order=not impossible)
-            faults += [["internal", internal]] * bool(internal) + impossible + dirty
+            if internal:
+                faults.append(["internal", internal])
+            faults += impossible + dirty
             if not (impossible or dirty):  # such a read has no committed version to enter into the graph
                 reads[label, versions[foreign[-1]] if foreign else 0] = None
         if operation.outcome is not Outcome.FAIL:

@@ -312,7 +312,8 @@ def _check_inside(block: Sequence[Version]) -> None:
     """
     latest: Operation | None = None
     for version in block:
-        for group in ([version.writer] if version.writer else [], version.reads):
+        writes = [version.writer] if version.writer else []
+        for group in (writes, version.reads):
             if latest is not None and any(_returned(operation) < latest.invoked for operation in group):
                 _exclude(block)
             latest = max([*group, *([latest] if latest else [])], key=lambda o: o.invoked, default=None)

@@ -282,7 +282,8 @@ def cycles(found: Dependencies, more: tuple[str, ...] = (), steps_max: int = STE
     all_cycles: list[list[Edge]] = []
     for sought in _SOUGHT:
         budget = Budget(steps_max // len(_SOUGHT))
-        for inside in components(found.graph, (*sought.kinds, *more) if sought.closed else (*ALL_KINDS, *more)):
+        edge_kinds = sought.kinds if sought.closed else ALL_KINDS
+        for inside in components(found.graph, (*edge_kinds, *more)):
             all_cycles += filter(None, [_shortest(found, inside, sought, more, budget)])
     explained = frozenset(edge.source for cycle in all_cycles for edge in cycle)
     forbidden = frozenset(cycle[0].source for cycle in all_cycles if not _has_adjacent_anti_dependencies(cycle))

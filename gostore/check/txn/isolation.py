@@ -162,9 +162,8 @@ def _check_registers(history: History, level: str, first: Any, steps_max: int) -
         return _judged(result, level, ())
     split = check_registers(_split(history), steps_max=steps_max, initial=first)
     text = f"no snapshots of {len(history)} transactions explain every read"
-    return _judged(
-        replace(result, doubts=split.doubts), level, [Anomaly(NO_SNAPSHOTS, (), text)] * bool(split.anomalies)
-    )
+    unexplained = [Anomaly(NO_SNAPSHOTS, (), text)] if split.anomalies else []
+    return _judged(replace(result, doubts=split.doubts), level, unexplained)
 
 
 def _uncommitted_reads(history: History, first: Any) -> list[Anomaly]:

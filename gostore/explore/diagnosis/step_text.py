@@ -136,7 +136,9 @@ def _describe_crash_point(outcome: Outcome, cut: int) -> str:
         events = ["saves its state", "crashes before it sends anything"]
     else:
         events = ["crashes before its state is saved"]
-    *earlier, last = events + ["restarts"] * (cut > 0)
+    if cut > 0:
+        events.append("restarts")
+    *earlier, last = events
     return f"{', '.join(earlier)}, and {last}" if earlier else last
 
 

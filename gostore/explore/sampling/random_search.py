@@ -102,7 +102,8 @@ class RandomSearch:
         """Run one more execution, and return it."""
         rng = self._rng
         is_orderly = 2 * self._orderly_states < self.states
-        if (self._orderly if is_orderly else self._chaotic).lists and rng.random() > FRESH_SHARE:
+        kept = self._orderly if is_orderly else self._chaotic
+        if kept.lists and rng.random() > FRESH_SHARE:
             execution = (self._choose_orderly() if is_orderly else self._choose_chaotic()).fork()
             before = len(execution.steps)
             is_over = False
@@ -110,13 +111,14 @@ class RandomSearch:
             execution = self._begin()
             before = 0
             is_over = execution.is_wrong or self._ends(execution)
-        for _ in range(0 if is_over else rng.choice(PHASES[is_orderly])):
-            if not execution.run(self._phase(is_orderly), rng, self._observe):
-                break
-            if is_orderly and execution.has_replied:
-                if not self.rules.clients.can_ask(execution.clients):
+        if not is_over:
+            for _ in range(rng.choice(PHASES[is_orderly])):
+                if not execution.run(self._phase(is_orderly), rng, self._observe):
                     break
-                self._keep_orderly(execution)
+                if is_orderly and execution.has_replied:
+                    if not self.rules.clients.can_ask(execution.clients):
+                        break
+                    self._keep_orderly(execution)
         states = len(execution.steps) - before + 1
         self.states += states
         self._orderly_states += states * is_orderly

@@ -70,7 +70,9 @@ class SimulatedRun:
 
     def _begin(self) -> None:
         rules = self._rules
-        drawing = [node for node, one in enumerate(rules.first_starts() if self._is_from_start else ()) if one.draws]
+        drawing: list[int] = []
+        if self._is_from_start:
+            drawing = [node for node, start in enumerate(rules.first_starts()) if start.draws]
         starts = [
             Step(StepKind.START, node, draws=rules.nodes.draw(-1 - node, Event("start"), self._rng)) for node in drawing
         ]
@@ -85,8 +87,9 @@ class SimulatedRun:
             self._send(message, may_be_slow=self._is_from_start)
         for _ in range(self.state.left.crashes):
             self._plan(Step(StepKind.CRASH, self._rng.randrange(rules.count)), 2 * self._pause_s())
-        for number in range(OBSERVATIONS if self._timing and rules.nodes.reads_clock else 0):
-            self._plan(Step(StepKind.WAIT, 0), (number + self._rng.random()) * self._conditions.scale_s)
+        if self._timing and rules.nodes.reads_clock:
+            for number in range(OBSERVATIONS):
+                self._plan(Step(StepKind.WAIT, 0), (number + self._rng.random()) * self._conditions.scale_s)
 
     # planning
 

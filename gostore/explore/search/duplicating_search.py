@@ -63,6 +63,7 @@ class DuplicatingSearch(Search):
             key = keys[index]
             mask = masks[index]
             known_masks = seen[key]
+            # Hot path, so one expression: the entry is a single mask, or a collection of masks.
             if known_masks != mask if known_masks.__class__ is int else mask not in known_masks:
                 continue  # subsumed by a state that was found later
             if prunes and self.rules.is_pruned(self._nodes_in(key)):

@@ -389,6 +389,7 @@ class Search(PackedTransitions):
             mask = masks[index]
             if not seeks_shortest:
                 known_masks = seen[key]
+                # Hot path, so one expression: the entry is a single mask, or a collection of masks.
                 if known_masks != mask if known_masks.__class__ is int else mask not in known_masks:
                     continue  # subsumed by a state that was found later
             elif self._is_too_far(position, index):

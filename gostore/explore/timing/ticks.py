@@ -133,7 +133,8 @@ class Ticks(Timing):
 
     def _beginnings(self, rules: Rules) -> Iterator[Wait]:
         """Yield each choice of a resolution and of slow clocks. All clocks slow is the same as none."""
-        for resolution_s, slow in product(self._resolutions_s, range(2**rules.count - 1 if self._drift else 1)):
+        slow_choices = 2**rules.count - 1 if self._drift else 1
+        for resolution_s, slow in product(self._resolutions_s, range(slow_choices)):
             yield Wait(resolution_s, 0.0, slow)
         if self._long_s is not None:
             yield Wait(self._long_s, 0.0, 0)

@@ -143,7 +143,9 @@ class CaseRunner:
 
     def staged_episodes(self, rng: Random, budget: float) -> Episodes:
         """Run the staged plans. A plan that a reaction to an old message has cut short runs again after the others."""
-        for _ in range(ROUNDS_MAX if self.target.phases > 1 else 0):
+        if self.target.phases <= 1:
+            return
+        for _ in range(ROUNDS_MAX):
             waiting = deque(self._staged_cases(rng))
             while waiting and budget > 0:
                 case = waiting.popleft()

@@ -156,7 +156,10 @@ class PhaseRun:
         steps = 0
         patience_s = self._target.timeout_s / (1 if phase.is_patient else 2 * TICKS)
         received: list[Message] = []
-        for _ in range(ROUNDS_MAX * (4 if phase.duration else 1) + phase.is_series * phase.requests * SERIES_ROUNDS):
+        rounds_max = 4 * ROUNDS_MAX if phase.duration else ROUNDS_MAX
+        if phase.is_series:
+            rounds_max += phase.requests * SERIES_ROUNDS
+        for _ in range(rounds_max):
             await self._settle()
             self._episode.collect_requests()
             now_s = self._cluster.sim.now
@@ -336,7 +339,9 @@ class PhaseRun:
             self._ask(node, 1 if node in self._refused else phase.concurrency)
 
     def _ask(self, node: str, count: int) -> None:
-        for _ in range(count if self._episode.is_up(node) else 0):
+        if not self._episode.is_up(node):
+            return
+        for _ in range(count):
             if self._is_over or not (self._phase.is_series or self._episode.may_request()):
                 return
             self._waiting[node] += 1

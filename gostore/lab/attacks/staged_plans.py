@@ -120,7 +120,11 @@ def _interrupting_crashes(rng: Random, calm: Phase, target: type[Target]) -> Ite
 
 def _unfinished_work(rng: Random, calm: Phase, target: type[Target]) -> Iterator[StagedPlan]:
     """Yield plans whose interrupted work must complete under load, or while nodes stay down."""
-    endings = [Ending.LOAD] * bool(target.load_interval_s) + [Ending.OUTAGE] * target.has_outages
+    endings: list[Ending] = []
+    if target.load_interval_s:
+        endings.append(Ending.LOAD)
+    if target.has_outages:
+        endings.append(Ending.OUTAGE)
     for ending in endings:
         yield StagedPlan(draw_plan(rng, target)[:2], ending, needs_large_cluster=ending is Ending.OUTAGE)
     for steps in STEPS:

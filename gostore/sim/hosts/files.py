@@ -378,7 +378,8 @@ class HostFiles:
         descriptor = self._descriptor(fd)
         if descriptor.file is None:
             raise _error(errno.EISDIR, descriptor.path)
-        if descriptor.flags & _WRITES == (os.O_RDONLY if writes else os.O_WRONLY):
+        wrong_mode = os.O_RDONLY if writes else os.O_WRONLY
+        if descriptor.flags & _WRITES == wrong_mode:
             raise _error(errno.EBADF, descriptor.path)
         return descriptor.file
 

@@ -165,7 +165,8 @@ def _lock(file: _File, level: int) -> int:
     if level <= file.lock:
         return _OK
     strongest = max((other.lock for other in _others(file)), default=0)
-    if strongest >= (_PENDING if level == _SHARED else _RESERVED):
+    weakest_conflicting = _PENDING if level == _SHARED else _RESERVED
+    if strongest >= weakest_conflicting:
         return _BUSY
     if level == _EXCLUSIVE and strongest:
         if file.lock == _RESERVED:

@@ -100,7 +100,8 @@ class LimitedInput:
         length = 0
         limit = LINE_CHARACTERS_MAX
         for index, text in enumerate(chain(self._decoded(_chunks(source)), "\n")):
-            for ends, part in enumerate(newlines.decode(text if index else text.removeprefix("\ufeff")).split("\n")):
+            without_mark = text.removeprefix("\ufeff") if index == 0 else text  # a byte order mark may come first
+            for ends, part in enumerate(newlines.decode(without_mark).split("\n")):
                 if ends:
                     line = "".join(parts)
                     parts = []

@@ -240,7 +240,8 @@ def assignments_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
     """
     functions = functions_of(thing)
     around = thing.__qualname__.rpartition(".<locals>")[0]
-    for text in _texts(functions[0].__code__.co_filename if functions else _file_of(thing), history=False):
+    file = functions[0].__code__.co_filename if functions else _file_of(thing)
+    for text in _texts(file, history=False):
         compiled = _compiled(text, _futures_of(functions)) if name in text else None
         if compiled is None:
             continue

@@ -305,7 +305,9 @@ def modules_of(function: types.FunctionType) -> Iterator[str]:
         yield function.__module__
     package = function.__globals__.get("__package__")
     for name in imports:
-        if len(name) - len(name.lstrip(".")) <= (package.count(".") + 1 if package else 0):
+        leading_dots = len(name) - len(name.lstrip("."))
+        package_depth = package.count(".") + 1 if package else 0
+        if leading_dots <= package_depth:
             yield importlib.util.resolve_name(name, package)
 
 

@@ -129,7 +129,9 @@ def _intrusion(point: complex, start: complex, end: complex, margin: float) -> f
 def _spread(points: dict[str, complex]) -> dict[str, complex]:
     """Push apart the nodes that would overlap, such as those with the same neighbours."""
     gap = min(0.9, 2.3 * sum(map(abs, points.values())) / len(points) ** 1.5)
-    for _ in range(SPREADING_PASSES if gap else 0):
+    if not gap:
+        return points
+    for _ in range(SPREADING_PASSES):
         cells: dict[tuple[int, int], list[str]] = {}
         for name, point in points.items():
             x = math.floor(point.real / gap)

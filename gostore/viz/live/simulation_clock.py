@@ -110,11 +110,12 @@ class SimulationClock:
 
     def shown(self) -> dict[str, Any]:
         """Return the clock's state for the front end."""
+        automatic = [AUTO] if self._slow_motion is not None else []
         return {
             "playing": self.playing,
             "held": self._is_held(),
             "speed": AUTO if self.is_auto else self.speed,
-            "speeds": [AUTO] * (self._slow_motion is not None) + sorted({*SPEEDS, self.speed}),
+            "speeds": [*automatic, *sorted({*SPEEDS, self.speed})],
             "steps_by_event": self._slow_motion is not None,
             "step_s": round(STEP_S * self.speed, 9),
             "error": self._error,

@@ -159,7 +159,9 @@ def _late_messages(causality: Causality, facts: Sequence[Event]) -> list[Event]:
         if event.kind == "recv" and event.data.get("service") == "protocol" and (send := causality.cause(event)):
             link = (send.node, event.node)
             position = causality.position(send)
-            if (behind := newest.get(link, -1) - position) > (late[link][0] if link in late else 0):
+            behind = newest.get(link, -1) - position
+            furthest_behind = late[link][0] if link in late else 0
+            if behind > furthest_behind:
                 late[link] = behind, send, event
             newest[link] = max(position, newest.get(link, -1))
     events = []

@@ -7,7 +7,7 @@ import enum
 import operator
 import types
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from gostore.protocol.layers import LayerStack
@@ -52,7 +52,8 @@ class Substitution:
             # Keep the tuple if no item has changed. `tuple.__new__` also builds a named tuple from a list.
             return value if all(map(operator.is_, parts, value)) else tuple.__new__(kind, parts)
         if isinstance(value, dict | list | deque):
-            for key, part in list(value.items() if isinstance(value, dict) else enumerate(value)):
+            entries: Iterable[tuple[Any, Any]] = value.items() if isinstance(value, dict) else enumerate(value)
+            for key, part in list(entries):
                 if (other := self.apply(part, where)) is not part:
                     value[key] = other
         elif kind is Request:

@@ -198,7 +198,10 @@ def _digest(request: web.BaseRequest, *, whole: bool) -> str:
 
     ``Repr-Digest`` describes the whole file, so it is used only if ``whole`` is set. Raises ``BadRequest``.
     """
-    for name in ("Content-Digest", *(["Repr-Digest"] if whole else [])):
+    names = ["Content-Digest"]
+    if whole:
+        names.append("Repr-Digest")
+    for name in names:
         for entry in request.headers.get(name, "").split(","):
             algorithm, _, value = entry.strip().partition("=")
             if algorithm.lower() != "sha-256":
