@@ -557,11 +557,6 @@ class Callee:
         self.released: list[Any] = []
         """Cached replies that callers have acknowledged since the driver last emptied this list."""
 
-    @property
-    def kept_bytes(self) -> int:
-        """Total size of all cached replies, in bytes."""
-        return self._cache.size_bytes
-
     def session(self, name: str) -> Session | None:
         """Return the session of the caller ``name``, or None if it has none."""
         return self._sessions.get(name)

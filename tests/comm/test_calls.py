@@ -230,12 +230,12 @@ def test_kept_answers_are_bounded_in_number_and_bytes() -> None:
         assert callee.request(session, number, request_id, 1) == calls.RUN
         callee.finish(session, request_id, "", calls.ANSWERS_SIZE_BYTES_MAX // 4)
         assert len(session.done) <= 4
-        assert callee.kept_bytes <= calls.ANSWERS_SIZE_BYTES_MAX
+        assert callee._cache.size_bytes <= calls.ANSWERS_SIZE_BYTES_MAX
     assert callee.request(session, number, 1, 1) == calls.FORGOTTEN
     assert callee.request(session, number, 199, 1) == calls.RESEND
     assert callee.request(session, number, 200, 200) == calls.RUN
     assert not session.done
-    assert callee.kept_bytes == 0
+    assert callee._cache.size_bytes == 0
 
 
 def test_the_bound_of_bytes_is_shared_by_all_callers() -> None:
@@ -246,7 +246,7 @@ def test_the_bound_of_bytes_is_shared_by_all_callers() -> None:
         assert callee.request(session, number, 1, 1) == calls.RUN
         assert session is not None
         callee.finish(session, 1, name, third)
-    assert callee.kept_bytes == 3 * third
+    assert callee._cache.size_bytes == 3 * third
     verdicts = []
     for name in "abcde":
         session = callee.session(name)
@@ -255,13 +255,13 @@ def test_the_bound_of_bytes_is_shared_by_all_callers() -> None:
     assert verdicts == [calls.FORGOTTEN] * 2 + [calls.RESEND] * 3
     for name in "cde":
         callee.forget(name)
-    assert callee.kept_bytes == 0
+    assert callee._cache.size_bytes == 0
     late = callee.session("a")
     assert late is not None
     assert callee.request(late, late.number, 2, 1) == calls.RUN
     callee.forget("a")
     callee.finish(late, 2, "late", third)  # its handler ends after the caller was forgotten
-    assert callee.kept_bytes == 0
+    assert callee._cache.size_bytes == 0
 
 
 def test_a_caller_with_a_long_call_pays_for_its_answers_itself() -> None:
@@ -279,7 +279,7 @@ def test_a_caller_with_a_long_call_pays_for_its_answers_itself() -> None:
     for request_id in range(2, 12):
         assert callee.request(greedy, greedy.number, request_id, 1) == calls.RUN
         callee.finish(greedy, request_id, "", 20 * small)
-        assert callee.kept_bytes <= calls.ANSWERS_SIZE_BYTES_MAX
+        assert callee._cache.size_bytes <= calls.ANSWERS_SIZE_BYTES_MAX
     assert callee.request(modest, modest.number, 1, 1) == calls.RESEND
     assert list(greedy.done) == [8, 9, 10, 11]
     assert callee.request(greedy, greedy.number, 1, 1) == calls.WORKING

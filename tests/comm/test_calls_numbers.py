@@ -206,7 +206,7 @@ def test_answers_are_kept_up_to_their_number_in_the_order_of_completion() -> Non
     assert session.evicted_below == 6, "the bound never falls, though 3 went after 5"
     assert callee.kept(session, 7) == "answer 7"
     assert callee.kept(session, 5) is None
-    assert callee.kept_bytes == 4
+    assert callee._cache.size_bytes == 4
 
 
 def test_what_is_acknowledged_is_released_and_never_run_again() -> None:
@@ -214,14 +214,14 @@ def test_what_is_acknowledged_is_released_and_never_run_again() -> None:
     for request_id in (3, 1, 2):
         ask(callee, session, request_id, size_bytes=10)
     assert callee.request(session, session.number, 4, 3) == calls.RUN
-    assert (callee.released, callee.kept_bytes) == (["answer 1", "answer 2"], 10)
+    assert (callee.released, callee._cache.size_bytes) == (["answer 1", "answer 2"], 10)
     assert [callee.request(session, session.number, n, 1) for n in (1, 2, 3)] == [calls.DROP, calls.DROP, calls.RESEND]
     assert session.acknowledged == 3, "an older acknowledgement that comes late changes nothing"
     assert callee.request(session, session.number, 5, 5) == calls.RUN
     assert callee.released == ["answer 1", "answer 2", "answer 3"]
     assert not callee.finish(session, 4, "late", 1), "4 is below what is awaited"
     assert callee.finish(session, 5, "in time", 1)
-    assert (list(session.done), callee.kept_bytes) == ([5], 1)
+    assert (list(session.done), callee._cache.size_bytes) == ([5], 1)
     assert callee.request(session, session.number, 4, 5) == calls.DROP
 
 
@@ -254,9 +254,9 @@ def test_answers_take_as_many_bytes_as_the_constant_says_and_the_last_one_stays(
     assert list(session.done) == [1, 2, 3]
     ask(callee, session, 4, size_bytes=1)
     assert list(session.done) == [2, 3, 4]
-    assert callee.kept_bytes == all_of_it
+    assert callee._cache.size_bytes == all_of_it
     ask(callee, session, 5, size_bytes=2 * all_of_it)
-    assert (list(session.done), callee.kept_bytes) == ([5], 2 * all_of_it), "it is needed, whatever its size"
+    assert (list(session.done), callee._cache.size_bytes) == ([5], 2 * all_of_it), "it is needed, whatever its size"
 
 
 def test_sessions_count_up_and_belong_to_one_life_of_the_caller() -> None:
@@ -266,7 +266,7 @@ def test_sessions_count_up_and_belong_to_one_life_of_the_caller() -> None:
     assert first is not None
     ask(callee, first, 1, size_bytes=5)
     assert callee.hello("a", 2) == 3
-    assert (callee.kept_bytes, first.closed) == (0, True)
+    assert (callee._cache.size_bytes, first.closed) == (0, True)
     now = callee.session("a")
     assert now is not None
     assert (now.incarnation, now.number, now.closed, now.done) == (2, 3, False, {})
