@@ -40,7 +40,13 @@ def with_assertion_report(describe: Callable[[Any], str]) -> Callable[[Any], str
 
 
 def _is_explaining_assertion() -> bool:
-    if _ASSERTIONS not in sys.modules:
+    """Return whether the caller's ``repr`` was requested by the function with which pytest explains an assertion."""
+    assertions = sys.modules.get(_ASSERTIONS)
+    if assertions is None:
+        return False
+    try:
+        explaining_code = assertions._saferepr.__code__
+    except AttributeError:  # The function is private, so another version of pytest may lack it.
         return False
     frames = islice(traceback.walk_stack(sys._getframe()), _FRAMES_MAX)
-    return any(f.f_code.co_name == "_saferepr" and f.f_globals["__name__"] == _ASSERTIONS for f, _ in frames)
+    return any(frame.f_code is explaining_code for frame, _ in frames)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import random
 from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from gostore.usercode.runtime.nondeterministic_functions import NANOSECOND_CLOCKS
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
 
 
@@ -41,6 +43,6 @@ class RecordedReads:
         args: tuple[Any, ...] = getattr(function, "args", ())
         if called is os.urandom:
             return self._next(bytes, lambda: random.Random(args[0]).randbytes(args[0]))
-        if called.__name__.endswith("_ns"):
+        if inspect.unwrap(called) in NANOSECOND_CLOCKS:  # A simulation wraps the clocks.
             return self._next(int, lambda: round((EPOCH_S + self._now_s()) * 1e9))
         return self._next(float, lambda: EPOCH_S + self._now_s())

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import cache
 from graphlib import TopologicalSorter
-from itertools import combinations
+from itertools import combinations, filterfalse
 from pathlib import Path
 from typing import Final
 
@@ -115,6 +116,62 @@ def test_no_import_cycle_hides_in_a_function(package: str) -> None:
     trees = {module_of(file): ast.parse(file.read_text(encoding="utf-8")) for file in (ROOT / package).rglob("*.py")}
     graph = {module: set(imports_that_run(tree.body, set(trees))) for module, tree in trees.items()}
     assert len(list(TopologicalSorter(graph).static_order())) == len(trees)  # raises CycleError with the cycle
+
+
+def is_name_of_code(part: ast.AST) -> bool:
+    """Return whether an expression reads the name of a code object."""
+    match part:
+        case ast.Attribute(attr=name) | ast.Call(func=ast.Name(id="getattr"), args=[_, ast.Constant(value=name), *_]):
+            return name in ("co_name", "co_qualname")
+    return False
+
+
+def function_names_tested_in(text: str) -> Iterator[tuple[int, str]]:
+    """Yield (line, string) for the strings with which the name of a code object is compared, except Python's own."""
+    for part in ast.walk(ast.parse(text)):
+        match part:
+            case (
+                ast.Compare(left=subject, comparators=others)
+                | ast.Call(func=ast.Attribute(value=subject, attr="startswith" | "endswith"), args=others)
+            ):
+                operands = [subject, *others]
+            case ast.Match(subject=subject, cases=cases):
+                operands = [subject, *(case.pattern for case in cases)]
+            case _:
+                continue
+        if not any(map(is_name_of_code, operands)):
+            continue
+        for operand in filterfalse(is_name_of_code, operands):
+            for inner in ast.walk(operand):
+                match inner:
+                    case ast.Constant(value=str(name)) if not re.fullmatch(r"__(\w+__)?|<\w*>?", name):
+                        yield inner.lineno, name
+
+
+@pytest.mark.parametrize(
+    ("text", "names"),
+    [
+        ("frame.f_code.co_name == 'seed'", ["seed"]),
+        ("'Random.seed' != code.co_qualname", ["Random.seed"]),
+        ("code.co_name in ('__exit__', 'close')", ["close"]),
+        ("code.co_name.endswith('pair')", ["pair"]),
+        ("getattr(code, 'co_name', '') == 'seed'", ["seed"]),
+        ("match code.co_name:\n  case 'seed': pass", ["seed"]),
+        ("code.co_name == '<lambda>' or code.co_name.startswith('__') or code.co_name == name", []),
+    ],
+)
+def test_a_comparison_with_the_name_of_a_function_is_found(text: str, names: list[str]) -> None:
+    assert [name for _, name in function_names_tested_in(text)] == names
+
+
+def test_no_running_function_is_recognized_by_its_name() -> None:
+    """Compare the code object itself, or pass an argument. A name may change, and other functions may have it too."""
+    found = []
+    for file in sorted(ROOT.rglob("*.py")):
+        text = file.read_text(encoding="utf-8")
+        if "co_name" in text or "co_qualname" in text:
+            found += [f"{file.relative_to(ROOT)}:{line} {name}" for line, name in function_names_tested_in(text)]
+    assert found == []
 
 
 def test_a_large_flat_package_says_why() -> None:

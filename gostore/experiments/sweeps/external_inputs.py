@@ -10,14 +10,16 @@ from __future__ import annotations
 
 import functools
 import hashlib
+import inspect
 import os
+import socket
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from importlib.machinery import EXTENSION_SUFFIXES
 from os import getcwd, stat  # the originals, because a simulated host replaces the attributes of `os`
 from pathlib import Path
 from stat import S_IFMT, S_ISDIR, S_ISREG
-from types import FrameType, ModuleType
+from types import CodeType, FrameType, ModuleType
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
@@ -61,6 +63,9 @@ _MACHINERY: Final = (
     *("gostore.usercode.capture", "gostore.launch", "gostore.lab.sandbox", "gostore.experiments"),
 )
 """The modules whose reads are not inputs: they load code, which has its own hash, or run GoStore's own processes."""
+
+_SOCKET_PAIR_CODE: Final = inspect.unwrap(socket.socketpair).__code__
+"""On Windows, ``socketpair`` connects two sockets over the loopback interface, which is no use of the network."""
 
 SYSTEM_FOLDERS: Final = ("/proc/", "/sys/", "/dev/", *(folder + os.sep for folder in INSTALLED))
 
@@ -254,10 +259,10 @@ def _signature_of(path: str) -> _Signature:
     return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
 
 
-def _callers(frame: FrameType | None) -> Iterator[tuple[str, str]]:
-    """Yield the module and the function of each frame, from the innermost one."""
+def _callers(frame: FrameType | None) -> Iterator[tuple[str, CodeType]]:
+    """Yield the module and the code of each frame, from the innermost one."""
     while frame is not None:
-        yield str(frame.f_globals.get("__name__")), frame.f_code.co_name
+        yield str(frame.f_globals.get("__name__")), frame.f_code
         frame = frame.f_back
 
 
@@ -274,10 +279,10 @@ def _is_library(module: str) -> bool:
 
 def _is_for_user(frame: FrameType | None, event: str) -> bool:
     """Return whether an audit event comes from the user's code, or from a library that acts on its behalf."""
-    for module, function in _callers(frame):
+    for module, code in _callers(frame):
         if not _is_library(module):
             return True
-        if module.startswith(_MACHINERY) or function.endswith("socketpair"):
+        if module.startswith(_MACHINERY) or code is _SOCKET_PAIR_CODE:
             return False
         if event.startswith("socket") and module.startswith("gostore."):
             return False  # the client of a launched cluster

@@ -31,10 +31,14 @@ class CallKind(Enum):
     """A method that looks for its first argument."""
     FORMATTING = auto()
     """It returns text, which must still have the whole ID."""
+    JOINING = auto()
+    """The same for the items of an iterable."""
     CONVERTING = auto()
     """It returns a digest or another encoding, which is an ID too."""
     SPLITTING = auto()
     """A method of text that is harmless unless it looks for digits."""
+    STRIPPING = auto()
+    """The same, but it looks for each character of its argument."""
     WAITING = auto()
     """A method of the node that is harmless unless the ID is its duration."""
     UNKNOWN = auto()
@@ -75,8 +79,10 @@ _MODULES: Final = _table(
 _RANDOM_METHODS: Final = _table(ITERATING="choice sample shuffle", UNKNOWN="Random seed default_rng")
 # The methods of `str`, `bytes` and `int`.
 _TEXT_METHODS: Final = _table(
-    FORMATTING="format join encode decode hex to_bytes lower",
-    SPLITTING="split rsplit partition rpartition removeprefix strip replace",
+    FORMATTING="format encode decode hex to_bytes lower",
+    JOINING="join",
+    SPLITTING="split rsplit partition rpartition removeprefix replace",
+    STRIPPING="strip",
     SEARCHING="startswith endswith",
 )
 # The methods of the standard containers. Any other one of them counts as ITERATING.

@@ -313,25 +313,33 @@ class IdUses:
         return method(*args, **options)
 
     def _splitting(self, method: Any, /, *args: Any, **options: Any) -> Any:
-        """Call a method that splits or strips text. Its separator must not be able to match the digits of an ID."""
+        """Call a method that splits text. Its separator must not be able to match the digits of an ID."""
         text = method.__self__
         result = method(*args, **options)
         separator = (args[0] if args else options.get("sep")) or " "  # The default is whitespace.
-        # `strip` looks for each character of its argument.
-        sought = tuple(separator) if method.__name__ == "strip" else separator
-        _Searched(text, self).note(sought)
+        _Searched(text, self).note(separator)
         if separator == "-" and text in self.known and not isinstance(result, str):
             # The text was split at the hyphens of a UUID, and each of its groups may now serve as an ID.
             for group in filter(_DIGITS.fullmatch, result):
                 self.known.add_text(group)
         return result
 
+    def _stripping(self, method: Any, /, *args: Any, **options: Any) -> Any:
+        """Call a method that strips text. None of the characters that it removes may match the digits of an ID."""
+        result = method(*args, **options)
+        characters = (args[0] if args else None) or " "  # The default is whitespace.
+        _Searched(method.__self__, self).note(tuple(characters))
+        return result
+
+    def _joining(self, method: Any, /, *args: Any, **options: Any) -> Any:
+        """Call a method that joins texts. Its result must have the whole of each ID among them."""
+        # An iterator can be read only once, but both the method and the check need its items.
+        lists = [[*self._iterated(arg)] for arg in args]
+        return self._formatting(method, *lists, **options)
+
     def _formatting(self, function: Any, /, *args: Any, **options: Any) -> Any:
         """Call a function that returns text, which must have the whole of each ID among the arguments."""
         owner = getattr(function, "__self__", None)
-        if function.__name__ == "join":
-            # An iterator can be read only once, but both `join` and the check need its items.
-            args = tuple([*self._iterated(arg)] for arg in args)
         text = function(*args, **options)
         # The object of a method may be the template, as for `format`, or the ID, as for `encode`.
         return self.note_text(owner, (owner, args, options), text)
@@ -397,6 +405,8 @@ _CALLERS: Final[dict[CallKind, Callable[..., Any]]] = {
     CallKind.INSERTING: IdUses._inserting,
     CallKind.SEARCHING: IdUses._searching,
     CallKind.FORMATTING: IdUses._formatting,
+    CallKind.JOINING: IdUses._joining,
+    CallKind.STRIPPING: IdUses._stripping,
     CallKind.CONVERTING: IdUses._converting,
     CallKind.SPLITTING: IdUses._splitting,
     CallKind.WAITING: IdUses._waiting,

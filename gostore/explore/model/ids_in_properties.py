@@ -131,7 +131,7 @@ class PropertyIdUses(IdUses):
         if isinstance(owner, set | frozenset):
             # `pop` cannot be given another order, so popping from a set of IDs is reported at once.
             # `_iterated` returns another object exactly if the set has several members and an ID within reach.
-            if function.__name__ == "pop" and self._iterated(owner) is not owner:
+            if isinstance(owner, set) and function == owner.pop and self._iterated(owner) is not owner:
                 self._report(SET_OF_IDS)
         elif kind_of_call(function) in (CallKind.ITERATING, CallKind.ORDERING) and function not in _UNORDERED_CALLS:
             # The result may depend on the order of a set among the arguments.

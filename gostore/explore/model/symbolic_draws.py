@@ -21,6 +21,7 @@ from enum import Enum, auto
 from typing import Any, Final, cast
 
 from gostore.explore.model.id_uses import ZERO_SIZE_MAX
+from gostore.usercode.runtime.nondeterministic_functions import RANDOM_SEED_CODE
 from gostore.usercode.runtime.virtual_time import SymbolicTime
 
 NAMES_MIN: Final = 1 << 16
@@ -207,9 +208,9 @@ class Symbol:
 
     def __hash__(self) -> int:
         """Return the hash of the plain number. That counts as a use as an ID, except for seeding a generator."""
-        # `random.Random.seed` hashes its argument, and all its later numbers depend on the result. A simulation
-        # replaces that method while it runs, so its code object is no reliable sign of it, unlike its standard name.
-        is_seed = sys._getframe(1).f_code.co_name == "seed"
+        # `random.Random.seed` hashes its argument, and all its later numbers depend on the result. The methods
+        # that replace it during a simulation pass the argument on to the original.
+        is_seed = sys._getframe(1).f_code is RANDOM_SEED_CODE
         return hash(self.plain(Use.COMPUTED if is_seed else Use.NAMED))
 
     def __eq__(self, other: object) -> bool:

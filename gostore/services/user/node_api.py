@@ -5,14 +5,16 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
+from types import CodeType
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from gostore.client.connection import BUILT_IN_SERVICES, Connection
 from gostore.client.files import FsHandle
+from gostore.client.object_reads import ObjectReader
 from gostore.client.objects import DbHandle
 from gostore.client.service_calls import decode_value, encode_call, forwards_keywords, route_to_owner
 from gostore.client.watch import Watch
@@ -39,8 +41,20 @@ OWNER_TIMEOUT_S: Final = 30.0
 FROM_ON_START: Final = b"starting"
 """The data of a call from a service whose ``on_start`` has not ended."""
 
-_READS: Final = frozenset({"get", "get_versioned", "exists", "scan", "scan_page", "read", "list", "header"})
-"""The methods of ``db`` and ``fs`` that are known to change nothing."""
+
+def _code_of(*methods: Callable[..., object]) -> frozenset[CodeType]:
+    """Return the code of the coroutines that these methods pass to their runner."""
+    return frozenset(inspect.unwrap(method).__code__ for method in methods)
+
+
+_READS: Final = _code_of(
+    *(ObjectReader.get, ObjectReader.get_versioned, ObjectReader.exists, ObjectReader.scan, ObjectReader.scan_page),
+    *(FsHandle.get, FsHandle.read, FsHandle.exists, FsHandle.list, FsHandle.header),
+)
+"""The code of the methods of ``db`` and ``fs`` that are known to change nothing."""
+
+_WATCHING: Final = _code_of(*filter(inspect.iscoroutinefunction, vars(Watch).values()))
+"""The code of all coroutines of a watch."""
 
 
 @dataclass(slots=True)
@@ -116,13 +130,13 @@ class NodeLoopRunner:
         self._life = life
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        owner, _, method = getattr(coroutine, "__qualname__", "").rpartition(".")  # An aclose() has no name.
-        if method in _READS:
+        code = getattr(coroutine, "cr_code", None)  # An aclose() has no code.
+        if code in _READS:
             self._life.activity.reads += 1
         else:
             self._life.activity.others += 1
             _note_effect()
-        is_request = owner != Watch.__name__  # A watch may wait for ever.
+        is_request = code not in _WATCHING  # A watch may wait for ever.
         self._life.store_requests += is_request
         try:
             if current_call.get() is None:

@@ -11,18 +11,29 @@ Three installers replace these functions, each for another kind of code:
 This module lists the groups of functions that all three replace. A function that needs a replacement of its own, such
 as ``time.sleep`` or ``os.urandom``, is named in each installer. Only the first two replace ``time.clock_gettime`` and
 ``datetime.now``.
+
+Each installer imports this module first, so the functions and code objects that it holds are the originals.
 """
 
 from __future__ import annotations
 
 import random
+import time
 from typing import Final
 
 STEADY_CLOCKS: Final = ("monotonic", "perf_counter", "process_time", "thread_time")
 """The clocks of ``time`` that never jump. Each has a twin with the suffix ``_ns``. A browser lacks ``thread_time``."""
+
+NANOSECOND_CLOCKS: Final = tuple(
+    getattr(time, f"{name}_ns") for name in ("time", "clock_gettime", *STEADY_CLOCKS) if hasattr(time, f"{name}_ns")
+)
+"""The functions of ``time`` that return an integer number of nanoseconds."""
 
 TIME_CONVERTERS: Final = ("gmtime", "localtime", "ctime")
 """The functions of ``time`` whose only argument is a Unix time, and which read the wall clock if it is left out."""
 
 RANDOM_FUNCTIONS: Final = tuple(name for name in random.__all__ if name[0].islower())
 """The functions of ``random``, which are methods of one generator that the whole process shares."""
+
+RANDOM_SEED_CODE: Final = random.Random.seed.__code__
+"""The code of the method that seeds a generator."""

@@ -73,6 +73,14 @@ def test_an_omitted_seed_is_found_in_the_code(function):
     assert may_omit_seed(ValueIdentity(function).reached) == (function is not passes)
 
 
+def test_every_engine_is_recognized_as_a_value_even_if_it_is_wrapped():
+    engines = simulate, gs.simulate_hosts, gs.explore.explore, gs.workload, gs.check_determinism, gs.search_faults
+    for engine in engines:
+        assert may_omit_seed([[engine]])
+        assert may_omit_seed([[functools.wraps(engine)(lambda: None)]])
+    assert not may_omit_seed([[gs.algorithms.Echo.explore]])
+
+
 @pytest.mark.slow
 def test_stored_rows_with_the_old_default_seed_are_computed_again(tmp_path):
     file = tmp_path / "rows.jsonl"

@@ -203,6 +203,21 @@ def test_a_property_that_only_tells_ids_apart_holds(define, draw, use):
     assert search(define(draw, use)).outcome == "holds"
 
 
+@pytest.mark.parametrize(
+    ("use", "outcome"),
+    [
+        ("own.strip() == other.strip(' ')", "holds"),
+        ("own.strip('xyz0') == other", "inconclusive"),
+        ("' '.join(iter([own, other]))", "holds"),
+        ("':'.join(own)", "inconclusive"),
+        ("{own}.pop() == own", "holds"),
+        ("{own, other}.pop() == own", "inconclusive"),
+    ],
+)
+def test_stripping_joining_and_popping_must_not_depend_on_the_value_of_an_id(define, use, outcome):
+    assert search(define(TEXT, use)).outcome == outcome
+
+
 # generated expressions
 
 CONVERSIONS = """

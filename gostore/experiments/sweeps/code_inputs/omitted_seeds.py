@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import inspect
+import sys
 import textwrap
 import types
 from collections.abc import Iterable, Iterator, Mapping
@@ -18,7 +19,15 @@ from gostore.usercode.capture.value_identity import globals_and_imports
 from gostore.usercode.free_names import names_in
 from gostore.usercode.module_origin import is_user_code
 
-_ENGINES: Final = frozenset({"simulate", "simulate_hosts", "explore", "workload", "check_determinism", "search_faults"})
+_ENGINES: Final = {
+    "simulate": "gostore.sim",
+    "simulate_hosts": "gostore.sim.host_cluster",
+    "explore": "gostore.explore",
+    "workload": "gostore.workloads.run",
+    "check_determinism": "gostore.sim.determinism_check",
+    "search_faults": "gostore.sim.fault_search",
+}
+"""The name under which source code mentions each engine, and the module that defines it."""
 
 
 def may_omit_seed(reached: Iterable[Any]) -> bool:
@@ -31,7 +40,13 @@ def may_omit_seed(reached: Iterable[Any]) -> bool:
 
 
 def _is_engine(value: object) -> bool:
-    return inspect.isfunction(value) and value.__name__ in _ENGINES and value.__module__.startswith("gostore.")
+    """Return whether a value is an engine, or a wrapper of one that ``functools.wraps`` has marked."""
+    if not inspect.isfunction(value):
+        return False
+    function = inspect.unwrap(value)
+    # No value can refer to an engine whose module is not loaded, so none needs to be imported.
+    engines = [getattr(sys.modules[home], name) for name, home in _ENGINES.items() if home in sys.modules]
+    return any(function is inspect.unwrap(engine) for engine in engines)
 
 
 def _holds_engine(value: Any) -> bool:
@@ -65,7 +80,7 @@ def _code_may_omit_seed(code: types.FunctionType | types.ModuleType) -> bool:
     try:
         return _text_may_omit_seed(textwrap.dedent(inspect.getsource(code.__code__)), code.__globals__)
     except (OSError, SyntaxError):  # no source, or the line of a lambda
-        return not _ENGINES.isdisjoint(names_in(code.__code__))
+        return not _ENGINES.keys().isdisjoint(names_in(code.__code__))
 
 
 def _text_may_omit_seed(text: str, variables: Mapping[str, object]) -> bool:
