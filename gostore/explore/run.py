@@ -14,7 +14,7 @@ from typing import Any, cast
 from gostore.check.specification import Specification
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import ConfigError
-from gostore.core.user_arguments import check_positive_number, from_numpy_scalar
+from gostore.core.user_arguments import check_positive_number, from_numpy_scalar, is_exact_int
 from gostore.explore.findings import Findings
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED, SearchLimits
@@ -154,5 +154,5 @@ def _budget_reached(budget: Budget, parts: list[Findings]) -> Budget:
 def _validate_limits(limit_s: object, max_states: object) -> None:
     """Raise :class:`ConfigError` unless both limits are positive numbers. A bool or NaN is not accepted."""
     check_positive_number("limit_s", limit_s, expected="seconds, more than 0")
-    if type(max_states) is not int or max_states < 1:
+    if not is_exact_int(max_states, at_least=1):
         raise ConfigError(f"max_states = {max_states!r}: expected a number of states, 1 or more")

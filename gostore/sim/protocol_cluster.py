@@ -28,6 +28,7 @@ from typing import Any, Final, cast
 from gostore.client.nodes import ProcessState
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, Unavailable
+from gostore.core.user_arguments import is_exact_int
 from gostore.faults.assumed_faults import FaultPlan, plan_faults
 from gostore.faults.generators import FaultKinds
 from gostore.protocol import LOSSY_FIFO, auxiliary_programs, names_of, open_programs
@@ -108,7 +109,7 @@ class SimProtocolCluster(SimMembership):
     ) -> None:  # fmt: skip
         topology = topology_in(given)
         nodes = len(given) if isinstance(given, tuple) else given
-        if type(nodes) is not int or not 1 <= nodes <= NODES_MAX:
+        if not is_exact_int(nodes, at_least=1, at_most=NODES_MAX):
             raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
         names = names_of(program, given) if roles is None else roles.names
         role_names = tuple(roles.roles if roles else ())
