@@ -29,7 +29,7 @@ from gostore.sim.errors import DeterminismError
 from gostore.sim.fault_search_result import Trial
 from gostore.sim.faulty_run import PATIENCE_S, FaultyRun, RunEnded
 from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.usercode.runtime.error_reports import describe_user_error, quiet
 
 _NO_EXCEPTION: Final = "no unhandled exception"
@@ -69,7 +69,7 @@ class TrialRunner:
     def run(self, seed: int | str, schedule: Schedule) -> Trial:
         """Run the workload on a new cluster under the faults of ``schedule``, and return the judged run."""
         cluster = self._create(seed=seed)
-        if not isinstance(cluster, ProtocolCluster):
+        if not isinstance(cluster, UserCodeCluster):
             raise BadRequest("search_faults tests hosts or a protocol; for the store, run `gostore sim`")
         trial = Trial(seed, list(schedule), cluster)
         watchers = self._watch(trial)
@@ -250,7 +250,7 @@ def _take_result(trial: Trial, watcher: FaultyRun) -> None:
         trial.reason = "; ".join(reason for reason in reasons if reason)
 
 
-async def _run_workload(workload: Workload, cluster: ProtocolCluster) -> None:
+async def _run_workload(workload: Workload, cluster: UserCodeCluster) -> None:
     started = workload(cluster)
     if not inspect.isawaitable(started):
         raise BadRequest(f"the workload returned {started!r:.60}; define it with `async def`")

@@ -17,18 +17,14 @@ from gostore.core.events import Event, Events
 from gostore.core.sync_wrappers import sync_twin
 from gostore.faults.injector import cover_new_nodes
 from gostore.faults.scripted_scenario import Schedule
-from gostore.protocol.class_loading import Runnable
-from gostore.protocol.value_classes import NO_CLASSES
 from gostore.sim.base import SimOptions, SimulatedCluster
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.faults import HostFaults
 from gostore.sim.host_program import Host, Program, check_function, check_private_package, modules_used_by
 from gostore.sim.loop import Processor
 from gostore.sim.net import CLIENT, NetConfig
+from gostore.sim.protocol_stubs import ProtocolStubs
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, SimNode
-from gostore.testbed.base import Cluster
-from gostore.testbed.graph_cluster import SETTLED_TIMEOUT_S
-from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.usercode.module_origin import is_library
 from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 from gostore.usercode.runtime.error_reports import ERROR_CHARACTERS, describe_user_error, leave_to_debugger
@@ -145,7 +141,7 @@ class ProgramFaults(HostFaults):
         await super()._machine(kind, super()._node(node), arguments)
 
 
-class SimHostCluster(SimulatedCluster, ProtocolCluster):
+class SimHostCluster(SimulatedCluster, ProtocolStubs):
     """A simulated cluster of ordinary asyncio programs. :func:`gostore.simulate_hosts` creates it.
 
     ``cluster.run(coroutine)`` runs test code on a further machine, ``client``. Only network faults that name it
@@ -172,8 +168,6 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
         super().__init__(options, world, runner)
         self.protocol = "asyncio"
         self.channels = "lossy"
-        self.classes = NO_CLASSES
-        self._roles = None
         self.history = PublishedHistory(model, now=partial(getattr, world.scheduler, "now"))
         self.history.run = self
         self._seed = self.history.seed = world.seed
@@ -323,7 +317,19 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
             self._learn(name, status)
         return replies
 
+    def _connected(self) -> NoReturn:
+        """Raise :class:`Unavailable` for ``call``, and for a handle's ``status`` and ``statistics``, which use it."""
+        self._check_running()
+        raise Unavailable(
+            "hosts have no remote functions to call; reach a program through clients of your own in cluster.run(...), "
+            "or read cluster.snapshot() and cluster.statistics()"
+        )
+
     # failures
+
+    def _on_event(self, event: Event) -> None:
+        """Record the exception of a program. :attr:`heard` admits no other kind of event."""
+        self._record_failure(event)
 
     def _collect_task_errors(self) -> None:
         """Report the exceptions of finished tasks that nobody has awaited, without waiting for a garbage collection."""
@@ -343,76 +349,6 @@ class SimHostCluster(SimulatedCluster, ProtocolCluster):
             updates = [other for other in earlier if other.key == wrong.key and other.kind != wrong.kind]
             facts += updates[-1:]
         return super().explain(sentence, time_s, facts, **{"events_max": DIAGRAM_ROWS, **options})
-
-    # The parts of a protocol's cluster that need a protocol class. Views and the fault search accept any
-    # ProtocolCluster, and checks and schedules look methods such as ask up by name, so they exist and raise an error.
-
-    # As for the store, the predicate of eventually() receives the cluster, because hosts have no protocol objects.
-    _wait_for_predicate = Cluster._wait_for_predicate
-
-    def _refuse(self, what: str) -> NoReturn:
-        """Raise :class:`NotSupported` for the feature ``what``, which only a protocol class can offer."""
-        raise NotSupported(
-            f"{what} needs a protocol class (gs.simulate); test hosts through clients of your own in cluster.run(...), "
-            f"and repeat a run with its seed, {self.seed!r}"
-        )
-
-    def _connected(self) -> NoReturn:
-        """Raise :class:`Unavailable` for ``call``, and for a handle's ``status`` and ``statistics``, which use it."""
-        self._check_running()
-        raise Unavailable(
-            "hosts have no remote functions to call; reach a program through clients of your own in cluster.run(...), "
-            "or read cluster.snapshot() and cluster.statistics()"
-        )
-
-    async def ask(self, *args: Any, **options: Any) -> NoReturn:
-        """Raise :class:`NotSupported`, because only your own clients know a program's requests."""
-        self._refuse("ask")
-
-    _ask = ask
-
-    async def recording(self) -> NoReturn:
-        """Raise :class:`NotSupported`, because only a protocol class can be recorded and model-checked."""
-        self._refuse("a recording")
-
-    async def _node_objects(self) -> NoReturn:
-        self.instances()
-
-    def instances(self) -> NoReturn:
-        """Raise :class:`NotSupported`, because a program's objects are its own."""
-        self._refuse("reading the nodes' objects")
-
-    def always(self, function: Any) -> NoReturn:
-        """Raise :class:`NotSupported`, because a program's objects are its own."""
-        self._refuse("an invariant over the nodes' objects")
-
-    def messages_in_flight(self) -> NoReturn:
-        """Raise :class:`NotSupported`, because only a program itself knows the messages in its traffic."""
-        self._refuse("reading the messages in flight")
-
-    async def _wait_quiet(self, timeout_s: float, *, timers: bool) -> NoReturn:
-        self._refuse("wait_settled")
-
-    async def wait_rounds(self, count: int = 1, timeout_s: float = SETTLED_TIMEOUT_S) -> NoReturn:
-        """Raise :class:`NotSupported`, because programs do not run in synchronous rounds."""
-        self._refuse("wait_rounds")
-
-    def _checked_topology(self, call: str) -> NoReturn:
-        """Refuse the method ``call``, which is ``set_graph`` or one that changes a link."""
-        self._check_running()
-        self._refuse(call)
-
-    async def _change_graph(self, change: object, announcement: object) -> NoReturn:
-        self._refuse("changing a graph")
-
-    def _name_to_add(self, name: str | None, settings: Mapping[str, Any]) -> NoReturn:
-        self._refuse("changing a graph")
-
-    def _graph_state(self) -> NoReturn:
-        self._refuse("a graph of the nodes' objects")
-
-    def original_programs(self) -> dict[str, Runnable]:
-        return {}
 
 
 def _on_exit(record: _HostRecord, node: SimNode, error: BaseException | None) -> None:

@@ -28,7 +28,8 @@ from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import EdgeSelector, plain_graph, pointer_graph, shown_state, state_graph
 from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
 from gostore.tab_completion import hidden_members
-from gostore.testbed.base import Cluster, check_number
+from gostore.testbed.base import check_number
+from gostore.testbed.user_code_cluster import UserCodeCluster
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -53,15 +54,10 @@ class Announcement(NamedTuple):
     arguments: Mapping[str, Any]
 
 
-@hidden_members("enter_next_graph", "first_topology", "has_graph_per_round", "is_within_round", "note_round")
-class GraphCluster(Cluster):
+@hidden_members("enter_next_graph", "first_topology", "has_graph_per_round")
+class GraphCluster(UserCodeCluster):
     """The part of :class:`~gostore.testbed.protocol_cluster.ProtocolCluster` for graphs and synchronous rounds."""
 
-    channels: str
-    rounds: int = 0
-    """The number of synchronous rounds that have ended."""
-    is_within_round: bool = False
-    """Whether only some nodes have ended the present round. Invariants are not evaluated then."""
     first_topology: Topology | None = None
     """The graph on which the cluster has started."""
     _round_ended: asyncio.Event | None = None
@@ -447,15 +443,10 @@ class GraphCluster(Cluster):
             await ended.wait()
 
     def note_round(self, *, has_ended: bool) -> None:
-        """Record that the nodes begin to take their turns of a round, or that all have taken them."""
-        if self._fault_log.bus is not None:
-            # `rounds` counts the ended ones, so the present round is the next number.
-            self._fault_log.bus.publish("round", number=self.rounds + 1, has_ended=has_ended)
-        self.is_within_round = not has_ended
-        if has_ended:
-            self.rounds += 1
-            if self._round_ended is not None:
-                self._round_ended.set()
+        """Record the beginning or the end of a round. An end wakes the callers of :meth:`wait_rounds`."""
+        super().note_round(has_ended=has_ended)
+        if has_ended and self._round_ended is not None:
+            self._round_ended.set()
 
     # results
 
@@ -502,7 +493,7 @@ class GraphCluster(Cluster):
         """
         try:
             objects, _ = self._graph_state()
-        except NotSupported:  # hosts have no protocol objects
+        except NotSupported:  # a node runs a version of GoStore that cannot send its attributes
             return graph
         except GoStoreError as error:
             warnings.warn(f"the graph lacks the nodes' attributes: {error.message}", RuntimeWarning, stacklevel=3)
@@ -525,10 +516,6 @@ class GraphCluster(Cluster):
         nodes = [{**node, "attributes": attributes_of(objects.get(node["name"]), hidden)} for node in snapshot["nodes"]]
         messages = [row for row in snapshot["messages"] if not hidden.has_label(row["type"])]
         return load_view("graph_of", "graph")({**snapshot, "nodes": nodes, "messages": messages}, plain=plain)
-
-    @abstractmethod
-    def hidden_layers(self, hide: Hide) -> HiddenLayers:
-        """Validate the argument ``hide`` of a view. Raises :class:`BadRequest`."""
 
     @abstractmethod
     def _graph_state(self) -> tuple[Mapping[str, Any], Mapping[str, Mapping[str, int]]]:

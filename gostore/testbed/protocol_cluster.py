@@ -1,10 +1,9 @@
-"""Clusters that run a user-defined protocol instead of the store: requests, deliveries, failures and statistics."""
+"""Clusters that run a user-defined protocol instead of the store: requests, deliveries and recordings."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import weakref
 from abc import abstractmethod
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Mapping, Sequence
@@ -18,14 +17,12 @@ from gostore.check.history import History
 from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.predicates import Invariant, evaluate_predicate, reads_messages, satisfies
 from gostore.client.nodes import ProcessState
-from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import (
     BadRequest,
     ConfigError,
     GoStoreError,
     NotSupported,
-    PolicyError,
     RequestFailed,
     Timeout,
     Unavailable,
@@ -35,29 +32,23 @@ from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.lazy_views import load_view
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.byzantine import is_byzantine
-from gostore.protocol.class_loading import Runnable
 from gostore.protocol.graph_change import GraphNode
-from gostore.protocol.layer_views import HiddenLayers, Hide, class_names_in
 from gostore.protocol.role_programs import RolePrograms
 from gostore.protocol.roles import role_of
-from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import with_graph
 from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
 from gostore.tab_completion import hidden_members
-from gostore.testbed.base import STATUS_TIMEOUT_S, check_number
-from gostore.testbed.cluster_origin import ClusterOrigin
+from gostore.testbed.base import check_number
 from gostore.testbed.eventual_condition import POLL_SHARE, ConditionWait, callbacks_between
 from gostore.testbed.graph_cluster import GraphCluster
 from gostore.testbed.load import LoadGenerator, LoadOptions
-from gostore.testbed.protocol_status import attributes_in, protocol_snapshot, sum_statistics
 from gostore.testbed.retries import ask_in_turn, attempt_timeout_of
 from gostore.testbed.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414 - other modules import it from here
 from gostore.testbed.run_records import ClientRequest, RequestRecorder, copy_for_history, show_note
-from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 from gostore.testbed.submissions import find_submissions
+from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.usercode.copied_names import refuse_copied_names
-from gostore.usercode.runtime.error_reports import line_below
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -69,8 +60,6 @@ if TYPE_CHECKING:
         NodeSelection,
         Player,
         Property,
-        Report,
-        Situations,
         TurningPoint,
         UserValue,
     )
@@ -114,7 +103,7 @@ class Deliveries(list[Delivery]):
     ``run`` is the cluster, from which a check learns about the nodes that have delivered nothing.
     """
 
-    def __init__(self, kept: Iterable[Delivery], forgotten: int, run: ProtocolCluster | None = None) -> None:
+    def __init__(self, kept: Iterable[Delivery], forgotten: int, run: UserCodeCluster | None = None) -> None:
         super().__init__(kept)
         self.forgotten = forgotten
         self.run = run
@@ -124,55 +113,22 @@ class Deliveries(list[Delivery]):
         return Deliveries, (list(self), self.forgotten)
 
 
-@dataclass(frozen=True, slots=True)
-class Failure:
-    """An exception that the user's protocol class raised in a callback.
-
-    ``line`` and ``text`` are the number and the source code of the failing line; ``line`` is 0 if the exception was
-    raised outside the user's code. ``seed`` is the seed of the run.
-    """
-
-    node: str
-    callback: str
-    error: str
-    line: int
-    text: str
-    time_s: float
-    seed: int | str | None
-    event: Event
-
-    def __str__(self) -> str:
-        seed_suffix = "" if self.seed is None else f" [seed {self.seed!r}]"
-        source_line = line_below(f"line {self.line}" if self.line else "", self.text)
-        return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{seed_suffix}: {self.error}{source_line}"
-
-
-@hidden_members(
-    "classes", "late_nodes", "origin", "original_programs", "printed", "programs", "request_ids", "state_history"
-)
-@renamed_members(situations="coverage", apps="instances")
+@hidden_members("classes", "late_nodes", "printed", "programs", "request_ids", "state_history")
+@renamed_members(apps="instances")
 class ProtocolCluster(GraphCluster):
     """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it for a class.
 
     ``history``: all requests with their replies, ready for ``gs.check``.
     """
 
-    protocol: str
-    """The name of the class that the nodes run."""
-    channels: str
-    """The kind of channels between the nodes: "lossy", "lossy-fifo", "reliable", "fifo" or "synchronous"."""
     classes: ClassTable
     """The user's own classes of typed values, in which replies and deliveries arrive."""
-    origin: ClusterOrigin | None = None
     _roles: RolePrograms | None
 
     def __init__(self, name: str, runner: Runner) -> None:
         super().__init__(name, runner)
         self.history = History(MODEL, now=lambda: self._time()[0])
-        """The requests of clients and their results."""
         self.history.run = self
-        self.events.cluster = weakref.ref(self)
-        self._failures: list[Failure] = []
         self.late_nodes: set[str] = set()
         """The nodes that have restarted, or that joined after the first request or delivery."""
         # Kept outside the journal, where other events would evict them: checks need every delivery.
@@ -188,7 +144,6 @@ class ProtocolCluster(GraphCluster):
         """Number of the nodes' ``print`` outputs shown so far. Set it to :data:`PRINTED_MAX` to show no more."""
         self._recorder = RequestRecorder()
         self.request_ids = self._recorder.ids
-        self._seed: int | str | None = None  # a simulation sets it, for the reports of failures
 
     def _new_name(self, name: str | None, settings: Mapping[str, Any], used: Collection[str]) -> str | None:
         """Validate the arguments of ``add_node``, and return the node's name, or None for the next of n1, n2, ...
@@ -455,12 +410,6 @@ class ProtocolCluster(GraphCluster):
     # results of the run
 
     @property
-    def failures(self) -> list[Failure]:
-        """The exceptions that the protocol class raised, in order of arrival. Reading them marks them as seen."""
-        self._unseen_failures.take()  # only to mark them as seen
-        return self._failures
-
-    @property
     def deliveries(self) -> Deliveries:
         """The values that the user's protocol has delivered to the application, on all nodes.
 
@@ -489,51 +438,6 @@ class ProtocolCluster(GraphCluster):
         submissions = find_submissions(self.history.operations, self._handled, self._unconfirmed, kinds or {})
         return submissions, list(self._restarts)
 
-    async def totals(self, *, hide: Hide = None) -> Report:
-        """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`.
-
-        ``bytes_max`` is the size of the largest message. With synchronous channels, ``rounds`` is the number of rounds
-        that have ended.
-
-        A simulation includes the removed nodes, and accounts for every message: ``sent + duplicated`` equals
-        ``received + in_flight + sum(dropped.values())``. The reasons in ``dropped`` are ``loss``, ``cut`` (a partition
-        or a failed link), ``down`` (the receiver), ``sender crashed``, ``buffer full`` and ``fault`` (dropped by hand).
-
-        Args:
-            hide: The class of a layer, or a list. Its messages are then left out of ``messages``, ``sent``,
-                ``received`` and ``bytes``, but not out of the other counts.
-        """
-        rounds = {"rounds": self.rounds} if self.channels == SYNCHRONOUS else {}
-        by_node = await self.statistics()
-        totals = sum_statistics([*by_node.values(), *self._other_statistics()]) | rounds
-        return self.hidden_layers(hide).visible_totals(totals)
-
-    totals_sync = sync_twin(totals)
-
-    def hidden_layers(self, hide: Hide) -> HiddenLayers:
-        """Validate the argument ``hide`` of a view, and return the layers that it names.
-
-        Args:
-            hide: The class of a layer, a list of such classes, or None.
-
-        Raises:
-            BadRequest: The argument is invalid.
-        """
-        return HiddenLayers.of(
-            hide, lambda: class_names_in(program.source.source for program in self.original_programs().values())
-        )
-
-    def _other_statistics(self) -> list[dict[str, Any]]:
-        """Return the parts of :meth:`totals` that no present node has counted."""
-        return []
-
-    async def attributes(self) -> dict[str, dict[str, str]]:
-        """Return the attributes of the user's protocol object on every node, as short strings."""
-        statuses = successful_statuses(await self._ask_all("status", WAIT_STATUS_TIMEOUT_S_MAX))
-        return self.nodes.keyed(attributes_in(statuses))
-
-    attributes_sync = sync_twin(attributes)
-
     @abstractmethod
     async def recording(self) -> Recording:
         """Return a recording of the nodes' inputs: messages, timers, requests, saved values, clocks, random numbers.
@@ -544,10 +448,6 @@ class ProtocolCluster(GraphCluster):
         """
 
     recording_sync = sync_twin(recording)
-
-    @abstractmethod
-    def original_programs(self) -> dict[str, Runnable]:
-        """Return the user's protocol code of every node that has run, including the removed ones."""
 
     def turning_point(self, check: Property | Specification | None = None) -> TurningPoint:
         """Find the step of this run after which a violation became unavoidable, by replaying its recording.
@@ -576,17 +476,6 @@ class ProtocolCluster(GraphCluster):
         """
         open_game = load_view("take_over", "take_over")
         return cast("Player", open_game(self.recording_sync(), self.original_programs(), check, step))
-
-    def coverage(self, check: Property | Specification | None = None) -> Situations:
-        """Report which common triggers of bugs, such as a power cut, occurred in this run and which never did.
-
-        Args:
-            check: The property that the protocol must satisfy, as for ``gs.check``.
-
-        Returns:
-            A table of the situations, whose ``missing`` lists those that never occurred.
-        """
-        return cast("Situations", load_view("situations_of", "coverage")(self, check))
 
     def instances(self) -> dict[Label, UserValue]:
         """Return the user's protocol objects, by node. Only a simulation supports this.
@@ -663,10 +552,6 @@ class ProtocolCluster(GraphCluster):
         replies = await asyncio.gather(*map(reply_of, names))
         return dict(zip(names, replies, strict=True))
 
-    @abstractmethod
-    async def _node_objects(self) -> dict[str, Any] | None:
-        """Return the protocol object of each running node, or a copy of it; None if one is not available just now."""
-
     def _after_callbacks(
         self, observer: Callable[[Mapping[str, Any]], None], stride: int = 1
     ) -> AbstractContextManager[None]:
@@ -703,96 +588,6 @@ class ProtocolCluster(GraphCluster):
             self.printed = show_note(event, self.printed)
         elif kind == "node_failed":
             self._record_failure(event)
-
-    def _record_failure(self, event: Event) -> None:
-        """Record and log the exception that a ``node_failed`` event reports."""
-        failure = Failure(
-            node=event.node,
-            callback=event.data["callback"],
-            error=event.data["error"],
-            line=event.data["line"],
-            text=event.data["text"],
-            time_s=event.time_s,
-            seed=self._seed,
-            event=event,
-        )
-        self._failures.append(failure)
-        self._unseen_failures.add(str(failure), _cause_of(failure))
-        _log.error("%s", failure)
-
-    async def stop(self) -> None:
-        """Stop all nodes. Calling it again has no effect."""
-        if self._running:
-            # No event announces a process that has died without an exception, so this is the last chance to warn.
-            for report in self._unreported_failures().values():
-                if not self._unseen_failures.receipt(report).is_read:
-                    self._unseen_failures.add(report)
-        await super().stop()
-
-    def _failure_reports(self) -> list[str]:
-        """Describe each exception of which a node died, and each process that died without reporting one."""
-        exits = self._unreported_failures().values()
-        for report in exits:  # the caller sees them now, so stop() need not warn of them
-            self._unseen_failures.receipt(report).is_read = True
-        return [*map(str, self._failures), *exits, *super()._failure_reports()]
-
-    def _unreported_failures(self) -> dict[str, str]:
-        """Map each node whose process died without reporting an exception to a description of its end."""
-        crashed = (name for name in self.nodes if self.process_state(name) is ProcessState.CRASHED)
-        reported = {failure.node for failure in self._failures}
-        return {name: f"{name} {self.why_ended(name)}" for name in crashed if name not in reported}
-
-    def _trouble(self) -> str:
-        """Describe the first exception that the protocol class has raised, or return an empty string."""
-        return str(self._failures[0]) if self._failures else ""
-
-    def _track_report(self, error: GoStoreError, *, is_seen: bool) -> None:
-        """Give ``error`` the receipt of the node failure that its message quotes, if it quotes one.
-
-        That failure then counts as seen: at once with ``is_seen``, and otherwise when the caller reads the message.
-        """
-        # The keys of the quoted failures in `_unseen_failures`. A reported exception comes before a silent exit.
-        causes: list[Hashable] = []
-        for failure in reversed(self._failures):
-            if str(failure) in error.message:
-                causes.append(_cause_of(failure))
-                break
-        for name, report in self._unreported_failures().items():
-            if report in error.message or f"{name} does not run: it {self.why_ended(name)}" in error.message:
-                causes.append(report)
-        if causes:
-            error.receipt = self._unseen_failures.receipt(causes[0])
-            error.receipt.is_read |= is_seen
-
-    def _start_error(self, node: str) -> PolicyError:
-        """Return the error for a node whose class failed while it was starting."""
-        error = PolicyError(self._failure_of(node) or f"{node} did not start")
-        self._track_report(error, is_seen=True)
-        return error
-
-    def _failure_of(self, node: str) -> str:
-        """Describe the latest exception that a node raised, or return an empty string if it raised none."""
-        for failure in reversed(self._failures):
-            if failure.node == node:
-                return str(failure)
-        return ""
-
-    # snapshots
-
-    def _not_ready(self, statuses: Statuses) -> Missing:
-        return silent(statuses)
-
-    async def _look(self) -> dict[str, Any]:
-        replies = await self._ask_all("status", STATUS_TIMEOUT_S)
-        return protocol_snapshot(self, successful_statuses(replies))
-
-    def _recall(self) -> dict[str, Any]:
-        return protocol_snapshot(self, {})
-
-
-def _cause_of(failure: Failure) -> tuple[int, str]:
-    """Return a key that is equal for the failures that one bug causes on different nodes."""
-    return failure.line, failure.callback
 
 
 def unwrap_reply(node: str, kind: str, ok: bool, value: Any) -> Any:

@@ -9,13 +9,13 @@ from gostore.client.nodes import ProcessState
 from gostore.client.status.snapshot import SCHEMA_VERSION
 
 if TYPE_CHECKING:
-    from gostore.testbed.protocol_cluster import ProtocolCluster
+    from gostore.testbed.user_code_cluster import UserCodeCluster
 
 _SHOWN_COUNTERS: Final = ("sent", "received", "saves", "delivered")
 """The counters of a node's statistics that a snapshot includes."""
 
 
-def protocol_snapshot(cluster: ProtocolCluster, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
+def protocol_snapshot(cluster: UserCodeCluster, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
     """Build a snapshot from each node's latest report. ``fresh`` has the nodes that have just answered."""
     time_s, started_ms = cluster._time()
     nodes = [_describe_node(cluster, name, has_answered=name in fresh) for name in cluster.nodes]
@@ -39,7 +39,7 @@ def protocol_snapshot(cluster: ProtocolCluster, fresh: Mapping[str, Mapping[str,
     }
 
 
-def _describe_node(cluster: ProtocolCluster, name: str, *, has_answered: bool) -> dict[str, Any]:
+def _describe_node(cluster: UserCodeCluster, name: str, *, has_answered: bool) -> dict[str, Any]:
     """Return a node's entry in a snapshot. It is stale if the node could have answered, but has not."""
     process = cluster.process_state(name)
     status = cluster._statuses.get(name, {})  # empty if the node has never answered

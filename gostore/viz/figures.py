@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 
 from gostore.core.errors import BadRequest
 from gostore.system.browser_stubs import refuse_without
-from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, graph_of
 from gostore.viz.cluster.svg import MARGIN_PX, MIDDLE, RING_PX, draw_log, svg_of
 from gostore.viz.cluster.view_model import Picture, cluster_picture, graph_picture, ring_of
@@ -48,7 +48,7 @@ def plot_cluster(
     cluster: Any, ax: Axes | None = None, *, key: str | None = None, file: str | None = None, **encodings: Any
 ) -> Axes:
     """Draw a cluster; see :meth:`gostore.testbed.base.Cluster.plot`."""
-    if not isinstance(cluster, ProtocolCluster) and encodings.keys() == {"layout"}:
+    if not isinstance(cluster, UserCodeCluster) and encodings.keys() == {"layout"}:
         encodings = {}  # the store's ring has one layout
     watch = watch_of(cluster, encodings)
     if watch is None:

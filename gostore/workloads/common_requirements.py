@@ -7,7 +7,7 @@ from typing import Final
 
 from gostore.check.history import History
 from gostore.programs.node import INIT_UNANSWERED
-from gostore.testbed.protocol_cluster import Failure
+from gostore.testbed.user_code_cluster import Failure
 from gostore.workloads.workload import Judgement, Workload
 
 INIT: Final = "init"

@@ -20,7 +20,7 @@ from gostore.lab.restart_losses import restart_losses
 from gostore.lab.ui.repeated_steps import select_events, sends_with
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_observer import TIMERS
-from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.spacetime.model import EVENTS_MAX, SpaceTime, space_time
 from gostore.viz.spacetime.panels import Panel, graph_panel, rounds_panel
 from gostore.viz.spacetime.svg import width_for_labels
@@ -44,7 +44,7 @@ _SELECTING: Final = frozenset({"since_s", "until_s", "nodes", "categories", "eve
 def draw_failure(cluster: Any, wrong: Wrong, **options: Any) -> SpaceTime:
     """Return the diagram of a failure. ``options`` are those of ``space_time``, and may select a part of the run."""
     diagram = None
-    if isinstance(cluster, ProtocolCluster) and _SELECTING.isdisjoint(options):
+    if isinstance(cluster, UserCodeCluster) and _SELECTING.isdisjoint(options):
         diagram = _draw_run(cluster, wrong, options)
     diagram = _with_states(cluster, diagram or cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options))
     diagram = replace(diagram, panels=_panels(cluster, diagram))

@@ -28,7 +28,7 @@ from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.core.view_arguments import Show
 from gostore.sim.rerun import Rerun
-from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
 from gostore.viz.cluster.ring_annotations import joined_keys
@@ -145,7 +145,7 @@ class LiveViewController(Following, Filming):
             self._refresh, interval_s=SNAPSHOT_S, rest_s=SNAPSHOT_REST_S, name="gostore-view-snapshots"
         )
         self._protocol = watch_of(source, {"show": show, **encodings})
-        if isinstance(source, ProtocolCluster):
+        if isinstance(source, UserCodeCluster):
             self._navigator = RunNavigator(source, self._attach)
             self._sampler.ticker.digits = 3
         self._snapshot = self._take_snapshot()
@@ -174,7 +174,7 @@ class LiveViewController(Following, Filming):
         if self._navigator is not None:
             OPEN_VIEWS.add(self)
 
-    def _attach(self, cluster: ProtocolCluster, rerun: Rerun | None, is_same_run: bool) -> None:
+    def _attach(self, cluster: UserCodeCluster, rerun: Rerun | None, is_same_run: bool) -> None:
         """Show another cluster from now on."""
         with self._drawing:
             before = self._watch()

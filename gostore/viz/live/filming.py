@@ -10,7 +10,7 @@ from typing import Any, Final
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.protocol.class_loading import Program
 from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds
 from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
@@ -117,7 +117,7 @@ class Filming(Steering):
             self._film.frames = past.frames
             self._watch().adopt_past(watch)
 
-    def _switch_film(self, cluster: ProtocolCluster, *, is_same_run: bool, is_present: bool) -> None:
+    def _switch_film(self, cluster: UserCodeCluster, *, is_same_run: bool, is_present: bool) -> None:
         """Continue with the film of another cluster. That of the user's own is kept, because the view may return."""
         self._original_film = self._original_film or self._film
         if cluster is self._runs().original:

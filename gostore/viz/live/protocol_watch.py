@@ -36,7 +36,7 @@ from gostore.sim.protocol_control import InFlight, ProtocolControl
 from gostore.sim.quiescence import is_quiet
 from gostore.sim.rerun import Rerun
 from gostore.testbed.node_outlines import copied_objects, reported_outlines
-from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.fault_labels import weight_text
 from gostore.viz.cluster.partitions import running_nodes
 from gostore.viz.cluster.view_model import Picture
@@ -76,7 +76,7 @@ class ProtocolWatch:
     """The state of one protocol cluster, as the live view draws it. Raises :class:`BadRequest` if it is too large."""
 
     def __init__(
-        self, cluster: ProtocolCluster, show: Encodings | Show = None, control: ProtocolControl | None = None
+        self, cluster: UserCodeCluster, show: Encodings | Show = None, control: ProtocolControl | None = None
     ) -> None:
         if len(cluster.nodes) > NODES_MAX:
             raise BadRequest(f"a picture has at most {NODES_MAX:,} nodes; draw a part of cluster.graph() instead")
@@ -110,7 +110,7 @@ class ProtocolWatch:
         """The timers that were pending at the last read."""
         self._is_finished = False
         self._observing = contextlib.ExitStack()
-        is_protocol = isinstance(cluster, ProtocolCluster)  # see ServiceWatch
+        is_protocol = isinstance(cluster, UserCodeCluster)  # see ServiceWatch
         programs = cluster.original_programs() if is_protocol else {}
         self._sources = sources = {program.source.source for program in programs.values()}
         classes = cluster.origin.classes() if is_protocol and cluster.origin else []

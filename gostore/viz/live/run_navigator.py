@@ -13,21 +13,21 @@ from typing import Any, Final
 from gostore.core.errors import NotSupported
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.rerun import Rerun, StepIndex, can_rerun, discard
-from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.live.class_changes import ClassChanges
 
 LISTED_STEPS: Final = 20
 """The view watches this many steps before the one that it goes to, and lists their changes."""
 
-Attach = Callable[[ProtocolCluster, Rerun | None, bool], None]
+Attach = Callable[[UserCodeCluster, Rerun | None, bool], None]
 """Makes the view show a cluster. The last argument tells whether that is another moment of the same run."""
 
 
 class RunNavigator:
     """Moves a view between the steps and runs of a protocol, and stops the clusters that it no longer needs."""
 
-    def __init__(self, original: ProtocolCluster, attach: Attach) -> None:
+    def __init__(self, original: UserCodeCluster, attach: Attach) -> None:
         self.original = self.present = original
         self.rerun: Rerun | None = None
         self.changes = self._original_changes = ClassChanges(original.origin)
@@ -130,7 +130,7 @@ class RunNavigator:
             elif rerun.was_used:
                 self.branch()
 
-    def _show(self, present: ProtocolCluster, rerun: Rerun | None, *, is_same_run: bool) -> None:
+    def _show(self, present: UserCodeCluster, rerun: Rerun | None, *, is_same_run: bool) -> None:
         before = self._own_clusters()
         if present is not self.present:
             self._run_number += 1
@@ -144,7 +144,7 @@ class RunNavigator:
             if cluster not in self._own_clusters():
                 discard(cluster)
 
-    def _own_clusters(self) -> list[ProtocolCluster]:
+    def _own_clusters(self) -> list[UserCodeCluster]:
         clusters = [self.present, self.rerun.cluster] if self.rerun else [self.present]
         return [cluster for cluster in clusters if cluster is not self.original]
 
@@ -183,7 +183,7 @@ def notice(kind: str, text: str, button: str = "", command: str = "") -> dict[st
     return {"kind": kind, "text": text, "actions": [[button, {"type": command}]] if button else []}
 
 
-def _activity(cluster: ProtocolCluster) -> object:
+def _activity(cluster: UserCodeCluster) -> object:
     """Return a value that changes when a cluster is used."""
     states = [cluster.process_state(name) for name in cluster.nodes]
     if isinstance(cluster, SimProtocolCluster):

@@ -8,7 +8,7 @@ from typing import Any
 
 from gostore.core.errors import BadRequest
 from gostore.protocol.state_outline import Outline
-from gostore.testbed.protocol_cluster import ProtocolCluster
+from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.protocol_state.encodings import Encodings, refuse_encodings
@@ -50,7 +50,7 @@ class ServiceWatch(ProtocolWatch):
 def watch_of(cluster: Any, arguments: Mapping[str, Any]) -> ProtocolWatch | None:
     """Return the watch for the arguments of a view or plot, or None if the store's ring is to be drawn."""
     encodings = {name: value for name, value in arguments.items() if name != "hide"}
-    if isinstance(cluster, ProtocolCluster):
+    if isinstance(cluster, UserCodeCluster):
         hidden = cluster.hidden_layers(arguments.get("hide"))
         return ProtocolWatch(cluster, Encodings.of(hidden=hidden, **encodings))
     if arguments.get("hide") is not None:

@@ -8,7 +8,7 @@ import shlex
 import weakref
 from bisect import bisect_right
 from collections.abc import Callable, Mapping
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
 from gostore.core.user_arguments import is_exact_int
@@ -19,6 +19,9 @@ from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.run_navigator import RunNavigator, notice
 from gostore.viz.live.simulation_clock import SimulationClock
+
+if TYPE_CHECKING:
+    from gostore.testbed.protocol_cluster import ProtocolCluster
 
 REQUEST_CHARACTERS_MAX: Final = 1_024
 NEEDS_PROTOCOL: Final = "this needs a cluster that runs your own class: gs.simulate(MyClass, 3)"
@@ -259,12 +262,12 @@ class Steering:
         kind, args = parse_request(text)
         watch = self._branched()
         if watch.control is None:
-            watch.cluster.ask_sync(node, kind, *args)
+            _steered_cluster(watch).ask_sync(node, kind, *args)
         else:
             watch.control.send_request(node, kind, args)
 
     def _set_link(self, a: str, b: str, *, is_up: bool) -> None:
-        cluster = self._branched().cluster
+        cluster = _steered_cluster(self._branched())
         (cluster.restore_link_sync if is_up else cluster.fail_link_sync)(a, b)
 
     def _restore_links(self) -> None:
@@ -337,3 +340,8 @@ def _value_of(word: str) -> Any:
         if word[0] in "[{(":
             raise BadRequest(f'cannot read {word!r:.40}; write such arguments in a call: put("x", [1, 2])') from None
         return word
+
+
+def _steered_cluster(watch: ProtocolWatch) -> ProtocolCluster:
+    """Return the watched cluster, for a request or a change of a link. Hosts have the same methods, which refuse."""
+    return cast("ProtocolCluster", watch.cluster)

@@ -8,6 +8,8 @@ import pytest
 import gostore as gs
 from gostore.core.errors import NotSupported, Unavailable
 from gostore.sim.host_cluster import SimHostCluster
+from gostore.testbed.graph_cluster import GraphCluster
+from gostore.testbed.protocol_cluster import ProtocolCluster
 
 
 async def idle():
@@ -90,6 +92,25 @@ def test_every_public_method_is_tried():
     names = [name for name in dir(SimHostCluster) if not name.startswith("_") and not name.endswith("_sync")]
     methods = {name for name in names if inspect.isfunction(inspect.getattr_static(SimHostCluster, name))}
     assert methods == {*WORKING, *NEEDING_A_PROTOCOL, "call"}
+
+
+def test_hosts_have_every_public_member_of_a_protocol_cluster_without_being_one():
+    public = [name for name in dir(ProtocolCluster) if not name.startswith("_")]
+    with two_hosts() as cluster:
+        assert not isinstance(cluster, GraphCluster)
+        assert [name for name in public if not hasattr(cluster, name)] == []
+
+
+def test_the_results_of_a_protocol_are_empty():
+    with two_hosts() as cluster:
+        cluster.faults.kill_sync("a")
+        cluster.faults.restart_sync("a")
+        assert cluster.deliveries == []
+        assert cluster.deliveries.run is cluster
+        assert cluster.submissions() == ([], [])
+        assert cluster.late_nodes == set()
+        assert cluster.topology is None
+        assert cluster.rounds == 0
 
 
 @pytest.mark.parametrize("method", WORKING)
