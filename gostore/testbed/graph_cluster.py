@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout
 from gostore.core.sync_wrappers import sync_twin
+from gostore.core.user_arguments import is_exact_int
 from gostore.lazy_views import load_view
 from gostore.protocol.graph_attributes import Attributes, copy_attributes, warn_of_unsendable
 from gostore.protocol.graph_change import Ends, GraphChange, GraphNode, change_of_link, difference
@@ -416,7 +417,7 @@ class GraphCluster(UserCodeCluster):
         """
         if self.channels != SYNCHRONOUS:
             raise NotSupported(f"wait_rounds: these channels are {self.channels!r}; pass channels={SYNCHRONOUS!r}")
-        if type(count) is not int or count < 0:
+        if not is_exact_int(count, at_least=0):
             raise BadRequest(f"wait_rounds({count!r}): expected a number of rounds, 0 or more")
         # A protocol that has settled ends no more rounds, so the two waits race. The second also enforces the timeout.
         rounds_ended = asyncio.ensure_future(self._wait_round(self.rounds + count))
