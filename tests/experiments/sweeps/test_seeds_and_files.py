@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import gostore as gs
-from gostore import simulate
+from gostore import explore, simulate
 from gostore import simulate as start
 from gostore.core.default_seed import seed_of_row
 from gostore.core.errors import ConfigError
@@ -68,13 +68,21 @@ def samples(seed):
     return gs.explore(Idle, 1, mode="random")
 
 
-@pytest.mark.parametrize("function", [forgets, passes, through_a_helper, through_an_alias, through_a_partial, samples])
+def samples_through_the_package(seed):
+    return explore(Idle, 1, mode="random")
+
+
+@pytest.mark.parametrize(
+    "function",
+    [forgets, passes, through_a_helper, through_an_alias, through_a_partial, samples, samples_through_the_package],
+)
 def test_an_omitted_seed_is_found_in_the_code(function):
     assert may_omit_seed(ValueIdentity(function).reached) == (function is not passes)
 
 
 def test_every_engine_is_recognized_as_a_value_even_if_it_is_wrapped():
     engines = simulate, gs.simulate_hosts, gs.explore.explore, gs.workload, gs.check_determinism, gs.search_faults
+    assert may_omit_seed([[explore]])
     for engine in engines:
         assert may_omit_seed([[engine]])
         assert may_omit_seed([[functools.wraps(engine)(lambda: None)]])

@@ -41,6 +41,9 @@ def may_omit_seed(reached: Iterable[Any]) -> bool:
 
 def _is_engine(value: object) -> bool:
     """Return whether a value is an engine, or a wrapper of one that ``functools.wraps`` has marked."""
+    if isinstance(value, types.ModuleType) and callable(value):
+        # `from gostore import explore` gives a callable package, which stands for its function.
+        value = value.__call__
     if not inspect.isfunction(value):
         return False
     function = inspect.unwrap(value)
