@@ -9,8 +9,8 @@ Three predicates validate numbers. All of them refuse a bool, although Python co
   integer of the model checker.
 * :func:`is_number` also accepts floats.
 
-NumPy's integers pass none of the three, so convert them first with :func:`from_numpy_scalar`. Code that runs for each
-message, call or state writes its check inline, which saves a function call.
+NumPy's integers pass none of the three, so convert them first with :func:`from_numpy_scalar`. Hot paths write their
+checks inline, which saves a function call.
 """
 
 from __future__ import annotations
