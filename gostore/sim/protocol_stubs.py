@@ -88,20 +88,20 @@ class ProtocolStubs(UserCodeCluster):
             f"and repeat a run with its seed, {self._seed!r}"
         )
 
-    async def ask(self, *args: object, **options: object) -> NoReturn:
+    async def ask(self, /, *args: object, **options: object) -> NoReturn:
         """Raise :class:`NotSupported`, because only your own clients know a program's requests."""
         self._refuse("ask")
 
     ask_sync = sync_twin(ask)
 
-    async def load(self, *args: object, **options: object) -> NoReturn:
+    async def load(self, /, *args: object, **options: object) -> NoReturn:
         """Raise :class:`NotSupported`, because a load sends its requests through :meth:`ask`."""
         self._check_running()
         self._refuse("ask")
 
     load_sync = sync_twin(load)
 
-    async def recording(self, *args: object, **options: object) -> NoReturn:
+    async def recording(self, /, *args: object, **options: object) -> NoReturn:
         """Raise :class:`NotSupported`, because only a protocol class can be recorded and model-checked."""
         self._refuse("a recording")
 
@@ -127,41 +127,41 @@ class ProtocolStubs(UserCodeCluster):
         """Raise :class:`NotSupported`, because only a program itself knows the messages in its traffic."""
         self._refuse("reading the messages in flight")
 
-    async def wait_settled(self, *args: object, **options: object) -> NoReturn:
+    async def wait_settled(self, /, *args: object, **options: object) -> NoReturn:
         """Raise :class:`NotSupported`, because only a program itself knows whether it has work left."""
         self._check_running()
         self._refuse("wait_settled")
 
     wait_settled_sync = sync_twin(wait_settled)
 
-    async def wait_rounds(self, *args: object, **options: object) -> NoReturn:
+    async def wait_rounds(self, /, *args: object, **options: object) -> NoReturn:
         """Raise :class:`NotSupported`, because programs do not run in synchronous rounds."""
         self._refuse("wait_rounds")
 
     wait_rounds_sync = sync_twin(wait_rounds)
 
-    async def set_graph(self, *args: object, **options: object) -> NoReturn:
+    async def set_graph(self, /, *args: object, **options: object) -> NoReturn:
         """Raise :class:`NotSupported`, because hosts have no graph."""
         self._check_running()
         self._refuse("set_graph")
 
     set_graph_sync = sync_twin(set_graph)
 
-    async def add_link(self, *args: object, **options: object) -> NoReturn:
+    async def add_link(self, /, *args: object, **options: object) -> NoReturn:
         """Raise :class:`NotSupported`, because hosts have no graph."""
         self._check_running()
         self._refuse("add_link")
 
     add_link_sync = sync_twin(add_link)
 
-    async def fail_link(self, *args: object, **options: object) -> NoReturn:
+    async def fail_link(self, /, *args: object, **options: object) -> NoReturn:
         """Raise :class:`NotSupported`, because hosts have no graph."""
         self._check_running()
         self._refuse("fail_link")
 
     fail_link_sync = sync_twin(fail_link)
 
-    async def restore_link(self, *args: object, **options: object) -> NoReturn:
+    async def restore_link(self, /, *args: object, **options: object) -> NoReturn:
         """Raise :class:`NotSupported`, because hosts have no graph."""
         self._check_running()
         self._refuse("restore_link")
