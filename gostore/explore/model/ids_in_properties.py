@@ -157,7 +157,11 @@ class PropertyIdUses(IdUses):
 
     def _reordered(self, items: Any) -> Any:
         """Return the members of a set with IDs in the present order, and any other value as it is."""
-        if type(items) not in (set, frozenset) or len(items) < 2 or not self.is_within_reach(items):
+        if not isinstance(items, set | frozenset) or len(items) < 2 or not self.is_within_reach(items):
+            return items
+        if type(items).__iter__ not in (set.__iter__, frozenset.__iter__):
+            # A subclass with its own `__iter__` may yield anything, so no other order can be tried.
+            self._report(SET_OF_IDS)
             return items
         # The largest set decides how many orders `watching` tries.
         largest_size, _ = self._largest_set

@@ -21,6 +21,13 @@ import gostore as gs
 class Box:
     value: object
 
+class Pool(set):
+    pass
+
+class LazyPool(set):
+    def __iter__(self):
+        return super().__iter__()
+
 REGISTRY = []
 
 class Node:
@@ -212,10 +219,19 @@ def test_a_property_that_only_tells_ids_apart_holds(define, draw, use):
         ("':'.join(own)", "inconclusive"),
         ("{own}.pop() == own", "holds"),
         ("{own, other}.pop() == own", "inconclusive"),
+        ("Pool([own, other]).pop() == own", "inconclusive"),
+        ("set.pop(Pool([own, other])) == own", "inconclusive"),
+        ("[one for one in LazyPool([own, other])][0] == own", "inconclusive"),
     ],
 )
 def test_stripping_joining_and_popping_must_not_depend_on_the_value_of_an_id(define, use, outcome):
     assert search(define(TEXT, use)).outcome == outcome
+
+
+def test_a_subclass_of_set_is_tried_in_both_orders(define):
+    module = define(TEXT, "[one for one in Pool([own, other])][0] == own")
+    assert search(module).outcome == "holds"
+    assert set(module.SEEN) == {True, False}
 
 
 # generated expressions
