@@ -58,7 +58,7 @@ await real.ask("n1", "pay")
 """
 
 DISPLAYS = {
-    "Cluster": "display(cluster, real)",
+    "ClusterViews": "display(cluster, real)",
     "ClusterView": "view = cluster.view()\ndisplay(view, real.view())\nview.step(1)",
     "FilmPlayer": "film = view.film()\ndisplay(film)\nfilm.caption('$1 or $2')",
     "Recording": "store.events.play()",
