@@ -16,7 +16,7 @@ READ = """
 const text = (selector) => document.querySelector(selector)?.textContent ?? "";
 const all = (selector) => [...document.querySelectorAll(selector)];
 const nodes = all(".gs-node")
-  .map((node) => [node.dataset.node, node.querySelector(".gs-state").textContent, node.ariaLabel]);
+  .map((node) => [node.dataset.node, node.querySelector(".gs-state").textContent, node.ariaDescription]);
 const facts = all(".gs-detail dt").map((term) => [term.textContent, term.nextSibling.textContent]);
 const leads = all(".gs-groups-list li").map((row) => [row.dataset.group, row.querySelector(".gs-lead").textContent]);
 const why = document.querySelector(".gs-why");
