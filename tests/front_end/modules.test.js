@@ -10,7 +10,7 @@ import { sortNodes } from "../../gostore/viz/static/modules/node_table.js";
 import { chartPaths } from "../../gostore/viz/static/modules/time_chart.js";
 
 const FRAME = { width: 540, height: 400, shape: "free", camera: { x: 0, y: 0, scale: 1 } };
-const DEMAND = { letters: [12, 20, 9], valueLetters: 3, hasTimers: true };
+const DEMAND = { letters: [12, 20, 9], nodeLetters: Array(1000).fill(20), valueLetters: 3, hasTimers: true };
 const at = (x, y) => ({ x, y });
 const spiral = (count) =>
   Array.from({ length: count }, (_, i) => at(i ** 0.5 * Math.cos(2.4 * i), i ** 0.5 * Math.sin(2.4 * i)));
@@ -35,6 +35,15 @@ test("labels give way as nodes are added, and return under magnification", () =>
   assert.equal(arrange(spiral(1000), FRAME, DEMAND).plan.lines, 0);
   const camera = { x: -15 * 270, y: -15 * 200, scale: 16 };
   assert.ok(arrange(spiral(1000), { ...FRAME, camera }, DEMAND).boxes.some(Boolean));
+});
+
+test("one long label is not shortened while the short labels of its neighbours leave room", () => {
+  const ring = Array.from({ length: 10 }, (_, i) => at(Math.cos((i * Math.PI) / 5), Math.sin((i * Math.PI) / 5)));
+  const frame = { ...FRAME, height: 370, shape: "ring" };
+  const demand = { ...DEMAND, letters: [9, 28], nodeLetters: Array(10).fill(28) };
+  assert.ok(arrange(ring, frame, demand).plan.letters < 28);
+  const oneLong = { ...demand, nodeLetters: [28, ...Array(9).fill(9)] };
+  assert.deepEqual(arrange(ring, frame, oneLong).plan, { lines: 2, letters: 28, isBare: false });
 });
 
 test("a map keeps its aspect ratio, and a line of nodes is centred", () => {

@@ -2,6 +2,7 @@
 //
 // The plans are tried from the most to the least detailed: all lines, fewer lines, the first value without its name,
 // and no labels. The first plan in which no label overlaps another label or a node wins.
+// All nodes get the same room if possible, so that a growing value moves no label. Otherwise each gets what it needs.
 
 /** @import { Box, Point, Shape } from "./types" */
 import { fitInto, typicalGap } from "./geometry.js";
@@ -14,6 +15,7 @@ const STRETCH_MAX = { circle: 2.4, ring: 1.5, map: 1, free: 2.4 };
 /**
  * @typedef {object} Demand The room that the labels would like to have.
  * @property {number[]} letters of the longest label in each line
+ * @property {number[]} nodeLetters of the longest label of each node
  * @property {number} valueLetters of the longest value in the first line
  * @property {boolean} hasTimers
  *
@@ -36,9 +38,13 @@ export function arrange(positions, frame, demand) {
   for (const plan of isCrowded ? [] : plansFor(demand)) {
     const placed = placeNodes(positions, frame, plan, demand);
     if (placed.radius < 0.65 * plain.radius) continue;
-    const boxes = placeLabels(placed.points, placed.rim, plan, frame);
-    const missing = placed.points.filter((point, index) => !boxes[index] && isInSight(point, frame)).length;
-    if (missing <= (plan.isBare ? positions.length / 3 : 0)) return { ...placed, plan, boxes };
+    const equal = positions.map(() => plan.letters);
+    const needed = positions.map((_, index) => Math.min(plan.letters, demand.nodeLetters[index]));
+    for (const letters of [equal, needed]) {
+      const boxes = placeLabels(placed, plan.lines, letters, frame);
+      const missing = placed.points.filter((point, index) => !boxes[index] && isInSight(point, frame)).length;
+      if (missing <= (plan.isBare ? positions.length / 3 : 0)) return { ...placed, plan, boxes };
+    }
   }
   return { ...plain, plan: none, boxes: positions.map(() => null) };
 }
@@ -90,16 +96,19 @@ function placeNodes(positions, { width, height, shape, camera }, plan, { hasTime
 
 /**
  * Give each node the first free place around it, or null.
- * @param {Point[]} points @param {number} rim @param {Plan} plan @param {Frame} frame
+ * @param {{ points: Point[], rim: number }} placed @param {number} lines
+ * @param {number[]} letters the width of each node's labels
+ * @param {Frame} frame
  * @returns {(LabelBox | null)[]}
  */
-function placeLabels(points, rim, plan, frame) {
-  const [width, height] = [plan.letters * LETTER_PX + 4, plan.lines * LINE_PX];
+function placeLabels({ points, rim }, lines, letters, frame) {
+  const height = lines * LINE_PX;
   const half = 0.85 * rim; // a disc does not fill the corners of its square
   const taken = points.map(({ x, y }) => ({ x: x - half, y: y - half, width: 2 * half, height: 2 * half }));
   const isRound = frame.shape === "circle" || frame.shape === "ring";
-  return points.map(({ x, y }) => {
+  return points.map(({ x, y }, index) => {
     if (!isInSight({ x, y }, frame)) return null;
+    const width = letters[index] * LETTER_PX + 4;
     /** @type {LabelBox[]} */
     const [below, above, right, left] = [
       { x: x - width / 2, y: y + rim, width, height, anchor: "middle" },

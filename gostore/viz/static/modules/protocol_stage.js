@@ -3,6 +3,7 @@
 // Links, nodes and messages are separate layers, so that a moving message repaints neither of the others. All sizes
 // are in units of `zoom` pixels, which the lecture layout raises.
 
+/** @import { Demand } from "./arrangement.js" */
 /** @import { Label, Link, Motion, NodeData, Picture, Point, Topology } from "./types" */
 import { arrange } from "./arrangement.js";
 import { html, put, say, svg } from "./dom.js";
@@ -47,7 +48,8 @@ export class ProtocolStage {
     this.selectedFlight = null;
     /** The nodes that have received a message since the last motion, and may have restarted their timers. */
     this.woken = new Set();
-    this.demand = { letters: /** @type {number[]} */ ([]), valueLetters: 0, hasTimers: false };
+    /** @type {Demand} */
+    this.demand = { letters: [], nodeLetters: [], valueLetters: 0, hasTimers: false };
     this.links = new LinkLayer();
     this.messages = new MessageLayer(this.nodes, listener.onMessage);
     this.nodeLayer = svg("svg", { class: "gs-svg gs-front", role: "group", "aria-label": "Nodes" });
@@ -69,7 +71,7 @@ export class ProtocolStage {
   /** @param {Picture} picture */
   apply(picture) {
     const [before, now] = [this.picture, picture].map((one) => JSON.stringify(one?.menu.map(({ chosen }) => chosen)));
-    if (before !== now) Object.assign(this.demand, { letters: [], valueLetters: 0 });
+    if (before !== now) Object.assign(this.demand, { letters: [], nodeLetters: [], valueLetters: 0 });
     this.picture = picture;
     this.messages.types = picture.types.map(([type]) => type);
     const known = new Set(picture.nodes.map(({ id }) => id));
@@ -151,11 +153,14 @@ export class ProtocolStage {
   measureLabels({ nodes }) {
     const { demand } = this;
     const hasLongNames = nodes.some(({ id }) => id.length > (nodes.length <= 8 ? 7 : 5) && !/^n[\d_]+$/.test(id));
-    return nodes.map(({ id, labels }) => {
+    return nodes.map(({ id, labels }, index) => {
+      demand.nodeLetters[index] ??= 0;
       /** @type {Label[]} */
       const lines = hasLongNames ? [["", id], ...labels] : labels;
       lines.forEach(([name, value], row) => {
-        demand.letters[row] = Math.max(demand.letters[row] ?? 0, name.length + 1 + value.length);
+        const letters = name.length + 1 + value.length;
+        demand.letters[row] = Math.max(demand.letters[row] ?? 0, letters);
+        demand.nodeLetters[index] = Math.max(demand.nodeLetters[index], letters);
       });
       demand.valueLetters = Math.max(demand.valueLetters, lines[0]?.[1].length ?? 0);
       return lines;
