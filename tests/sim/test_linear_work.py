@@ -73,6 +73,7 @@ def calls_on(cluster, *, draws):
     )
     yield from ((name, (), {}) for name in plain.split())
     yield "on_stop", (int,), {}
+    yield "hidden_layers", ("Gossip",), {}
     yield "wait_until", (lambda statuses: [], "nothing", 1), {}
     if draws:
         yield from (("plot", (), {}), ("view", (), {}), ("space_time", (), {}), ("explain", ("title",), {}))
