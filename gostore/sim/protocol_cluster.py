@@ -254,17 +254,18 @@ class SimProtocolCluster(SimMembership):
 
     async def _ask(self, request: ClientRequest, node: str, timeout_s: float, region: str | None = None) -> Any:
         """Send a request to a node once, from a client in ``region``, and return the reply."""
-        operation, identity, kind, args = request
+        operation, identity, kind, args, data = request
         record = self._places.get(node)
         if record is None:  # between two attempts
             raise Unavailable(f"{node} has been removed")
         if not record.life.alive:
             failure = Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
             raise failure.with_traceback(record.raised if record.life is ProcessState.CRASHED else None)
-        try:
-            data = pack(list(args), self.classes)
-        except (TypeError, ValueError) as error:
-            raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
+        if data is None:  # Packing has failed for the log. This attempt reports why.
+            try:
+                data = pack(list(args), self.classes)
+            except (TypeError, ValueError) as error:
+                raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
         reply = asyncio.get_running_loop().create_future()
         in_flight = InFlightSimRequest(node, kind, operation, data, reply, region, identity)
         try:

@@ -93,8 +93,8 @@ class SimRecording(SimInspection):
 
     # interventions
 
-    def _note_request(self, node: str, request: ClientRequest, options: Mapping[str, Any]) -> None:
-        """Log a client's request, so that the run can be repeated."""
+    def _note_request(self, node: str, request: ClientRequest, options: Mapping[str, Any]) -> ClientRequest:
+        """Log a client's request, so that the run can be repeated, and return it with its packed arguments."""
         try:
             data = pack(list(request.args), self.classes)
         except (TypeError, ValueError):
@@ -102,6 +102,8 @@ class SimRecording(SimInspection):
         self.interventions.add(
             "ask", {"node": node, "kind": request.kind, "args": data, "client": request.id[0], **options}
         )
+        # The node's input log keeps the arguments too. Both logs share these bytes, since a request can be large.
+        return request._replace(packed_args=data)
 
     def _note_graph(self, graph: Topology | Callable[[int], NetworkxGraph | None]) -> None:
         """Log the argument of ``set_graph``, so that the run can be repeated."""

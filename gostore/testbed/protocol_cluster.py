@@ -250,7 +250,7 @@ class ProtocolCluster(GraphCluster):
         send = self._ask if region is None else self._asker_in(region)
         operation = self._recorder.invoke(self.history, node, kind, args, client)
         request = ClientRequest(operation.id, self._recorder.ids.next_of(operation.process), kind, args)
-        self._note_request(node, request, {"timeout_s": timeout_s, "region": region, "retry": retry})
+        request = self._note_request(node, request, {"timeout_s": timeout_s, "region": region, "retry": retry})
         if self.backend != "simulation":  # a process reports its events late, or not at all if it is killed
             self._unconfirmed[operation.id] = self._delivered_total
         try:
@@ -291,8 +291,12 @@ class ProtocolCluster(GraphCluster):
                 return name
         return node
 
-    def _note_request(self, node: str, request: ClientRequest, options: Mapping[str, Any]) -> None:
-        """Observe a request before its first attempt. ``options`` are keyword arguments of :meth:`ask`."""
+    def _note_request(self, node: str, request: ClientRequest, options: Mapping[str, Any]) -> ClientRequest:
+        """Observe a request before its first attempt, and return the request to send.
+
+        ``options`` are keyword arguments of :meth:`ask`.
+        """
+        return request
 
     async def load(
         self,

@@ -27,6 +27,8 @@ class ClientRequest(NamedTuple):
     id: RequestId
     kind: str
     args: tuple[Any, ...]
+    packed_args: bytes | None = None
+    """The arguments in their encoded form, if the cluster has already needed it for its log."""
 
 
 class RequestRecorder:

@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import tracemalloc
 
 import networkx as nx
 import pytest
@@ -99,8 +100,23 @@ def test_a_replicated_log_saturates_at_its_leaders_bandwidth(channels):
 def test_a_replicated_log_also_saturates_in_synchronous_rounds():
     """Replies come in batches, one for each round, so the measurement takes longer."""
     with gs.simulate(Log, 5, latency=LATENCY, bandwidth=2.5e6, channels="synchronous") as cluster:
+        cluster.disable_recording()  # The input logs would keep all messages, nearly the 1 GiB that one call may use.
         table = cluster.load_sync("n3", ("append", bytes(20_000)), clients=160, seconds=300, warmup_s=20, timeout_s=60)
     assert table.attrs["throughput"] == pytest.approx(2.5e6 / (4 * 20_000), rel=0.05)
+
+
+def test_the_logs_of_a_run_share_one_copy_of_a_request():
+    value = bytes(1_000_000)
+    with gs.simulate(Store, 1) as cluster:
+        cluster.ask_sync("n1", *GET)
+        tracemalloc.start()
+        try:
+            for _ in range(10):
+                cluster.ask_sync("n1", "put", "key", value)
+            kept_bytes, _ = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    assert kept_bytes < 17 * len(value)  # ten copies, the node's own, and the encoder's buffers
 
 
 def test_a_failed_request_has_an_outcome_but_no_latency_and_ends_its_sequence():
