@@ -445,7 +445,8 @@ CASES = {
     MillisecondLease: (2, {"ask": ONE, "always": server_outlasts_client, "clock_drift": 0.01}),
     Session: (2, {"ask": ONE, "always": server_outlasts_client, "clock_drift": 0.01}),
     Cristian: (2, {"ask": ONE, "always": lambda nodes: abs(nodes["n1"].offset) < 0.06, "max_delay_s": 0.1}),
-    CommitWait: (2, {"ask": ONE, "always": lambda nodes: nodes["n2"].is_ordered}),
+    # Commit wait assumes a bounded offset between the clocks, and any drift makes the offset grow without a limit.
+    CommitWait: (2, {"ask": ONE, "always": lambda nodes: nodes["n2"].is_ordered, "clock_drift": 0}),
     CircuitBreaker: (1, {"ask": {"n1": ["go"] * 2}, "always": lambda nodes: not nodes["n1"].closed_early}),
     TimestampedFlood: (2, {"ask": TWO_VALUES, "check": "reliable-broadcast", "channels": "reliable"}),
     Fischer: (
