@@ -37,7 +37,7 @@ def dense(
         while at_s < seconds:
             busy = [s.arguments["node"] for s in steps if s.until_s > at_s and s.word in ("kill", "power_cut", "pause")]
             word = rng.choice(words)
-            arguments = generators._arguments(rng, word, NODES, busy)
+            arguments = generators._arguments(rng, word, NODES, busy, max_down=len(NODES) // 2)
             if arguments is not None:
                 until_s = min(at_s + rng.uniform(*lasting_s), seconds)
                 steps.append(Step(round(at_s, 3), round(until_s, 3), word, arguments))
