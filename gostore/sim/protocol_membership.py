@@ -1,7 +1,7 @@
 """Changes the membership of a simulated protocol cluster: nodes join and leave, and the links of its graph change.
 
-In a small cluster, every node is told of each join and departure. In a large one, that would take quadratic time, so
-the nodes *pull* the membership instead: they look it up in one shared table when they read it.
+In a small cluster, every node is notified of each join and departure. In a large one, that would take quadratic time,
+so the nodes *pull* the membership instead: they look it up in one shared table when they read it.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class SimMembership(SimRecording):
     _table: NodeTable
     """The names of all nodes that the cluster has had, which the nodes share."""
     _peers_are_pulled = False
-    """Whether nodes fetch the membership when they read it, instead of being told of each change."""
+    """Whether nodes fetch the membership when they read it, instead of being notified of each change."""
     _shared_labels: dict[str, bytes]
     """The serialized labels of all nodes, once the nodes share the membership."""
     _highest_of_role: dict[str | None, str]
@@ -52,12 +52,12 @@ class SimMembership(SimRecording):
     # the peers of a node
 
     def _choose_membership_mode(self) -> bool:
-        """Decide whether the nodes are told of a join or departure, or read the shared table, as in a large cluster.
+        """Decide whether the nodes are notified of a join or departure, or read the shared table (large clusters).
 
-        Return True if they read the table and did so before this change, so that no node needs to be told.
+        Return True if they read the table and did so before this change, so that no node needs to be notified.
         """
         was_pulled = self._peers_are_pulled
-        # An input log, a sandbox and an external program must be told of each change.
+        # An input log, a sandbox and an external program must be notified of each change.
         if not is_too_large_to_log(len(self._places)) or self._input_logs.is_active:
             self._peers_are_pulled = False
             return False
@@ -117,7 +117,7 @@ class SimMembership(SimRecording):
         node_attributes = (node.attributes for node in change.nodes.values())
         warn_of_idle_attributes(node_attributes, change.working.values(), self.sim.net, self._sources)
         move_nodes(self.sim.net, change.nodes)
-        # Everything is valid. Nothing below lets a node run or time pass, until the nodes are told.
+        # Everything is valid. Nothing below lets a node run or time pass, until the nodes are notified.
         for name in change.left:
             self._retire(name)
         self._set_topology(after)

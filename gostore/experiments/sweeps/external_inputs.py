@@ -65,7 +65,7 @@ _MACHINERY: Final = (
 """The modules whose reads are not inputs: they load code, which has its own hash, or run GoStore's own processes."""
 
 _SOCKET_PAIR_CODE: Final = inspect.unwrap(socket.socketpair).__code__
-"""On Windows, ``socketpair`` connects two sockets over the loopback interface, which is no use of the network."""
+"""On Windows, ``socketpair`` connects two sockets over the loopback interface. This is not an external input."""
 
 SYSTEM_FOLDERS: Final = ("/proc/", "/sys/", "/dev/", *(folder + os.sep for folder in INSTALLED))
 
