@@ -1,4 +1,8 @@
-"""The library functions to which a unique ID may be passed. Any other one may depend on the ID's value."""
+"""The library functions to which a unique ID may be passed. Any other one may depend on the ID's value.
+
+The tables describe only the standard library and GoStore. A function of an installed package may do anything, whatever
+its name is.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +79,7 @@ _MODULES: Final = _table(
     CONVERTING="hashlib blake2 md5 sha1 sha2 sha256 sha3 sha512 hmac zlib base64 binascii",
     INSPECTING="pickle",
 )
-# These names are recognized in every library, whichever generator they belong to.
+# The methods of `random.Random`, and of the generators that GoStore substitutes for it.
 _RANDOM_METHODS: Final = _table(ITERATING="choice sample shuffle", UNKNOWN="Random seed default_rng")
 # The methods of `str`, `bytes` and `int`.
 _TEXT_METHODS: Final = _table(
@@ -103,6 +107,9 @@ def kind_of_call(function: Any) -> CallKind:
     home = home_of(function)  # the name of its module
     if is_user_module(home):
         return CallKind.HARMLESS
+    package = home.partition(".")[0]
+    if package != "gostore" and package not in sys.stdlib_module_names:
+        return CallKind.INSPECTING
     owner = getattr(function, "__self__", None)  # the object of a bound method
     name = getattr(function, "__name__", "")
     if isinstance(owner, Me) and name in _WAITING_METHODS:
@@ -116,13 +123,9 @@ def kind_of_call(function: Any) -> CallKind:
         return CallKind.HARMLESS
     if isinstance(function, operator.itemgetter | operator.attrgetter):
         return CallKind.ITERATING
-    package = home.partition(".")[0]
     module = package.lstrip("_")  # A function that is written in C has a home such as `_heapq`.
     listed = _RANDOM_METHODS.get(name) or _FUNCTIONS.get(module, {}).get(name) or _MODULES.get(module)
-    if listed:
-        return listed
-    # A library outside the standard one is also assumed to read the attributes of its arguments.
-    return CallKind.UNKNOWN if package in sys.stdlib_module_names else CallKind.INSPECTING
+    return listed or CallKind.UNKNOWN
 
 
 @functools.lru_cache(maxsize=1_000)

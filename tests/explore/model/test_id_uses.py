@@ -12,6 +12,7 @@ import dataclasses, hashlib, functools, heapq, json, math, operator, random, sec
 from hashlib import md5 as digest_of
 
 import {name}_rules as rules
+{imports}
 
 @dataclasses.dataclass(order=True, frozen=True)
 class Ballot:
@@ -39,10 +40,10 @@ BITS, UUID, TICKET = "random.getrandbits(64)", "str(uuid.uuid4())", "random.rand
 
 @pytest.fixture
 def candidate(tmp_path, monkeypatch):
-    def define(draw, use):
+    def define(draw, use, imports=""):
         name = f"candidate_{tmp_path.name}"
         (tmp_path / f"{name}_rules.py").write_text("def wins(one, other):\n    return one > other\n")
-        (tmp_path / f"{name}.py").write_text(SOURCE.format(name=name, draw=draw, use=use))
+        (tmp_path / f"{name}.py").write_text(SOURCE.format(name=name, draw=draw, use=use, imports=imports))
         monkeypatch.syspath_prepend(tmp_path)
         return importlib.import_module(name).Candidate
 
@@ -140,6 +141,7 @@ def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
             "own == 0, own == 7, own in {1, 2}, {other: 1}.get(own), f'n1:{own}'[:2] < 'n2'",
         ),
         (UUID, "json.loads(json.dumps([own])), len([own]), list(zip([own], [other])), f'n1:{own}'.split(':')[0]"),
+        (BITS, "random.choice([own, other]), self.me.random.sample([own, other], 1), random.shuffle([own, other])"),
         (BITS, "[].append(own), {}.setdefault(own, 1), print(own), dataclasses.replace(Ballot(1, 2), owner=own)"),
         (BITS, "own == await self.me.call('n2', 'id?')"),
         (BITS, "[].append(await self.me.call('n2', 'id?')), dict(a=own, b=await self.me.call('n2', 'id?'), **{})"),
@@ -151,6 +153,31 @@ def test_an_id_whose_value_matters_later_is_inconclusive(candidate, draw, use):
 )
 def test_an_id_that_decides_no_order_holds(candidate, draw, use):
     assert search(candidate(draw, use)).outcome == "holds"
+
+
+INSTALLED_PACKAGE = """
+def choice(ids):
+    return ids[0] % 2
+
+class Text(str):
+    def format(self, number):
+        return f"{number} {number % 2}"
+
+class Refusal(Exception):
+    def __init__(self, number):
+        self.is_odd = number % 2
+"""
+
+
+@pytest.mark.parametrize("use", ["choice([other])", "Text().format(other)", "Refusal(other).is_odd"])
+def test_an_installed_function_with_a_familiar_name_may_depend_on_an_id(candidate, tmp_path, monkeypatch, use):
+    package = f"installed_{tmp_path.name}"
+    (folder := tmp_path / "site-packages").mkdir()
+    (folder / f"{package}.py").write_text(INSTALLED_PACKAGE)
+    monkeypatch.syspath_prepend(folder)
+    result = search(candidate(BITS, f"{package}.{use}", imports=f"import {package}"))
+    assert result.outcome == "inconclusive"
+    assert "explored with one value" in result.reason
 
 
 @pytest.mark.parametrize("is_waiting", [False, True])
