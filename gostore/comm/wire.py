@@ -4,14 +4,14 @@ A *frame* is one message: a fixed-size header, the route (``service.function``),
 redirected request), a msgpack body and raw data. A packet (:mod:`gostore.comm.packet_encryption`) carries any number of
 frames. On TCP, a 4-byte length precedes each packet.
 
-Sizes are checked before memory is allocated. All invalid input raises :class:`ProtocolError`, whose ``reason`` is one
-of :data:`REASONS`. The endpoint counts the error and continues.
+Sizes are checked before memory is allocated. All invalid input raises :class:`ProtocolError`, whose ``reason`` is a
+:data:`RefusalReason`. The endpoint counts the error and continues.
 """
 
 from __future__ import annotations
 
 import struct
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import msgpack
 
@@ -55,7 +55,8 @@ ONLY: Final = 4
 # The request id of a hello with the BACK flag. No call waits for its reply.
 BACK_ID: Final = 1 << 63
 
-REASONS: Final = ("truncated", "version", "foreign", "tag", "malformed", "oversized")
+RefusalReason = Literal["truncated", "version", "foreign", "tag", "malformed", "oversized"]
+"""Why received data is not a valid packet of this cluster."""
 
 
 _IDENTITY = struct.Struct(">QHHB")
@@ -65,9 +66,9 @@ FRAME_HEADER_SIZE_BYTES: Final = _FRAME.size
 
 
 class ProtocolError(Exception):
-    """Raised for received data that is not a valid packet of this cluster. ``reason`` is one of :data:`REASONS`."""
+    """Raised for received data that is not a valid packet of this cluster. ``reason`` says why."""
 
-    def __init__(self, reason: str) -> None:
+    def __init__(self, reason: RefusalReason) -> None:
         super().__init__(reason)
         self.reason = reason
 

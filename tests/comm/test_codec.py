@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from contextlib import suppress
 from pathlib import Path
-from typing import cast
+from typing import cast, get_args
 
 import pytest
 from hypothesis import given
@@ -25,7 +25,7 @@ from gostore.comm.packet_encryption import (
     make_salt,
 )
 from gostore.comm.stream_framing import Buffers, StreamDecoder
-from gostore.comm.wire import CAST, POKE, REASONS, REQUEST, Frame, Identity, Origin, Packet, length_prefix
+from gostore.comm.wire import CAST, POKE, REQUEST, Frame, Identity, Origin, Packet, RefusalReason, length_prefix
 from gostore.core.address import Address
 from tests.support.modules import load
 
@@ -55,7 +55,7 @@ def seal(codec: Codec, some: list[Frame], receiver: bytes = b"n2") -> bytes:
 
 def refused(packet: bytes, codec: Codec) -> str:
     reason = refusal(codec.open, packet)
-    assert reason in REASONS
+    assert reason in get_args(RefusalReason)
     return reason
 
 
