@@ -96,9 +96,9 @@ class PropertyIdUses(IdUses):
         except (ArithmeticError, AssertionError, AttributeError, LookupError, TypeError, ValueError):
             return False  # The first order has raised no exception, so this is another result.
 
-    def _report(self, text: str) -> None:
+    def _report(self, text: str, cause: Cause = Cause.RANDOMNESS) -> None:
         """Record an approximation, with the running line of the property in the field ``{line}`` of ``text``."""
-        self._record.add(Cause.RANDOMNESS, text.format(line=self._find_line()))
+        self._record.add(cause, text.format(line=self._find_line()))
 
     def _verify_hooks(self, frame: FrameType, event: str, _: object) -> None:
         """Trace each call, and report the user's code that runs without hooks although it can reach an ID."""
@@ -129,10 +129,10 @@ class PropertyIdUses(IdUses):
         watched = super()._called(self._with_hooks(function))
         owner = getattr(function, "__self__", None)
         if isinstance(owner, set | frozenset):
-            # `pop` cannot be given another order, so popping from a set of IDs is reported at once.
+            # These methods cannot be given another order, so a call on a set of IDs is reported at once.
             # `_iterated` returns another object exactly if the set has several members and an ID within reach.
-            if isinstance(owner, set) and function == owner.pop and self._iterated(owner) is not owner:
-                self._report(SET_OF_IDS)
+            if function in _ordered_methods(owner) and self._iterated(owner) is not owner:
+                self._report(SET_OF_IDS, Cause.SET_ORDER)
         elif kind_of_call(function) in (CallKind.ITERATING, CallKind.ORDERING) and function not in _UNORDERED_CALLS:
             # The result may depend on the order of a set among the arguments.
             return lambda *args, **options: watched(*map(self._reordered, args), **options)
@@ -161,7 +161,7 @@ class PropertyIdUses(IdUses):
             return items
         if type(items).__iter__ not in (set.__iter__, frozenset.__iter__):
             # A subclass with its own `__iter__` may yield anything, so no other order can be tried.
-            self._report(SET_OF_IDS)
+            self._report(SET_OF_IDS, Cause.SET_ORDER)
             return items
         # The largest set decides how many orders `watching` tries.
         largest_size, _ = self._largest_set
@@ -173,6 +173,12 @@ class PropertyIdUses(IdUses):
             members.reverse()
         first = self._order // 2 % len(members)
         return members[first:] + members[:first]
+
+
+def _ordered_methods(members: set[Any] | frozenset[Any]) -> tuple[Any, ...]:
+    """Return the built-in methods of ``members``, bound to it, whose result shows its internal order."""
+    methods: tuple[Any, ...] = (set.__iter__, set.pop) if isinstance(members, set) else (frozenset.__iter__,)
+    return tuple(method.__get__(members) for method in methods)
 
 
 def _is_generated(frame: FrameType) -> bool:

@@ -17,7 +17,7 @@ from gostore.explore.model.copying.hidden_state import (
     is_immutable,
     is_special,
 )
-from gostore.explore.model.copying.set_order import OrderProbe, has_set
+from gostore.explore.model.copying.set_order import OrderProbe, has_set, set_subclasses, watching_subclasses
 from gostore.explore.model.copying.state_copy import Constants, Frames, UncomparableValue, attribute_at_fault, key_of
 from gostore.explore.model.copying.state_recipes import FrozenState, StoredState
 from gostore.explore.model.fixed_random import FixedRandom
@@ -105,6 +105,8 @@ class NodeInstance:
         self._labels = {id(definition): label for label, definition in self._definitions.items()}
         for definition in self._definitions.values():
             self._constants.place_of(definition)
+        self.set_subclasses = set_subclasses(self._definitions.values())
+        """The user's classes that derive directly from ``set`` or ``frozenset``."""
         self._sort_variables(reachable, changing)
 
     def _sort_variables(self, reachable: ReachableVariables, changing: set[tuple[str, str]]) -> None:
@@ -215,10 +217,16 @@ class NodeInstance:
         """Serialize the live state without its suspended callbacks, and with placeholders for its generators."""
         return FrozenState(False, self._constants.freeze(self.state(), for_reading=True))
 
-    def key(self) -> tuple[Any, str]:
-        """Return the key of the live state without its call counters, and what is missing from that key, or ""."""
+    def key(self, *, after_probe: bool = False) -> tuple[Any, str]:
+        """Return the key of the live state without its call counters, and what is missing from that key, or "".
+
+        A probe changes the order in which sets are filled, so the key ``after_probe`` leaves out the internal order of
+        the :attr:`set_subclasses` too.
+        """
         tasks = self.core.tasks
         frames = Frames(self._labels)
+        if after_probe:
+            frames.unordered_classes = tuple(self.set_subclasses)
         waits = tasks.waits() if tasks is not None else ()
         key = frames.key_of((self.state(), *waits))
         self._frames = frames
@@ -262,7 +270,7 @@ class NodeInstance:
     def watched_by(self, probe: OrderProbe) -> Iterator[None]:
         """Let ``probe`` watch the sets of the live state and, until the block ends, the constant and new ones."""
         self.begin_callback()
-        with probe.applied(self.core.cls, self._loaded.values()):
+        with probe.applied(self.core.cls, self._loaded.values()), watching_subclasses(self.set_subclasses):
             self._install(probe.watch(self.state()), self.core)
             try:
                 for namespace, name, value in self.constant_sets:

@@ -403,6 +403,8 @@ class LocalCallbacks:
 
     def _orders_other_sets(self, instance: NodeInstance) -> bool:
         """Return whether the latest callback may have used the order of a set that is constant, new or received."""
+        if instance.set_subclasses:  # Nothing notices where their instances are created or kept.
+            return True
         # A received set always counts. Only for the other two kinds can the source show that their order is unused.
         if not (NEW_SETS.was_created or instance.constant_sets):
             return NEW_SETS.was_received
@@ -426,7 +428,7 @@ class LocalCallbacks:
         def state_key() -> Any:
             """Return the key of the state that the latest run has left, or None if that run has failed."""
             try:
-                return None if instance.core.failed else instance.key()
+                return None if instance.core.failed else instance.key(after_probe=True)
             except UncomparableValue as error:
                 raise PolicyError(instance.explain(error)) from None
 

@@ -99,10 +99,10 @@ def test_a_new_set_needs_no_probe_if_it_is_stored_and_only_counted(use, is_order
     assert set_uses(f"def elect(self):\n    self.term, self.votes = 1, set()\n    {use}").orders_new_sets == is_ordered
 
 
-def search(tmp_path, monkeypatch, expression, is_async=False, **options):
+def search(tmp_path, monkeypatch, expression, is_async=False, source=SOURCE, **options):
     name = f"collector_{tmp_path.name}"
     prefix, wait = ("async ", "await self.me.sleep(1)") if is_async else ("", "")
-    (tmp_path / f"{name}.py").write_text(SOURCE.format(expression=expression, prefix=prefix, wait=wait))
+    (tmp_path / f"{name}.py").write_text(source.format(expression=expression, prefix=prefix, wait=wait))
     monkeypatch.syspath_prepend(tmp_path)
     return gs.explore(__import__(name).Collector, 3, ask={"n1": ["go"]}, always=lambda nodes: True, **options)
 
@@ -151,3 +151,86 @@ def test_uses_that_do_not_depend_on_the_order_hold(tmp_path, monkeypatch, expres
 def test_the_order_of_sends_to_one_peer_matters_only_in_fifo_channels(tmp_path, monkeypatch, channels, outcome):
     expression = "[self.me.send('n2', vote) for vote in self.votes]"
     assert search(tmp_path, monkeypatch, expression, channels=channels).outcome == outcome
+
+
+WITH_SUBCLASSES = """
+import typing
+
+T = typing.TypeVar("T")
+
+class Pool(set[str]):
+    def take(self):
+        return super().pop()
+
+    def remove(self, member):
+        raise TypeError("a pool only grows")
+
+class Inner(Pool):
+    pass
+
+class Frozen(frozenset, typing.Generic[T]):
+    __slots__ = ()
+
+class Filtered(set):
+    def __iter__(self):
+        return (member for member in super().__iter__() if member != "n2")
+
+class Labelled(set):
+    __slots__ = ("label",)
+
+    def __init__(self, label):
+        self.label = label
+
+CONSTANT = Frozen("ab")
+
+class Collector:
+    def on_start(self):
+        self.votes = Pool()
+        self.result = None
+        if self.me.name != "n1":
+            self.me.send("n1", "vote")
+
+    def on_message(self, sender, message):
+        self.votes.add(sender)
+
+    {prefix}def on_request(self, request):
+        {wait}
+        if len(self.votes) == 2:
+            self.result = {expression}
+        return True
+"""
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize(
+    ("expression", "outcome"),
+    [
+        ("next(iter(self.votes))", "inconclusive"),
+        ("self.votes.pop()", "inconclusive"),
+        ("self.votes.take()", "inconclusive"),
+        ("set.pop(self.votes)", "inconclusive"),
+        ("(self.votes | {'n1'}).pop()", "inconclusive"),
+        ("Inner(self.me.peers).pop()", "inconclusive"),
+        ("[*CONSTANT]", "inconclusive"),
+        ("[*Filtered('ab')]", "inconclusive"),
+        ("len(self.votes), sorted(self.votes), min(CONSTANT), 'n2' in self.votes, Inner(self.votes)", "holds"),
+        ("Pool([*self.votes]), Frozen([*CONSTANT]), hasattr(CONSTANT, 'pop')", "holds"),
+        ("Pool(number for number in Pool([0, 8]))", "holds"),  # The two numbers have the same slot in the table.
+        ("[self.me.send(peer, 1) for peer in self.votes]", "holds"),
+        ("sorted(Filtered(self.votes)), [*Filtered(self.votes)]", "holds"),
+    ],
+)
+def test_a_subclass_of_set_has_no_order_either(tmp_path, monkeypatch, expression, outcome, is_async):
+    result = search(tmp_path, monkeypatch, expression, is_async, source=WITH_SUBCLASSES)
+    assert result.outcome == outcome
+    assert ("depends on the order of" in str(result)) == (outcome == "inconclusive")
+
+
+def test_a_subclass_of_set_has_no_order_in_a_suspended_frame(tmp_path, monkeypatch):
+    expression = "[left := Pool(number for number in Pool([0, 8])), await self.me.sleep(1), len(left)][2]"
+    assert search(tmp_path, monkeypatch, expression, is_async=True, source=WITH_SUBCLASSES).outcome == "holds"
+
+
+def test_the_attributes_of_each_subclass_instance_are_compared_between_orders(tmp_path, monkeypatch):
+    expression = "Labelled(0), Labelled(1), Labelled(self.votes.copy().pop())"
+    assert search(tmp_path, monkeypatch, expression, source=WITH_SUBCLASSES).outcome == "inconclusive"

@@ -4,8 +4,8 @@ Equal sets may iterate and pop in different orders, depending on their history a
 callback also runs as a *probe*, in a copy of the state whose sets are replaced by watched ones. If it only counts,
 tests or sorts them, the probe ends there. Otherwise it is repeated with other orders, and the results are compared: a
 loop that sends to every member gives the same result in each order, and ``pop()`` does not. Constant sets, and those
-that the callback creates or receives, are watched too. :mod:`gostore.explore.model.copying.set_uses` finds the sets
-that need no probe.
+that the callback creates or receives, are watched too, as are the instances of the user's subclasses of ``set``.
+:mod:`gostore.explore.model.copying.set_uses` finds the sets that need no probe.
 """
 
 from __future__ import annotations
@@ -56,9 +56,9 @@ class OrderProbe:
 
     def arranged(self, members: Any) -> list[Any]:
         """Return the members of a watched set in this probe's order, and record that this order was used."""
-        ascending = sorted(unwatched(members), key=self._rank)
+        ascending = sorted(_plain_members(members), key=self._rank)
         if len(ascending) > 1:
-            self.observed = self.observed or members.where
+            self.observed = self.observed or members.holding_attribute
             self.size = max(self.size, len(ascending))
         if self._order == 1:
             return ascending[::-1]
@@ -95,6 +95,31 @@ class OrderProbe:
             STAND_IN.set(None)
 
 
+def set_subclasses(definitions: Iterable[Any]) -> list[type]:
+    """Return the classes among ``definitions`` that derive directly from ``set`` or ``frozenset``."""
+    classes = [definition for definition in definitions if isinstance(definition, type)]
+    return [cls for cls in classes if set in cls.__bases__ or frozenset in cls.__bases__]
+
+
+@contextlib.contextmanager
+def watching_subclasses(classes: Iterable[type]) -> Iterator[None]:
+    """Let all instances of the :func:`set_subclasses` follow the order of the current probe within this block.
+
+    A stand-in would lose the methods of the user's class. So the class gets the watching methods as another base,
+    directly before the built-in one, where a call such as ``super().pop()`` finds them too.
+    """
+    original_bases = {cls: cls.__bases__ for cls in classes}
+    try:
+        for cls, bases in original_bases.items():
+            builtin, watching = (set, _WatchedMutable) if set in bases else (frozenset, _Watched)
+            position = bases.index(builtin)
+            cls.__bases__ = (*bases[:position], watching, *bases[position:])
+        yield
+    finally:
+        for cls, bases in original_bases.items():
+            cls.__bases__ = bases
+
+
 def _stand_in(value: Any, where: str = "") -> Any:
     """Return a watched copy of a set that the attribute ``where`` holds. Any other value is returned as it is."""
     return _watched_set(value, where) if type(value) in (set, frozenset) else value
@@ -119,24 +144,32 @@ class _Builtin(type):
 
 
 class _Watched:
-    """The part that both watched classes share. ``where`` names the attribute that holds the set."""
+    """The methods that all watched sets share. ``holding_attribute`` names the attribute that holds the set."""
 
-    where = ""
+    __slots__ = ()  # A class can gain a base only if the layout of its instances stays the same.
+
+    holding_attribute = ""
 
     def __iter__(self) -> Iterator[Any]:
         return iter(OrderProbe.current.arranged(self))
 
 
-class WatchedSet(_Watched, set[Any], metaclass=_Builtin):
-    """A set that iterates and pops in the order of the current probe."""
+class _WatchedMutable(_Watched):
+    """The further method of a watched set that is not frozen."""
 
-    def pop(self) -> Any:
+    __slots__ = ()
+
+    def pop(self: Any) -> Any:
         """Remove and return the member that is first in the order of the current probe."""
-        if not self:
-            return super().pop()  # This raises the usual KeyError.
-        member = OrderProbe.current.arranged(self)[0]
-        self.remove(member)
-        return member
+        members = OrderProbe.current.arranged(self)
+        if not members:
+            return set.pop(self)  # This raises the usual KeyError.
+        set.remove(self, members[0])
+        return members[0]
+
+
+class WatchedSet(_WatchedMutable, set[Any], metaclass=_Builtin):
+    """A set that iterates and pops in the order of the current probe."""
 
 
 class WatchedFrozenSet(_Watched, frozenset[Any], metaclass=_Builtin):
@@ -147,32 +180,44 @@ WATCHED: Final[dict[type, type]] = {WatchedSet: set, WatchedFrozenSet: frozenset
 """The built-in class for which each watched class stands."""
 
 
+def builtin_class(members: set[Any] | frozenset[Any]) -> Any:
+    """Return ``set`` or ``frozenset``, whichever ``members`` is an instance of."""
+    return set if isinstance(members, set) else frozenset
+
+
+def _plain_members(members: set[Any] | frozenset[Any]) -> list[Any]:
+    """Return the members of any set in a list, bypassing the ``__iter__`` of a subclass."""
+    return list(builtin_class(members).__iter__(members))
+
+
 def unwatched(members: Any) -> Any:
-    """Return the members of a watched set in a plain list, without using its order. Other values are unchanged."""
-    base: Any = WATCHED.get(type(members))
-    return members if base is None else list(base.__iter__(members))
+    """Return the members of a watched set in a plain list, without using its order. Other values are unchanged.
+
+    So is a set whose class has its own ``__iter__``, which may yield anything.
+    """
+    is_watched = getattr(type(members), "__iter__", None) is _Watched.__iter__
+    return _plain_members(members) if is_watched else members
 
 
 def _watched_set(members: Any, where: str) -> Any:
     """Return a watched set with these ``members``. It is frozen unless they are a mutable set."""
     watched = (WatchedSet if isinstance(members, set) else WatchedFrozenSet)(members)
-    watched.where = where
+    watched.holding_attribute = where
     return watched
 
 
-def _deriving(method: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap a method that returns a new set, such as ``union``, so that its result is watched too."""
+def _deriving(name: str) -> Callable[..., Any]:
+    """Wrap a built-in method that returns a new set, such as ``union``, so that its result is watched too."""
 
     def derive(self: Any, *others: Any) -> Any:  # `set.union(a, b)` may pass a plain set.
-        result = method(self, *others)
-        return result if result is NotImplemented else _watched_set(result, getattr(self, "where", ""))
+        result = getattr(builtin_class(self), name)(self, *others)
+        return result if result is NotImplemented else _watched_set(result, getattr(self, "holding_attribute", ""))
 
     return derive
 
 
-for _class, _base in WATCHED.items():
-    for _name in _DERIVING:
-        setattr(_class, _name, _deriving(getattr(_base, _name)))
+for _name in _DERIVING:
+    setattr(_Watched, _name, _deriving(_name))
 
 
 def _ignoring_order(function: Callable[..., Any]) -> Callable[..., Any]:

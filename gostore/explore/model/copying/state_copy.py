@@ -30,7 +30,7 @@ from typing import Any, Final, NoReturn
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.copying.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
-from gostore.explore.model.copying.set_order import WATCHED, unwatched
+from gostore.explore.model.copying.set_order import WATCHED, WatchedFrozenSet, builtin_class, unwatched
 from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.layers import LayerMe, arguments_of
 from gostore.protocol.node import Core, Me, Request
@@ -376,6 +376,8 @@ class Frames:
     def __init__(self, labels: Mapping[int, str] | None = None) -> None:
         self.owners: list[Any] = []
         self.unidentified = ""
+        self.unordered_classes: tuple[type, ...] = ()
+        """The subclasses of ``set`` and ``frozenset`` whose internal order the key leaves out."""
         self.sets = 0
         self._labels = labels or {}
 
@@ -526,6 +528,12 @@ class _Keys:
         if (parts := self._suspended(value, kind, depth)) is not None:
             yield from parts
             return
+        # The built-in reduction of a set would list the members in their internal order.
+        if issubclass(kind, self._frames.unordered_classes) and _is_pickled_as(kind, builtin_class(value)):
+            content = WatchedFrozenSet(value), value.__getstate__()  # A watched set has no order, even in a frame.
+            self._visited.append(content)  # keep visited objects alive, so that their ids are not reused
+            yield self.of(content, depth)
+            return
         # An ordinary object consists of its attributes, in any order.
         if uses_default_pickling(kind):
             attributes = getattr(value, "__dict__", None)
@@ -660,7 +668,12 @@ _CONTAINERS: Final = (dict, list, set, frozenset, tuple, int, float, str, bytes)
 @functools.lru_cache(maxsize=10_000)
 def uses_default_pickling(cls: Any) -> bool:
     """Return whether ``cls`` uses the default pickling, overriding neither ``__reduce__`` nor ``__reduce_ex__``."""
-    return all(getattr(cls, name) is getattr(object, name) for name in ("__reduce_ex__", "__reduce__"))
+    return _is_pickled_as(cls, object)
+
+
+def _is_pickled_as(cls: type, base: type) -> bool:
+    """Return whether ``cls`` inherits both ``__reduce__`` and ``__reduce_ex__`` from its ``base``."""
+    return all(getattr(cls, name) is getattr(base, name) for name in ("__reduce_ex__", "__reduce__"))
 
 
 @functools.lru_cache(maxsize=10_000)
