@@ -82,8 +82,7 @@ def test_an_omitted_seed_is_found_in_the_code(function):
 
 def test_every_engine_is_recognized_as_a_value_even_if_it_is_wrapped():
     engines = simulate, gs.simulate_hosts, gs.explore.explore, gs.workload, gs.check_determinism, gs.search_faults
-    assert may_omit_seed([[explore]])
-    for engine in engines:
+    for engine in (*engines, explore):
         assert may_omit_seed([[engine]])
         assert may_omit_seed([[functools.wraps(engine)(lambda: None)]])
     assert not may_omit_seed([[gs.algorithms.Echo.explore]])

@@ -41,15 +41,14 @@ def may_omit_seed(reached: Iterable[Any]) -> bool:
 
 def _is_engine(value: object) -> bool:
     """Return whether a value is an engine, or a wrapper of one that ``functools.wraps`` has marked."""
+    if inspect.isfunction(value):
+        value = inspect.unwrap(value)
     if isinstance(value, types.ModuleType) and callable(value):
         # `from gostore import explore` gives a callable package, which stands for its function.
-        value = value.__call__
-    if not inspect.isfunction(value):
-        return False
-    function = inspect.unwrap(value)
+        value = inspect.unwrap(value.__call__)
     # No value can refer to an engine whose module is not loaded, so none needs to be imported.
     engines = [getattr(sys.modules[home], name) for name, home in _ENGINES.items() if home in sys.modules]
-    return any(function is inspect.unwrap(engine) for engine in engines)
+    return any(value is inspect.unwrap(engine) for engine in engines)
 
 
 def _holds_engine(value: Any) -> bool:
