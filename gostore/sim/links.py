@@ -19,6 +19,7 @@ from statistics import NormalDist
 from gostore.core.durations import Draw
 from gostore.core.link_fault import NO_FAULT, LinkFault, probability_of_either
 from gostore.faults.link_rules import LinkRule, effect_on
+from gostore.system import rounding
 
 # The number of precomputed quantiles of the latency distribution. Sampling from this table costs a tenth of generating
 # a log-normal variate. Its largest entry is the 1 - 1/2048 quantile, which bounds the latency without faults.
@@ -32,7 +33,7 @@ FAULTY_CACHED_MAX = 100_000
 @lru_cache(maxsize=64)
 def _quantiles(sigma: float) -> tuple[float, ...]:
     normal = NormalDist()
-    return tuple(math.exp(sigma * normal.inv_cdf((i + 0.5) / _QUANTILES)) for i in range(_QUANTILES))
+    return tuple(rounding.exp(sigma * normal.inv_cdf((i + 0.5) / _QUANTILES)) for i in range(_QUANTILES))
 
 
 def latency_factor(rng: random.Random, sigma: float) -> float:

@@ -60,6 +60,12 @@ def test_a_seed_gives_the_same_trace(other: str, seed: int, seconds: int) -> Non
     assert run(other, *command)["trace_sha256"] == run("linux", *command)["trace_sha256"]
 
 
+@pytest.mark.smoke
+def test_the_default_latencies_on_windows_equal_those_on_linux_to_the_last_bit() -> None:
+    program = "from gostore.sim.links import Link; print(list(Link().quantiles))"
+    assert run("windows", "-c", program) == run("linux", "-c", program)
+
+
 KILLS_STARTING_CHILDREN = """
 import subprocess, sys, time
 for delay_ms in range(60):  # each child is killed at another point of its start
