@@ -322,11 +322,15 @@ class Page:
     def __init__(self, driver: webdriver.Chrome, lab: Lab, name: str) -> None:
         self.driver, self.lab, self.name = driver, lab, name
         driver.get(f"{lab.url}lab/tree/{quote(name)}?reset&token={lab.token}")
-        wait_for("the notebook's cells", self.cells)
         self.wait_idle()
+        wait_for("the notebook's cells", self.cells)
 
     def cells(self) -> list[Any]:
         return self.driver.find_elements(By.CSS_SELECTOR, ".jp-NotebookPanel:not(.lm-mod-hidden) .jp-CodeCell")
+
+    def cell(self, index: int) -> Any:
+        """Wait for a code cell and return it. While a notebook loads, its cells may disappear for a moment."""
+        return wait_for(f"cell {index}", lambda: self.cells()[index:])[0]
 
     def wait_idle(self, timeout_s: float = WAIT_S) -> None:
         """Until the kernel is connected and runs no cell."""
@@ -337,7 +341,7 @@ class Page:
 
     def run(self, index: int) -> None:
         """Click into a cell and press shift-enter; does not wait for its end."""
-        if not self.cells()[index].find_elements(By.CSS_SELECTOR, ".cm-content"):
+        if not self.cell(index).find_elements(By.CSS_SELECTOR, ".cm-content"):
             self.script(
                 f"{CODE_CELLS}\nnotebook.activeCellIndex = notebook.widgets.indexOf(cells[arguments[0]]);", index
             )
@@ -345,7 +349,7 @@ class Page:
             return
 
         def click() -> bool:
-            return self.click(self.cells()[index].find_element(By.CSS_SELECTOR, ".cm-content"))
+            return self.click(self.cell(index).find_element(By.CSS_SELECTOR, ".cm-content"))
 
         wait_for(f"a click into cell {index}", click)
         ActionChains(self.driver).key_down(Keys.SHIFT).send_keys(Keys.ENTER).key_up(Keys.SHIFT).perform()
@@ -362,11 +366,11 @@ class Page:
         wait_for(f"cell {index} to end", ended, timeout_s)
 
     def prompt(self, index: int) -> str:
-        if not self.cells()[index].find_elements(By.CSS_SELECTOR, ".cm-content"):
+        if not self.cell(index).find_elements(By.CSS_SELECTOR, ".cm-content"):
             return str(
                 self.script(f"{CODE_CELLS}\nreturn `[${{cells[arguments[0]].model.executionCount ?? ' '}}]:`;", index)
             )
-        return str(self.cells()[index].find_element(By.CSS_SELECTOR, ".jp-InputPrompt").text)
+        return str(self.cell(index).find_element(By.CSS_SELECTOR, ".jp-InputPrompt").text)
 
     def errors(self) -> list[str]:
         """What cells raised, as far as it is still shown."""
@@ -375,7 +379,7 @@ class Page:
 
     def output(self, index: int) -> str:
         """The text of a cell's outputs; errors are in it."""
-        return "\n".join(o.text for o in self.cells()[index].find_elements(By.CSS_SELECTOR, ".jp-OutputArea-output"))
+        return "\n".join(o.text for o in self.cell(index).find_elements(By.CSS_SELECTOR, ".jp-OutputArea-output"))
 
     def expect_output(self, index: int, words: str) -> None:
         """Wait until a cell's outputs contain these words. A widget may be drawn after its cell has ended."""
