@@ -4,7 +4,8 @@ Equal sets may iterate and pop in different orders, depending on their history a
 callback also runs as a *probe*, in a copy of the state whose sets are replaced by watched ones. If it only counts,
 tests or sorts them, the probe ends there. Otherwise it is repeated with other orders, and the results are compared: a
 loop that sends to every member gives the same result in each order, and ``pop()`` does not. Constant sets, and those
-that the callback creates or receives, are watched too, as are the instances of the user's subclasses of ``set``.
+that the callback creates or receives, are watched too, as are the instances of the user's subclasses of ``set``. A
+*watched* set is an instrumented one: it iterates in the order that the probe chooses, and records each such use.
 :mod:`gostore.explore.model.copying.set_uses` finds the sets that need no probe.
 """
 
@@ -105,8 +106,8 @@ def set_subclasses(definitions: Iterable[Any]) -> list[type]:
 def watching_subclasses(classes: Iterable[type]) -> Iterator[None]:
     """Let all instances of the :func:`set_subclasses` follow the order of the current probe within this block.
 
-    A stand-in would lose the methods of the user's class. So the class gets the watching methods as another base,
-    directly before the built-in one, where a call such as ``super().pop()`` finds them too.
+    Replacing an instance by a :class:`WatchedSet` would lose the methods of the user's class. So the class gets the
+    instrumented methods as a mixin, directly before its built-in base, where ``super().pop()`` finds them too.
     """
     original_bases = {cls: cls.__bases__ for cls in classes}
     try:
@@ -155,7 +156,7 @@ class _Watched:
 
 
 class _WatchedMutable(_Watched):
-    """The further method of a watched set that is not frozen."""
+    """Adds an instrumented ``pop``, which only a mutable set has."""
 
     __slots__ = ()
 
@@ -193,7 +194,7 @@ def _plain_members(members: set[Any] | frozenset[Any]) -> list[Any]:
 def unwatched(members: Any) -> Any:
     """Return the members of a watched set in a plain list, without using its order. Other values are unchanged.
 
-    So is a set whose class has its own ``__iter__``, which may yield anything.
+    A set whose class defines its own ``__iter__`` is returned unchanged too, because that method may yield anything.
     """
     is_watched = getattr(type(members), "__iter__", None) is _Watched.__iter__
     return _plain_members(members) if is_watched else members
