@@ -223,6 +223,9 @@ def set_up(extra):
 
 def run_task(task, arguments):
     environment = dict(os.environ, PATH=os.pathsep.join([str(SCRIPTS), os.environ.get("PATH", os.defpath)]))
+    if task == "lab":  # These default settings keep JupyterLab's question about news off the first lesson.
+        folders = [os.environ.get("JUPYTER_CONFIG_PATH"), str(ROOT / "gostore" / "viz" / "jupyter_config")]
+        environment["JUPYTER_CONFIG_PATH"] = os.pathsep.join(filter(None, folders))
     if task == "test":
         environment["PLATFORMS"] = "1"
         os.chdir(ROOT)

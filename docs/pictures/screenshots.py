@@ -231,6 +231,7 @@ def photograph_live_view(target: Path) -> None:
     with gs.launch(5, db={"shards": 4}) as cluster, closing(ViewRecording(cluster)) as recording:
         recording.lose_node(lambda: cluster.faults.kill_sync("n2"))
     with recording.open_page(1100, 900, 1.5) as page:
+        page.click(".gs-more")
         recording.play_to_the_end(page)
         page.save(target)
 

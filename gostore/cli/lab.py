@@ -79,7 +79,11 @@ def lab_run(name: str, folder: str | None) -> None:
     print_json({"lab": entry.name, "notebook": str(notebook)})
     # Without this option, JupyterLab refuses to run as root, for example in a container.
     root = ["--allow-root"] if hasattr(os, "geteuid") and os.geteuid() == 0 else []
-    sys.exit(subprocess.run([sys.executable, "-P", "-m", "jupyterlab", *root, str(notebook)], check=False).returncode)
+    # These default settings keep JupyterLab's question about news off the lab's text.
+    folders = [os.environ.get("JUPYTER_CONFIG_PATH"), str(Path(__file__).parents[1] / "viz" / "jupyter_config")]
+    environment = os.environ | {"JUPYTER_CONFIG_PATH": os.pathsep.join(filter(None, folders))}
+    arguments = [sys.executable, "-P", "-m", "jupyterlab", *root, str(notebook)]
+    sys.exit(subprocess.run(arguments, env=environment, check=False).returncode)
 
 
 @lab.command("prove")

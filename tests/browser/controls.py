@@ -46,6 +46,9 @@ class Controls:
     def click(self, query: str) -> None:
         self.wait(f"a click on {query}", lambda: self.find(query) and self.find(query)[0].click() is None)
 
+    def unfold(self) -> None:
+        self.click(".gs-more[aria-expanded=false]")
+
     def time_s(self) -> float:
         minutes, seconds = self.text(".gs-facts").rpartition("time ")[2].split(":")
         return 60 * int(minutes) + float(seconds)
@@ -147,6 +150,7 @@ class Controls:
     def use_all(self) -> None:
         self.show()
         self.use_clock()
+        self.unfold()
         self.follow_rumour()
         self.follow_write()
         self.use_faults()

@@ -95,6 +95,7 @@ def measure(
                     browser.save_screenshot(str(picture))
                 if only_in_sight:
                     return found
+                page.find(".gs-more")[0].click()
                 pause = page.find(".gs-pause")[0]
                 pause.click()
                 time.sleep(2)
@@ -136,6 +137,7 @@ def measure_page(nodes: int, seconds: float) -> dict[str, dict[str, float]]:
                 }
                 meter = Meter(groups, seconds)
                 found = {"in sight": meter()}
+                browser.find_element("css selector", ".gs-more").click()
                 browser.find_element("css selector", ".gs-pause").click()
                 time.sleep(2)
                 return found | {"paused": meter()}

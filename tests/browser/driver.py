@@ -38,6 +38,8 @@ from selenium.webdriver.common.keys import Keys
 
 T = TypeVar("T")
 
+JUPYTER_CONFIG = Path(__file__).parents[2] / "gostore" / "viz" / "jupyter_config"
+"""The default settings with which GoStore starts JupyterLab. They turn its news off."""
 WAIT_S = 300.0
 POLL_S = 0.05
 # What an element that is just being drawn or replaced answers.
@@ -200,12 +202,13 @@ class Lab:
         settings = base / "settings"
         quiet = settings / "@jupyterlab" / "apputils-extension" / "notification.jupyterlab-settings"
         quiet.parent.mkdir(parents=True)
-        quiet.write_text('{"fetchNews": "false", "checkForUpdates": false, "doNotDisturbMode": true}')
+        quiet.write_text('{"checkForUpdates": false, "doNotDisturbMode": true}')
         environment = {
             **os.environ,
             "HOME": str(base),
             "JUPYTER_TOKEN": self.token,
             "JUPYTER_CONFIG_DIR": str(base / "config"),
+            "JUPYTER_CONFIG_PATH": str(JUPYTER_CONFIG),
             "JUPYTER_DATA_DIR": str(base / "data"),
             "JUPYTER_RUNTIME_DIR": str(self._runtime),
             "JUPYTERLAB_SETTINGS_DIR": str(settings),
@@ -235,10 +238,10 @@ class Lab:
                 return str(json.loads(path.read_text())["url"])
         return None
 
-    def api(self, path: str, method: str = "GET", body: Any = None) -> Any:
+    def api(self, path: str, method: str = "GET", body: Any = None, application: str = "") -> Any:
         """Call Jupyter's REST interface; ``None`` while the server does not listen."""
         request = urllib.request.Request(
-            f"{self.url}api/{path}",
+            f"{self.url}{application}api/{path}",
             method=method,
             headers={"Authorization": f"token {self.token}"},
             data=None if body is None else json.dumps(body).encode(),

@@ -103,6 +103,7 @@ def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chro
     assert page.script(tools.OUTSIDE) == []
     page.script("jupyterapp.shell.currentWidget.content.scrollToItem(5, 'start')")
     tools.wait_for("the view in its cell", lambda: page.find("[data-mode=cluster][data-layout=page]"))
+    page.script("document.querySelector('[data-mode=cluster][data-layout=page] .gs-more').click()")
     count, cut = page.script(tools.EVENTS_CUT)
     assert 10 * len(cut) < count, cut
     tools.wait_for(

@@ -107,9 +107,10 @@ Open = Callable[..., Any]
 def opened(tools: ModuleType, browser: Any, site: tuple[str, dict[str, Any]]) -> Iterator[Open]:
     address, feeds = site
 
-    def open_page(found: dict[str, Any], *, width: int = 1120, theme: str = "light") -> Any:
+    def open_page(found: dict[str, Any], *, width: int = 1120, theme: str = "light", is_folded: bool = False) -> Any:
+        """Open the view, by default with all its panels and controls."""
         feeds["it"] = found
-        browser.get(f"{address}/?feed=it&w={width}&theme={theme}")
+        browser.get(f"{address}/?feed=it&w={width}&theme={theme}&folded={is_folded}")
         tools.wait_for("the page", lambda: browser.execute_script("return window.ready === true"))
         tools.wait_for("the nodes", lambda: browser.find_elements("css selector", ".gs-node[transform]"))
         return browser

@@ -56,6 +56,7 @@ def test_eight_unfamiliar_protocols_are_readable_and_accessible(show, chromium):
                 page.expect(query, words)
             page.photograph("facts")
             page.set_theme(number % 2 == 1)
+            page.unfold()
             page.click(".gs-to-encodings")
             chromium.execute_script(AXE.read_text(encoding="utf-8"))
             violations += chromium.execute_script(SERIOUS)
@@ -73,6 +74,7 @@ def test_the_mouse_cuts_a_link_chooses_an_encoding_and_sorts_the_table(show, too
         assert ("n2", "n3") in cluster.topology.failed
         page.view.step(5)
         page.wait("two arrows", lambda: page.find(".gs-pointers[data-name=parent][data-count='2']"))
+        page.unfold()
         page.click(".gs-to-encodings")
         Select(page.find("[data-channel=color]")[0]).select_by_visible_text("depth")
         page.expect(".gs-color-key", "depth012None")
@@ -104,6 +106,8 @@ def test_a_keyboard_tour(show, tools, chromium):
         pytest.fail(f"Tab does not reach {query}")
 
     with show(gs.simulate(Echo, nx.cycle_graph(4), seed=1)) as page:
+        tab_to(".gs-more")
+        press(keys.ENTER)
         tab_to(".gs-to-encodings")
         press(keys.ENTER, keys.TAB, "h", keys.ESCAPE)
         page.expect(".gs-color-key", "heard")

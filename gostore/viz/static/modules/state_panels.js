@@ -9,7 +9,6 @@ import { ARROW_COLORS } from "./link_layer.js";
 import { NodeTable } from "./node_table.js";
 import { drawChart } from "./time_chart.js";
 
-const WIDE_PX = 760; // as in the style sheets
 const MAGNIFIED_MIN = 13; // fewer nodes need no zoom buttons
 
 /** Return the message that cuts a working link, or restores a failed one. @param {Link} link */
@@ -24,10 +23,7 @@ export class StatePanels {
     this.send = send;
     this.menu = new EncodingMenu(send);
     this.table = new NodeTable(stage.listener.onSelect);
-    /** The table opens by itself when a label does not fit, unless the user has chosen. */
-    this.isTableChosen = false;
     this.toTable = button("gs-to-table", "Table", () => {
-      this.isTableChosen = true;
       this.table.element.hidden = !this.table.element.hidden;
       this.draw();
     });
@@ -46,11 +42,6 @@ export class StatePanels {
   draw() {
     const { picture, bareLabel, isIncomplete, motion } = this.stage;
     if (!picture) return;
-    // Below a narrow stage and on a projector, there is room for one panel only.
-    const { root } = this.stage;
-    const isNarrow = root.clientWidth < WIDE_PX || root.dataset.layout === "lecture";
-    const hasRoom = !isNarrow || !(picture.chart || picture.logs.length);
-    if (isIncomplete && hasRoom && !this.isTableChosen) this.table.element.hidden = false;
     put(this.toTable, { "aria-pressed": !this.table.element.hidden });
     for (const zoom of this.zoomButtons) zoom.hidden = picture.nodes.length < MAGNIFIED_MIN;
     const arrows = picture.arrows.map(({ name }) => name);

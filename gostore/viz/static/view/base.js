@@ -23,6 +23,7 @@ import { html, put, say, svg } from "../modules/dom.js";
 import { FigurePanel } from "../modules/figure_panel.js";
 import { FilmControls } from "../modules/film_controls.js";
 import { decodeFrames, motionTowards, unpack } from "../modules/film_data.js";
+import { Fold } from "../modules/fold.js";
 import { clip, formatSeconds, px, tone } from "../modules/format.js";
 import { ProtocolStage } from "../modules/protocol_stage.js";
 import { chunkMarks, tokenMarks, walkMarks } from "../modules/ring_annotations.js";

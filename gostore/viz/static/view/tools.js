@@ -82,6 +82,8 @@ extend(
         button.hidden = !can.includes(what);
         button.disabled = (what !== "heal" && this.selected === null) || this.bar.t !== null;
       }
+      const hasFailedLink = this.stage.ring?.topology?.links.some(([, , hasFailed]) => hasFailed);
+      put(this.root, { "data-broken": Boolean(hasFailedLink || this.picture.links.length || this.picture.walls?.length) });
       for (const button of this.followers) button.disabled = !this.picture.follows || this.bar.t !== null;
       const node = this.stage.nodes.get(this.selected)?.data;
       if (performance.now() >= this.toldUntil) this.aim(node ? `${node.label}: ${node.state}` : "Select a node");

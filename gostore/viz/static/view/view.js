@@ -3,7 +3,7 @@
 const TOLD_MS = 8000;
 const LAYOUTS = ["page", "beside", "lecture"];
 // Keyboard shortcuts that work anywhere in the view: key -> selector of the button that it presses.
-const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step", b: ".gs-clock-back" };
+const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", m: ".gs-more", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step", b: ".gs-clock-back" };
 const KEY_OF = Object.fromEntries(Object.entries(KEYS).map(([key, selector]) => [selector, key]));
 
 class View {
@@ -70,14 +70,13 @@ class View {
       this.detail.body.append(this.state.links);
     }
     const tools = html("div", { class: "gs-tools" }, this.ask, this.protocol.tools, this.actions);
-    this.frame = html("div", { class: "gs-frame" }, this.head, this.story, main, side, this.legend.element, tools, this.bar.element, this.consensus.element, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
+    this.frame = html("div", { class: "gs-frame" }, this.head, this.bar.element, this.story, main, side, this.legend.element, tools, this.consensus.element, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
     this.root.append(this.frame);
     if (model.get("figure")) {
       this.figure = new FigurePanel(model.get("figure"));
       side.append(this.figure.element);
       main.append(this.protocol.logs);
       this.root.dataset.figure = "true";
-      this.state.isTableChosen = true;
     }
     if (this.recorded) new FilmControls(this.bar, this.root);
     this.root.addEventListener("keydown", (event) => this.key(event));
@@ -124,7 +123,7 @@ class View {
     this.toScenes = button("to-scenes", "Scenes", "Ready-made demonstrations (key s)", () => this.inLecture(() => this.scenes.toggle()));
     this.toElection = button("to-election", "Consensus", "Switch between the ring and a large view of one consensus group (key e)", () => this.inLecture(() => this.setElection(!this.root.dataset.election)));
     const name = html("div", { class: "gs-title" }, html("div", { class: "gs-title-line" }, this.title, this.status), this.facts);
-    this.head = html("header", { class: "gs-head" }, name, this.chips, this.pause, this.beside, this.lecture);
+    this.head = html("header", { class: "gs-head" }, name, this.chips, this.pause, new Fold(this.root).button, this.beside, this.lecture);
     if (this.model.get("docking")) this.head.append(button("close-view", "×", "Close the view", () => this.model.send({ type: "close" })));
     this.bar.words.append(html("div", { class: "gs-modes" }, this.toElection, this.toScenes));
     this.storyHead = html("b", {});
@@ -505,6 +504,7 @@ class View {
   select(id) {
     this.toldUntil = 0;
     this.selected = id;
+    put(this.root, { "data-selected": id !== null });
     this.consensus.mark(id);
     this.stage.select(id);
     this.state?.drawLinks();
