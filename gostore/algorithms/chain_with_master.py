@@ -15,6 +15,7 @@ from typing import Any, Final, cast
 import gostore as gs
 from gostore.algorithms.batches import BATCH_ENTRIES_MAX, batch_of
 from gostore.algorithms.chain_replication import Chain, Resume
+from gostore.algorithms.client_path import BUSY_MIN
 from gostore.algorithms.failure_detector import FailureDetector
 from gostore.algorithms.multi_paxos import MultiPaxos
 from gostore.algorithms.state_machines import Command, Result
@@ -163,6 +164,13 @@ class ChainWithMaster(Chain):
     def show_life(self) -> None:
         super().show_life()
         self.master.show_life()
+
+    def is_in_burst(self) -> bool:
+        return super().is_in_burst() or len(self.log) - self.commit_index >= BUSY_MIN
+
+    def store(self, command: Command) -> None:
+        super().store(command)
+        self.watch_burst()
 
     def is_query(self, command: Command) -> bool:
         """No command skips the chain: only its passage through all nodes proves that the chain is still valid."""

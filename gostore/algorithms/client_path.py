@@ -45,10 +45,25 @@ DOUBLINGS_MAX: Final = 2
 BURST_MIN: Final = 16
 """The number of waiting commands from which a node expects its timers to be late."""
 
+BUSY_MIN: Final = 6
+"""The number of commands in replication from which their messages can delay the timers of a slow node.
+
+Below it, a node reads no clock, so a search with a few clients need not model time.
+"""
+
+SINGLE_COMMAND_RULES: Final = ("route", "propose", "commit", "report", "on_command")
+"""The methods through which a batch passes. A user's override of one of them may expect single commands."""
+
 
 def unsendable(result: Result, error: Exception) -> Result:
     """Return the substitute for a result that fits into no message. Its error would crash one leader after another."""
     return Result(result.id, error=f"the request was executed, but its result is lost: {error}")
+
+
+def expects_single_commands(protocol: type) -> bool:
+    """Return whether a class from outside the library defines a method through which batches would pass."""
+    own_classes = [cls for cls in protocol.__mro__ if not cls.__module__.startswith("gostore.algorithms.")]
+    return any(name in vars(cls) for cls in own_classes for name in SINGLE_COMMAND_RULES)
 
 
 class ClientPath(ABC):
@@ -57,7 +72,8 @@ class ClientPath(ABC):
     Args:
         timeout_s: How long a node waits for an answer before it tries again. It should exceed a round trip.
         window: The most commands or batches that a node has under way, by default ``WINDOW``.
-        batch_size: The most commands in a batch, from 1 (no batching) to 64.
+        batch_size: The most commands in a batch, from 1 (no batching) to 64. The default is 64, but 1 for a subclass
+            that overrides one of :data:`SINGLE_COMMAND_RULES`.
     """
 
     WINDOW = 8
@@ -76,12 +92,14 @@ class ClientPath(ABC):
     """The time from which a burst causes the next call of :meth:`show_life`."""
 
     def __init__(
-        self, me: gs.Me, timeout_s: float = 0.5, window: int | None = None, batch_size: int = BATCH_ENTRIES_MAX
+        self, me: gs.Me, timeout_s: float = 0.5, window: int | None = None, batch_size: int | None = None
     ) -> None:
         self.me = me
         self.timeout_s = check_seconds("timeout_s", timeout_s)
         self.show_life_period_s = self.timeout_s / 2
         self.window_size = self.WINDOW if window is None else check_count("window", window, WINDOW_MAX)
+        if batch_size is None:
+            batch_size = 1 if expects_single_commands(type(self)) else BATCH_ENTRIES_MAX
         self.batch_size = check_count("batch_size", batch_size, BATCH_ENTRIES_MAX)
         self.pending: dict[Hashable, Command] = {}  # the commands and batches of this node that have no result yet
         self.unsent: dict[Hashable, Command] = {}  # the pending commands that wait for room in the window

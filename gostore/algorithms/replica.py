@@ -18,7 +18,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import gostore as gs
 from gostore.algorithms.batches import BATCH_ENTRIES_MAX, Results, batch_of, commands_in, is_batch, take_commands
-from gostore.algorithms.client_path import BURST_MIN, ClientPath
+from gostore.algorithms.client_path import BURST_MIN, BUSY_MIN, ClientPath
 from gostore.algorithms.parameters import check_node
 from gostore.algorithms.state_machines import Command, Register, Result, run_command
 
@@ -81,7 +81,7 @@ class Replica(ClientPath):
         state_machine: Callable[[], object] = Register,
         timeout_s: float = 0.5,
         window: int | None = None,
-        batch_size: int = BATCH_ENTRIES_MAX,
+        batch_size: int | None = None,
     ) -> None:
         super().__init__(me, timeout_s, window, batch_size)
         self.machine = state_machine()
@@ -240,6 +240,9 @@ class LeaderReplica(Replica, Generic[T]):
     busy_beats = 0
     """For how many more heartbeats the leader expects long queues."""
 
+    beat_due_at: float | None = None
+    """The time from which the next heartbeat counts as late. Only a busy leader sets it."""
+
     silent_beats = 0
     """The number of heartbeats that the leader has sent since it last heard a quorum."""
 
@@ -283,6 +286,7 @@ class LeaderReplica(Replica, Generic[T]):
             self.replicating.clear()
             self.heard_followers.clear()
             self.silent_beats = self.busy_beats = 0
+            self.beat_due_at = None
         if is_new and leader is not None:
             self.resubmit()
 
@@ -362,6 +366,7 @@ class LeaderReplica(Replica, Generic[T]):
     def beat(self) -> None:
         """As the leader, send the next heartbeat, or step down."""
         self.silent_beats += 1
+        self.beat_due_at = None
         if self.busy_beats:
             self.busy_beats -= 1
         self.hear(self.me.name)
@@ -403,10 +408,19 @@ class LeaderReplica(Replica, Generic[T]):
             self.me.send_at_once(self.leader, Busy())
 
     def is_in_burst(self) -> bool:
-        if len(self.unsent) + len(self.unproposed) >= BURST_MIN:
+        if len(self.unsent) + len(self.unproposed) >= BURST_MIN or self.is_beat_late():
             self.note_burst()
             return True
         return self.busy_beats > 0
+
+    def is_beat_late(self) -> bool:
+        """Return whether the replies to its proposals have delayed the next heartbeat, as they do on a slow node."""
+        if len(self.replicating) < BUSY_MIN:
+            return False
+        now = self.me.now()
+        if self.beat_due_at is None:
+            self.beat_due_at = now + self.show_life_period_s / 2
+        return now > self.beat_due_at
 
     def note_burst(self) -> None:
         """As the leader, keep showing life for a while, because the retries and replies after a burst queue up too."""

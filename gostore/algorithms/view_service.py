@@ -87,15 +87,17 @@ class ViewService:
     # A server
 
     def ping(self) -> None:
-        """Tell the view service that this server is alive."""
+        """Show life now, and again after a period."""
         if self.me.name != self.service:
-            self.me.send(self.service, Ping(self.view.number, self.is_acknowledged, self.unanswered))
+            self.show_life()
             self.me.timer("ping", self.timeout_s / PINGS_PER_TIMEOUT)
 
     def show_life(self) -> None:
-        """Ping without waiting for the disk, during a burst of requests. Such a ping acknowledges nothing."""
+        """Tell the view service that this server is alive."""
+        # Under load, waiting for the disk would look like silence. It is not needed: a view is acknowledged only
+        # after the backup has answered a message that left when the view was on the disk.
         if self.me.name != self.service:
-            self.me.send_at_once(self.service, Ping(self.view.number, False, self.unanswered))
+            self.me.send_at_once(self.service, Ping(self.view.number, self.is_acknowledged, self.unanswered))
 
     def acknowledge(self) -> None:
         """As the primary, report that the backup of the present view has the whole state."""

@@ -13,6 +13,7 @@ import warnings
 from typing import NamedTuple
 
 import gostore as gs
+from gostore.usercode.runtime import resource_limits
 from tests.algorithms.replication_entries import LOGS
 
 NODES = 4
@@ -23,6 +24,9 @@ CLIENTS_MAX = 8192
 GAIN_MIN = 1.2
 KEPT_MIN = 0.8
 WRITES_PER_CLIENT = 3
+
+MEMORY_BYTES_MAX = 3 << 30
+"""Replaces the simulator's limit for one call. The largest load has 60,000 writes, which four replicas keep."""
 
 
 class Run(NamedTuple):
@@ -84,5 +88,6 @@ def measure(name):
 
 
 if __name__ == "__main__":
+    resource_limits.MEMORY_BYTES_MAX = MEMORY_BYTES_MAX
     print(f"{'log':24}{'clients':>8}{'per s':>8}{'at 10 times':>12}{'kept':>7}")
     sys.exit(not all([measure(name) for name in sys.argv[1:] or LOGS]))

@@ -114,7 +114,20 @@ class OwnReport(gs.algorithms.MultiPaxos):
             self.send_result(command.origin, self.results[command.id])
 
 
-@pytest.mark.parametrize("protocol", [LocalReads, gs.role(OwnReport, batch_size=1)], ids=["propose", "report"])
+class NotesProposals(gs.algorithms.MultiPaxos):
+    def propose(self, command):
+        self.kinds = {*getattr(self, "kinds", ()), command.kind}
+        super().propose(command)
+
+
+@pytest.mark.parametrize(("parameters", "kinds"), [({}, {"read"}), ({"batch_size": 64}, {"read", "_batch"})])
+def test_a_subclass_that_overrides_a_rule_gets_batches_only_if_it_asks_for_them(parameters, kinds):
+    with gs.simulate(gs.role(NotesProposals, leader="n1", **parameters), 3, seed=1) as cluster:
+        ask_at_once(cluster, [(node, "read") for node in cluster.nodes] * 15)
+        assert cluster.instances()["n1"].kinds == kinds
+
+
+@pytest.mark.parametrize("protocol", [LocalReads, OwnReport], ids=["propose", "report"])
 def test_a_subclass_that_sends_results_itself_does_not_fill_the_window_of_the_leader(protocol):
     with gs.simulate(protocol, 3, seed=1) as cluster:
         for number in range(12):
@@ -271,6 +284,14 @@ def test_a_burst_that_takes_longer_than_the_timeout_changes_no_leader(name):
 def test_a_burst_at_some_nodes_changes_no_leader(name, to):
     protocol = gs.role(getattr(gs.algorithms, name), leader="n1")
     result = overload.run(protocol, clients=500, nodes=3, to=to, service_time=0.01)
+    assert (result.failed, result.is_stable) == (0, True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("clients", [6, 12, 24, 64])
+@pytest.mark.parametrize("name", [*LEADER_LOGS, *CHAINS, "PrimaryBackup"])
+def test_a_moderate_load_on_slow_nodes_changes_no_leader(name, clients):
+    result = overload.run(getattr(gs.algorithms, name), clients, service_time=0.015)
     assert (result.failed, result.is_stable) == (0, True)
 
 
