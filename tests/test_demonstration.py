@@ -164,7 +164,7 @@ class Ticker:
 
 def test_a_class_without_a_declaration_that_never_rests_gets_a_short_film():
     played = gs.demo(Ticker)
-    assert 50 < len(played.headlines) < 120
+    assert 10 < len(played.headlines) < 30  # a hundred steps, five at a time
     assert played.diagram.phases == ["tick"]
 
 

@@ -356,7 +356,7 @@ def photograph_demonstration(target: Path) -> None:
     """Show the demonstration of PBFT when the primary executes the first write."""
     played = gs.demo(gs.algorithms.PBFT)
     played.autoplay = False
-    frame = next(index for index, text in enumerate(played.headlines) if text.startswith("n1 knows of a quorum"))
+    frame = next(index for index, text in enumerate(played.headlines) if "knows of a quorum" in text)
     with open_widget(played, 1280, 800) as page:
         for _ in range(frame):
             page.click(".gs-film-next")

@@ -268,7 +268,7 @@ class Run:
         return self.cluster.view(**options)
 
     def film(self, **options: Any) -> FilmPlayer:
-        """Return the film of the run, step by step. It plays in a notebook, and ``save`` writes it to a file.
+        """Return the film of the run. It plays in a notebook, and ``save`` writes it to a file.
 
         Args:
             **options: What to show, as for ``cluster.view``.

@@ -26,7 +26,7 @@ def test_an_entry_has_its_own_demonstration(cls):
 def test_pbft_plays_a_write_with_its_reasons_beside_the_diagram_of_its_paper():
     played = gs.demo(gs.algorithms.PBFT)
     assert played.diagram.phases[:5] == ["SignedCommand", "PrePrepare", "Prepare", "Commit", "Result"]
-    assert "n1 has 1 of 2 prepares." in played.headlines  # the paper's 2f, without the pre-prepare
+    assert "n1 has 1 of 2 prepares." in " ".join(played.headlines)  # the paper's 2f, without the pre-prepare
 
 
 def test_a_subclass_with_a_mistake_plays_the_same_story_until_it_departs():

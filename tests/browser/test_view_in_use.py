@@ -310,7 +310,7 @@ def test_the_legend_of_a_users_protocol_has_only_what_can_happen_there(
     found = scene(feed, feed.snapshot(3))
     shown = ".gs-legend > span"
     page = opened(found)
-    assert len([word for word in query(page, shown) if word.is_displayed()]) == 8
+    assert len([word for word in query(page, shown) if word.is_displayed()]) == 9
     found["picture"]["kind"] = "protocol"
     put(page, found)
     assert [word.text for word in query(page, shown) if word.is_displayed()] == [

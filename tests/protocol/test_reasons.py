@@ -92,7 +92,7 @@ def test_a_film_has_the_reasons_of_a_run_that_nobody_watched():
         cluster.sleep_sync(2)
         view = cluster.view()
         assert view.picture["story"]["head"] == "Finished. Last step: n2 hears news from n1."
-        assert sentences_of(view.film()) >= REASONS
+        assert sentences_of(view.film(every_step=True)) >= REASONS
         view.close()
         assert cluster.events.reason_listeners == []
 

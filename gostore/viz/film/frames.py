@@ -14,7 +14,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.captions import Captions, Position
@@ -28,6 +28,36 @@ ROLE_NODES_MAX: Final = 40
 """Among more nodes, some role changes all the time."""
 
 Item = TypeVar("Item")
+
+
+class Setting(NamedTuple):
+    """What a picture says around the description of its step."""
+
+    outcome: str
+    """Precedes the headline, such as "Finished. Last step: "."""
+    condition: str
+    """Begins the line below the headline, such as "n2 is down. "."""
+    summary: str
+    """Describes the cluster in that line, unless the step has details."""
+
+    def story(self, head: str, details: str) -> dict[str, str]:
+        return {"head": self.outcome + head, "more": self.condition + (details or self.summary)}
+
+
+class FilmedStep(NamedTuple):
+    """One callback of a simulated node, for :mod:`gostore.viz.film.waves`. Each text can follow the node's name."""
+
+    node: str
+    reason: str
+    actions: str
+    setting: Setting
+    is_routine: bool
+    latency_s: float
+    """The shortest latency of the messages that it exchanges with other nodes, or infinity."""
+    is_save: bool
+    """Whether it is the end of a disk write."""
+    released: str
+    """The actions that have waited for that write."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,10 +75,12 @@ class Frame:
     walkthrough: dict[str, Any] = field(default_factory=dict)
     is_key: bool = False
     """Whether :func:`frame_signature` differs from that of the previous frame."""
+    step: FilmedStep | None = None
+    """The only step since the previous frame, if the player may merge it with simultaneous ones."""
 
 
 class Film:
-    """The frames and captions of one run. With ``is_stepwise``, its frames are steps that each last equally long."""
+    """The frames and captions of one run. With ``is_stepwise``, its frames are steps, which are timed for a reader."""
 
     def __init__(self, *, is_stepwise: bool = False) -> None:
         self.frames: list[Frame] = []
@@ -61,7 +93,9 @@ class Film:
         self.thinned_until_s = -math.inf
         """The time up to which frames have been left out."""
 
-    def add_picture(self, position: Position, picture: Picture, ring: dict[str, Any]) -> None:
+    def add_picture(
+        self, position: Position, picture: Picture, ring: dict[str, Any], step: FilmedStep | None = None
+    ) -> None:
         """Append a picture. Unless the film is stepwise, one that shows nothing new is left out."""
         if not self.frames:
             self.frames.append(Frame(position, picture, ring, is_key=True))
@@ -71,7 +105,8 @@ class Film:
         if is_same and not (self.is_stepwise or last.pulses):
             return
         is_key = frame_signature(picture) != frame_signature(last.picture)
-        self._append(Frame(position, _shared(last.picture, picture), share_parts(last.ring, ring), is_key=is_key))
+        picture = _shared(last.picture, picture)
+        self._append(Frame(position, picture, share_parts(last.ring, ring), is_key=is_key, step=step))
 
     def add_pulses(self, position: Position, pulses: Sequence[Sequence[Any]]) -> None:
         """Append messages to the latest picture."""

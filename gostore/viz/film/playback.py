@@ -1,7 +1,8 @@
 """Turns a film into *shots*: its frames and captions in order, each with the time for which the player shows it.
 
 A run's own time does not suit a reader, because a protocol may take a hundred steps in a millisecond and then rest for
-a minute. Each step therefore lasts equally long. In other films, pauses are shortened and changes are held.
+a minute. The steps of one moment therefore share a frame (:mod:`gostore.viz.film.waves`), which lasts as long as it
+takes to read its headline. In other films, pauses are shortened and changes are held.
 """
 
 from __future__ import annotations
@@ -14,15 +15,18 @@ from typing import Any, Final
 
 from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.film.captions import Caption
+from gostore.viz.film.captions import PAUSE_S, Caption
 from gostore.viz.film.deltas import Delta, deltas_of
 from gostore.viz.film.frames import Film, Frame, frame_signature, thin_out
+from gostore.viz.film.waves import merge_waves
 
 STEP_S: Final = 1.2
 """The time to read one headline."""
 ROUTINE_S: Final = 0.3
 CHARACTERS_PER_S: Final = 30
 """The speed at which a viewer reads a reason, most of whose words repeat earlier ones."""
+CAPTION_CHARACTERS_PER_S: Final = 18
+"""The speed at which a viewer reads a demonstration's caption, which says something new."""
 FRAME_S_MIN: Final = 0.06
 FRAME_S_MAX: Final = 1.5
 HOP_S: Final = {"write": 3.2, "rumour": 0.8}
@@ -71,11 +75,15 @@ def shots_of(film: Film) -> list[Shot]:
         captions_after.setdefault(index, []).append(caption)
     shots: list[Shot] = []
     text = ""
-    for index, frame in enumerate(film.frames):
-        captions = captions_after.get(index, [])
+    first = 0
+    for index, frame in merge_waves(film.frames, captions_after):
+        captions = [caption for merged in range(first, index + 1) for caption in captions_after.get(merged, ())]
+        first = index + 1
         # The first frame needs no shot of its own before a caption that introduces it.
         if index or not captions:
-            shots += _own_shots(_for_playback(frame, text), _duration_s(film, index))
+            is_read = film.is_stepwise and not text
+            duration_s = _reading_s(frame.picture["story"]["head"]) if is_read else _duration_s(film, index)
+            shots += _own_shots(_for_playback(frame, text), duration_s)
         for caption in captions:
             text = caption.text
             if text or caption.waits or not shots:
@@ -92,10 +100,12 @@ def _narrated(shots: Sequence[Shot]) -> Iterator[Shot]:
         duration_s = shot.duration_s
         if shot.caption is not None:
             head = ""
+            if shot.caption.pause_s == PAUSE_S:
+                duration_s = max(PAUSE_S, len(shot.caption.text) / CAPTION_CHARACTERS_PER_S)
             picture["story"] = {"head": "", "more": ""}
         else:
             own_head = head if head and picture.get("is_routine") else picture["story"]["head"]
-            duration_s = ROUTINE_S if own_head == head else max(STEP_S, len(own_head) / CHARACTERS_PER_S)
+            duration_s = ROUTINE_S if own_head == head else _reading_s(own_head)
             head = own_head
             picture |= {"caption": "", "story": {"head": head, "more": picture["caption"] or picture["story"]["more"]}}
         yield replace(shot, frame=replace(shot.frame, picture=picture), duration_s=duration_s)
@@ -107,6 +117,10 @@ def _own_shots(frame: Frame, duration_s: float) -> Iterator[Shot]:
         return
     for hop in range(len(frame.walkthrough["steps"])):
         yield Shot(frame, HOP_S[frame.walkthrough["kind"]], hop=hop)
+
+
+def _reading_s(headline: str) -> float:
+    return max(STEP_S, len(headline) / CHARACTERS_PER_S)
 
 
 def _duration_s(film: Film, index: int) -> float:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 import warnings
+from dataclasses import replace
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
@@ -150,8 +151,10 @@ class Filming(Steering):
 
     # the finished film
 
-    def _final_film(self, since_s: float | None, until_s: float | None) -> Film:
+    def _final_film(self, since_s: float | None, until_s: float | None, *, every_step: bool = False) -> Film:
         """Return the film between two times. Warn if it leaves out steps or frames."""
+        if not isinstance(every_step, bool):
+            raise BadRequest(f"every_step must be True or False, got {every_step!r:.40}")
         if not self._is_closed:
             self._show_now()
         if since_s is not None:
@@ -170,6 +173,8 @@ class Filming(Steering):
                 _warn(f"this film has only the moments that the view has drawn, and not every step: {error.message}")
         with self._drawing:
             film = excerpt(film, since_s, until_s)
+        if every_step:
+            film.frames = [replace(frame, step=None) for frame in film.frames]
         if since_s < (thinned_until_s := film.thinned_until_s):
             _warn(
                 f"this run is too long for a film of {frames_max_for(len(self.picture['nodes'])):,} frames, so the "

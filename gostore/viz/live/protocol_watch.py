@@ -45,12 +45,13 @@ from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.fault_labels import weight_text
 from gostore.viz.cluster.partitions import running_nodes
 from gostore.viz.cluster.view_model import Picture
+from gostore.viz.film.frames import Setting
 from gostore.viz.messages.fields import join_fields
 from gostore.viz.protocol_state.attribute_choice import matches
 from gostore.viz.protocol_state.encodings import LAYOUTS, SELECTORS_MAX, Encodings, property_names
 from gostore.viz.protocol_state.network_sides import partition_of
 from gostore.viz.protocol_state.state_picture import Change, StatePicture
-from gostore.viz.protocol_state.step_narrator import Expiry, StepNarrator, is_routine, tell_step
+from gostore.viz.protocol_state.step_narrator import Expiry, Step, StepNarrator, is_routine, tell_step
 from gostore.viz.protocol_state.time_series import Numbers, numbers_in
 from gostore.viz.spacetime.event_selection import PAUSE_S
 from gostore.viz.spacetime.labels import state_after
@@ -106,7 +107,7 @@ class ProtocolWatch:
         self._changes: deque[Change] = deque(maxlen=OBSERVED_MAX)
         self._types: dict[str, int] = {}
         self._shown_flights: dict[tuple[str, int], None] = {}
-        self._flights: list[InFlight] = []
+        self.flights: list[InFlight] = []
         self._contents: dict[InFlight, str] = {}
         self._field_texts: dict[InFlight, str] = {}
         self._invariants: list[InvariantOutcome] = []
@@ -122,6 +123,8 @@ class ProtocolWatch:
         self._due: dict[str, list[Expiry]] = {}
         """The timers that were pending at the last read."""
         self._is_finished = False
+        self.told: tuple[Step, str, Setting] | None = None
+        """The step in the headline of the latest picture, its reason, and the words around it."""
         self._observing = contextlib.ExitStack()
         is_protocol = isinstance(cluster, UserCodeCluster)  # see ServiceWatch
         self._programs = programs = cluster.original_programs() if is_protocol else {}
@@ -351,12 +354,12 @@ class ProtocolWatch:
             expiries = self._expiries(control, outlines)
             callbacks = {node: range(earlier.get(node, 0) + 1, self._callbacks[node] + 1) for node in expiries}
             self._narrator.end_step(expiries, callbacks, tells_silent=not self.encodings.hidden.classes)
-            self._flights = [one for one in control.in_flight() if not self.encodings.hidden.has_label(one.label)]
-            self._contents = {message: control.content_of(message) for message in self._flights[:FLIGHTS_MAX]}
+            self.flights = [one for one in control.in_flight() if not self.encodings.hidden.has_label(one.label)]
+            self._contents = {message: control.content_of(message) for message in self.flights[:FLIGHTS_MAX]}
             self._field_texts = {message: self._fields_in(message) for message in self._contents if message.sender}
             self._invariants = control.invariants()
             is_continued = isinstance(control, Rerun) and control.has_interventions
-            self._is_finished = not (self._flights or is_continued) and self._has_finished(control)
+            self._is_finished = not (self.flights or is_continued) and self._has_finished(control)
             return before != self._appearance()
 
     def _fields_in(self, message: InFlight) -> str:
@@ -413,7 +416,7 @@ class ProtocolWatch:
     def motion(self, visible_s: float = 0.0) -> dict[str, Any]:
         """Return the pending timers, and the messages in flight whose latency is at least ``visible_s``."""
         with self._lock:
-            flights = [flight for flight in self._flights if flight.arrives_s - flight.sent_s >= visible_s]
+            flights = [flight for flight in self.flights if flight.arrives_s - flight.sent_s >= visible_s]
             if len(self._shown_flights) > SHOWN_FLIGHTS_MAX:
                 self._shown_flights = {}
             self._shown_flights.update(dict.fromkeys((message.sender, message.number) for message in flights))
@@ -476,7 +479,7 @@ class ProtocolWatch:
         with self._lock:
             if not snapshot["running"]:
                 self._running = []
-                self._flights = []
+                self.flights = []
             self._state.decorate(picture, snapshot["nodes"], self._topology, self._groups())
             picture["menu"] = self._menu()
             picture["types"] = [[label, sent.get(label, 0)] for label in list(self._types)]
@@ -495,19 +498,21 @@ class ProtocolWatch:
         with self._lock:
             reason = self._narrator.reason(self.encodings.hidden)
         head, details = tell_step(step, reason)
+        outcome = ""
         violated = [name for name, outcome, _ in picture["invariants"] if outcome == "violated"]
         waiting = sum(len(node["requests"]) for node in picture["nodes"])
         if violated:
-            head = f"{violated[0]} is violated. Last step: {head}"
+            outcome = f"{violated[0]} is violated. Last step: "
         elif self._is_finished and waiting:
-            head = f"Finished with {plural(waiting, 'unanswered request')}. Last step: {head}"
+            outcome = f"Finished with {plural(waiting, 'unanswered request')}. Last step: "
         elif self._is_finished and self._awaits_first_request:
             head = f"The nodes wait for a request{self._request_advice()}"
         elif self._is_finished:
-            head = f"Finished. Last step: {head}"
+            outcome = "Finished. Last step: "
         is_healthy = all(node["state"] == "online" for node in picture["nodes"])
-        more = details or story["more"]
-        picture["story"] = {"head": head, "more": more if is_healthy else f"{story['head']} {more}"}
+        setting = Setting(outcome, "" if is_healthy else f"{story['head']} ", story["more"])
+        picture["story"] = setting.story(head, details)
+        self.told = None if self._is_finished and self._awaits_first_request else (step, reason, setting)
         picture["actor"] = step.node
         picture["is_routine"] = not (violated or self._is_finished) and is_routine(step, reason)
 

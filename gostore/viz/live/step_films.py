@@ -18,18 +18,19 @@ from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_outline import compact_text
 from gostore.recordings.recorder import timer_of
 from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol_control import InFlight
 from gostore.sim.rerun import Rerun, StepIndex, discard
 from gostore.testbed.state_history import StateChange
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import KINDS, RecentEvents, format_clock
 from gostore.viz.cluster.view_model import Picture, cluster_picture
 from gostore.viz.film.captions import Position
-from gostore.viz.film.frames import Film
+from gostore.viz.film.frames import Film, FilmedStep, Setting
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.event_ticker import Ticker
 from gostore.viz.live.protocol_watch import FLIGHTS_MAX, ProtocolWatch
 from gostore.viz.protocol_state.encodings import Encodings
-from gostore.viz.protocol_state.step_narrator import Step, tell_step
+from gostore.viz.protocol_state.step_narrator import Step, describe_step, is_routine, tell_step
 from gostore.viz.spacetime.labels import describe_diagram_event, label_of
 from gostore.viz.spacetime.model import LATE
 from gostore.viz.spacetime.run import Run
@@ -115,19 +116,51 @@ def film_steps(index: StepIndex, steps: StepRange, style: ProtocolWatch) -> tupl
         cluster.events.subscribe(watch.add)
         cluster.events.subscribe(camera.add)
 
-        def add_frame() -> None:
+        def add_frame(earlier: Sequence[InFlight] | None) -> None:
+            """``earlier`` has the messages in flight before the frame's step, unless it is a fault or several steps."""
             picture = camera.draw(watch, rerun.steps)
+            step = None
+            if earlier is not None and watch.told is not None:
+                step = _filmed_step(*watch.told, [*earlier, *watch.flights])
             may_be_hidden = film.frames and style.encodings.hidden.classes
             if not (may_be_hidden and _looks_alike(film.frames[-1].picture, picture)):
-                film.add_picture(position_of(cluster), picture, watch.links())
+                film.add_picture(position_of(cluster), picture, watch.links(), step)
 
-        add_frame()
+        add_frame(None)
         is_whole = steps.last == index.last  # only then do the faults after the last step belong to the film
         while rerun.steps < steps.last or (is_whole and rerun.has_interventions):
+            before = rerun.steps
+            earlier = watch.flights
             if not rerun.run_to_fault_or_step(min(rerun.steps + steps.stride, steps.last)):
                 break
-            add_frame()
+            add_frame(earlier if steps.stride == 1 and rerun.steps > before else None)
     return film, watch
+
+
+def _filmed_step(step: Step, reason: str, setting: Setting, flights: Sequence[InFlight]) -> FilmedStep | None:
+    """Describe a callback, given the messages in flight around it. Return None for a fault, a failure or a round."""
+    kinds = [event.kind for event in step.events]
+    if {"fault", "round", "node_failed"}.intersection(kinds):
+        return None
+    messages = {(event.data["from"], event.data["message"]) for event in step.events if event.kind == "recv"}
+    messages |= {(event.node, event.data["message"]) for event in step.events if event.kind == "send"}
+    latencies = [
+        flight.arrives_s - flight.sent_s
+        for flight in flights
+        if (flight.sender, flight.number) in messages and flight.sender != flight.receiver
+    ]
+    is_save = kinds[:1] == ["saved"]
+    released = step._replace(events=step.events[1:])
+    return FilmedStep(
+        node=step.node,
+        reason=reason.removeprefix(step.node),
+        actions=describe_step(step).removeprefix(step.node),
+        setting=setting,
+        is_routine=is_routine(step, reason),
+        latency_s=min(latencies, default=math.inf),
+        is_save=is_save,
+        released=describe_step(released).removeprefix(step.node) if is_save and released.events else "",
+    )
 
 
 def _looks_alike(before: Picture, after: Picture) -> bool:

@@ -162,16 +162,21 @@ class ClusterView(PictureView, LiveViewController):
         if key is None or self.seen:
             super().send_state(key)
 
-    def film(self, *, since_s: float | None = None, until_s: float | None = None) -> FilmPlayer:
+    def film(
+        self, *, since_s: float | None = None, until_s: float | None = None, every_step: bool = False
+    ) -> FilmPlayer:
         """Return a player of the run so far, which no longer changes.
 
         Args:
             since_s: The cluster's time at which the film begins.
             until_s: The time at which it ends.
+            every_step: Give each step of a simulated protocol its own frame. By default, simultaneous steps share one.
         """
-        return FilmPlayer(self._final_film(since_s, until_s))
+        return FilmPlayer(self._final_film(since_s, until_s, every_step=every_step))
 
-    def save(self, path: str | Path, *, since_s: float | None = None, until_s: float | None = None) -> Path:
+    def save(
+        self, path: str | Path, *, since_s: float | None = None, until_s: float | None = None, every_step: bool = False
+    ) -> Path:
         """Write the run so far as a film, or the current picture as a still.
 
         The film of a simulated protocol has every step, also those before the view was opened. Any other film has
@@ -182,6 +187,7 @@ class ClusterView(PictureView, LiveViewController):
                 ``.pdf``, ``.svg`` or ``.png`` file gets a still.
             since_s: The cluster's time at which the film begins.
             until_s: The time at which it ends.
+            every_step: Give each step of a simulated protocol its own frame. By default, simultaneous steps share one.
 
         Returns:
             The path.
@@ -192,9 +198,9 @@ class ClusterView(PictureView, LiveViewController):
             OSError: The file cannot be written, or exists and is of another kind.
         """
         if is_film_path(path):
-            return save_film(self._final_film(since_s, until_s), path)
-        if since_s is not None or until_s is not None:
-            raise BadRequest("a still shows one moment; since_s= and until_s= need an .html or .gif file")
+            return save_film(self._final_film(since_s, until_s, every_step=every_step), path)
+        if since_s is not None or until_s is not None or every_step:
+            raise BadRequest("a still shows one moment; since_s=, until_s= and every_step= need an .html or .gif file")
         return super().save(path)
 
     def _shot(self) -> Shot:

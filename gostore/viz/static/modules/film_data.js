@@ -38,6 +38,11 @@ export function unpack(text) {
   return new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("deflate"))).json();
 }
 
+/** Return the nodes whose steps have led to a picture. @param {Picture | undefined} picture */
+export function actorsOf(picture) {
+  return picture?.actors ?? [picture?.actor];
+}
+
 /**
  * Return the messages in flight at `fraction` of the way to the next picture. One that is lost stays where it is.
  * @param {Motion} motion @param {Picture & { motion: Motion }} next @param {number} fraction
@@ -46,7 +51,7 @@ export function unpack(text) {
 export function motionTowards(motion, next, fraction) {
   const later = new Map(next.motion.flights.map(({ id, progress }) => [id, progress]));
   const flights = motion.flights.map((flight) => {
-    const ifGone = flight.to === next.actor ? 1 : flight.progress;
+    const ifGone = actorsOf(next).includes(flight.to) ? 1 : flight.progress;
     const goal = later.get(flight.id) ?? ifGone;
     return { ...flight, progress: flight.progress + fraction * (goal - flight.progress) };
   });

@@ -7,6 +7,7 @@
 /** @import { Label, Link, Motion, NodeData, Picture, Point, Topology } from "./types" */
 import { arrange } from "./arrangement.js";
 import { html, put, say, svg } from "./dom.js";
+import { actorsOf } from "./film_data.js";
 import { formatSeconds } from "./format.js";
 import { distance } from "./geometry.js";
 import { LinkLayer } from "./link_layer.js";
@@ -190,9 +191,10 @@ export class ProtocolStage {
   drawMarks() {
     const { marked } = this;
     if (!this.nodes.has(marked.focused ?? "")) [marked.focused] = this.nodes.keys();
+    const actors = new Set(actorsOf(this.picture));
     for (const [id, { element }] of this.nodes) {
       put(element, { tabindex: id === marked.focused ? 0 : -1, "aria-pressed": id === marked.selected });
-      put(element, { "data-acts": id === this.picture?.actor });
+      put(element, { "data-acts": actors.has(id) });
     }
     const node = this.nodes.get(marked.hovered ?? "");
     this.tip.hidden = !node;

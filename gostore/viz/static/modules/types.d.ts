@@ -71,6 +71,7 @@ export interface Picture {
   nodes: NodeData[];
   /** The node that has taken the step of the headline. */
   actor?: string;
+  actors?: string[];
   shape: Shape;
   walls: [start: number, width: number][];
   /** The links with an injected fault. */

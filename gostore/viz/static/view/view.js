@@ -413,6 +413,7 @@ class View {
     this.speak(before, picture);
     this.root.dataset.mode = picture.mode;
     this.root.dataset.kind = picture.kind ?? "store";
+    put(this.root, { "data-narrated": "chapter" in picture });
     say(this.title, picture.title);
     put(this.title, { title: picture.name });
     this.showFacts([...picture.facts, picture.uptime ? `${picture.clock || this.recorded ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));

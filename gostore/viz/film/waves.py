@@ -1,0 +1,168 @@
+"""Merges the simultaneous steps of a simulated protocol into one frame, so that their messages travel together.
+
+Theory of operation. A *wave* is a sequence of steps that happen at nearly the same time, compared with the latency of
+their messages. A message that is sent during a wave therefore arrives in a later one, and every message between two
+nodes is seen in flight. The end of a disk write joins the current wave, and so usually the step that has begun it.
+A fault, a caption and a change of an invariant's verdict each end a wave.
+
+The frame of a wave is that of its last step, with a headline for all steps. Nodes that do the same share a sentence.
+If the headline would be too long, it counts the sentences that differ from a shown one only in names and numbers. A
+sentence of a new kind is never left out: it begins the next frame.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Container, Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from gostore.core.plural import plural
+from gostore.protocol.reasons import subject_of
+from gostore.viz.film.frames import FilmedStep, Frame
+from gostore.viz.spacetime.model import natural_sort_key
+
+LATENCY_SHARE: Final = 0.5
+"""A wave lasts at most this part of the shortest latency in it. It must be below 1, or a message could be skipped."""
+INSTANT_S: Final = 1e-6
+"""The length of a wave without messages."""
+HEADLINE_CHARACTERS: Final = 160
+"""About two lines of the player."""
+
+_WORD: Final = re.compile(r"[\w.-]*\w")
+
+
+class _Sentences:
+    """What the nodes of a wave do, with the nodes that do each thing, in the order of the steps."""
+
+    def __init__(self, names: Container[str]) -> None:
+        self._names = names
+        self._nodes: dict[str, set[str]] = {}
+        self._first_of_kind: dict[str, str] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self._nodes)
+
+    def add(self, node: str, predicate: str) -> None:
+        # A sentence stands at its last step, so that a count such as "2 of 3 votes" follows every "1 of 3".
+        self._nodes[predicate] = self._nodes.pop(predicate, set())
+        self._nodes[predicate].add(node)
+        self._first_of_kind.setdefault(self._kind_of(predicate), predicate)
+
+    def has_room_for(self, node: str, predicate: str) -> bool:
+        if not self._nodes or self._kind_of(predicate) in self._first_of_kind:
+            return True
+        needed = sum(len(self._sentence(first)) + 1 for first in self._first_of_kind.values())
+        return needed + len(node) + len(predicate) < HEADLINE_CHARACTERS
+
+    def text(self) -> str:
+        """Return one sentence of each kind, and as many others as fit."""
+        sentences = {predicate: self._sentence(predicate) for predicate in self._nodes}
+        shown = set(self._first_of_kind.values())
+        length = sum(len(sentences[predicate]) + 1 for predicate in shown)
+        for predicate in [other for other in sentences if other not in shown]:
+            length += len(sentences[predicate]) + 1
+            if length <= HEADLINE_CHARACTERS:
+                shown.add(predicate)
+        text = " ".join(sentence for predicate, sentence in sentences.items() if predicate in shown)
+        left_out = sum(len(nodes) for predicate, nodes in self._nodes.items() if predicate not in shown)
+        return f"{text} And {plural(left_out, 'similar step')}." if left_out else text
+
+    def _sentence(self, predicate: str) -> str:
+        return f"{subject_of(sorted(self._nodes[predicate], key=natural_sort_key))}{predicate.removesuffix('.')}."
+
+    def _kind_of(self, predicate: str) -> str:
+        def mask(word: re.Match[str]) -> str:
+            return "" if word[0] in self._names or any(map(str.isdigit, word[0])) else word[0]
+
+        return " ".join(_WORD.findall(_WORD.sub(mask, predicate)))
+
+
+class _Wave:
+    """The frames of simultaneous steps."""
+
+    def __init__(self, first: Frame, step: FilmedStep) -> None:
+        self._frames: list[Frame] = []
+        self._steps: list[FilmedStep] = []
+        self._latency_s = math.inf
+        self._names = {node["id"] for node in first.picture["nodes"]}
+        self._reasons = _Sentences(self._names)
+        self._effects = _Sentences(self._names)
+        self.add(first, step)
+
+    def accepts(self, frame: Frame, step: FilmedStep, *, follows_caption: bool) -> bool:
+        latency_s = min(self._latency_s, step.latency_s)
+        length_s = INSTANT_S if latency_s == math.inf else LATENCY_SHARE * latency_s
+        is_simultaneous = frame.position.time_s - self._frames[0].position.time_s < length_s
+        if step.is_save:  # a caption waits for it, unless the disk is slow enough to be the caption's subject
+            return is_simultaneous or not follows_caption
+        if follows_caption or not is_simultaneous:
+            return False
+        if step.reason:
+            return self._reasons.has_room_for(step.node, step.reason)
+        return bool(self._reasons) or step.is_routine or self._effects.has_room_for(step.node, step.actions)
+
+    def add(self, frame: Frame, step: FilmedStep) -> None:
+        self._frames.append(frame)
+        self._steps.append(step)
+        self._latency_s = min(self._latency_s, step.latency_s)
+        if step.is_save:
+            return
+        if step.reason:
+            self._reasons.add(step.node, step.reason)
+        elif not step.is_routine:
+            self._effects.add(step.node, step.actions)
+
+    def frame(self) -> Frame:
+        last = self._frames[-1]
+        if len(self._frames) == 1:
+            return last
+        actions = self._describe_actions()
+        head, details = (self._reasons.text(), actions) if self._reasons else (actions, "")
+        setting = self._steps[-1].setting
+        picture = last.picture | {
+            "story": setting.story(head, details),
+            "actors": list(dict.fromkeys(step.node for step in self._steps)),
+            "is_routine": all(frame.picture["is_routine"] for frame in self._frames),
+        }
+        return replace(last, picture=picture, is_key=any(frame.is_key for frame in self._frames))
+
+    def _describe_actions(self) -> str:
+        """Describe the steps that have an effect, or else all. What a disk write releases belongs to its step."""
+        steps: list[FilmedStep] = []
+        latest: dict[str, int] = {}
+        for step in self._steps:
+            if not step.is_save or step.node not in latest:
+                latest[step.node] = len(steps)
+                steps.append(step)
+            elif step.released:
+                writer = steps[latest[step.node]]
+                steps[latest[step.node]] = writer._replace(
+                    actions=f"{writer.actions},{step.released}", is_routine=False
+                )
+        sentences = _Sentences(self._names)
+        for step in [step for step in steps if not step.is_routine] or steps:
+            sentences.add(step.node, step.actions)
+        return sentences.text()
+
+
+def merge_waves(frames: Sequence[Frame], captioned: Container[int]) -> Iterator[tuple[int, Frame]]:
+    """Yield a frame for each wave, with the index of its last step. A caption follows each index in ``captioned``."""
+    wave = None
+    has_caption = False
+    for index, frame in enumerate(frames):
+        is_alone = index == 0 or frame.picture.get("invariants") != frames[index - 1].picture.get("invariants")
+        step = None if is_alone else frame.step
+        has_caption |= index - 1 in captioned
+        if wave is not None and step is not None and wave.accepts(frame, step, follows_caption=has_caption):
+            wave.add(frame, step)
+            continue
+        if wave is not None:
+            yield index - 1, wave.frame()
+        wave = None if step is None else _Wave(frame, step)
+        has_caption = False
+        if wave is None:
+            yield index, frame
+    if wave is not None:
+        yield len(frames) - 1, wave.frame()
