@@ -19,7 +19,7 @@ from gostore.lazy import lazy  # noqa: E402 - after compat.install()
 from gostore.system.browser import IN_TAB  # noqa: E402 - after compat.install()
 
 if TYPE_CHECKING:
-    from gostore import algorithms, problems
+    from gostore import algorithms, figures, problems
     from gostore.callable_packages import check, lab
     from gostore.check.specification import Specification
     from gostore.cluster import HashRing
@@ -78,6 +78,7 @@ __all__ = [
     "connect",
     "demo",
     "explore",
+    "figures",
     "find_bugs",
     "goal",
     "join",
@@ -112,6 +113,7 @@ _HOMES = {
     "algorithms": "gostore.algorithms",
     "assumes": "gostore.protocol.assumptions",
     "problems": "gostore.problems",
+    "figures": "gostore.figures",
     "solves": "gostore.problems.declaration",
     "Problem": "gostore.problems.problem",
     "safety": "gostore.problems.problem",

@@ -146,6 +146,7 @@ class ViewOptions(TypedDict, total=False):
     edges: Encoding
     log: Encoding
     chart: Encoding
+    figure: Encoding
     layout: Layout
     show: Show
     hide: Hide

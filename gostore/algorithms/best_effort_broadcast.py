@@ -39,6 +39,7 @@ class BestEffortBroadcast(Broadcast):
 
     def broadcast(self, value: Any) -> None:
         """Send a value to all nodes. This node delivers it before the call returns."""
+        self.me.explain("sends the value to every other node, and delivers it itself")
         for peer in self.me.peers:
             self.links.send(peer, value)
         self.deliver_locally(value)

@@ -171,6 +171,10 @@ class BrachaBroadcast(Broadcast):
             self.delivered.add((origin, number))
             self.me.explain("delivers {}: {} nodes are ready, so all correct ones will be", value, readies)
             self.me.deliver((origin, value))
+        elif readies:
+            self.me.explain("has {} of the {} Ready messages that deliver {}", readies, 2 * self.faulty_max + 1, value)
+        else:
+            self.me.explain("has too few echoes of {}: {}", value, echoes)
 
     def may_be_ready(self, echoes: int, readies: int) -> bool:
         """Two such sets of echoes share a correct node, and f + 1 ready nodes include one."""

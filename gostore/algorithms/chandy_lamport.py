@@ -122,8 +122,11 @@ class ChandyLamport:
         for skipped in [one for one in self.recording if self.markers[sender] < one < number]:
             del self.recording[skipped]
         if number > self.started:
+            self.me.explain("gets its first marker, from {}", sender)
             self.started = number - 1
             self.snapshot()
+        else:
+            self.me.explain("stops recording the channel from {}, whose marker has arrived", sender)
         self.markers[sender] = number
         self.deliver_if_complete(number)
 

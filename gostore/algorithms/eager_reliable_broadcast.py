@@ -63,6 +63,8 @@ class EagerReliableBroadcast(Broadcast):
     def on_relay(self, delivery: tuple[str, Relay]) -> None:
         sender, message = delivery
         if self.is_delivered(message):
+            if sender != self.me.name:
+                self.me.explain("ignores a further copy of {}", message.value)
             return
         self.remember(message)
         if sender != self.me.name:  # the origin has just sent the value to all

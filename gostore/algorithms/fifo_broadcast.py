@@ -53,6 +53,7 @@ class FifoBroadcast(Broadcast):
     def broadcast(self, value: Any) -> None:
         """Send a value to all nodes."""
         self.count += 1
+        self.me.explain("broadcasts {} with its next number, {}", value, self.count - 1)
         self.below.broadcast(Numbered(first_number(self.me) + self.count - 1, value))
 
     def on_numbered(self, delivery: tuple[str, Numbered]) -> None:

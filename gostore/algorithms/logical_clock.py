@@ -46,7 +46,9 @@ class LogicalClock(ABC):
     def on_message(self, sender: str, message: Stamped) -> None:
         self.merge(message.timestamp)
         timestamp = self.tick()
-        self.me.explain("advances its clock past {}, to {}", message.timestamp, timestamp)
+        self.me.explain(
+            "takes the maximum of its clock and {}, and counts the receipt: {}", message.timestamp, timestamp
+        )
         self.me.deliver((sender, message.value, timestamp))
 
     def on_request(self, request: gs.Request) -> None:

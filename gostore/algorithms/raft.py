@@ -289,10 +289,14 @@ class Raft(LeaderReplica[Entry]):
             index += 1
             # Only a conflict truncates the log: a delayed request must not delete the entries of a later one.
             if not self.has_entry(index, entry.term):
+                if index <= len(self.log):
+                    self.me.explain("deletes its entries from {} on, which conflict with the leader's", index)
                 self.truncate(index - 1)
                 self.append(entry)
                 self.me.explain("stores entry {}, since its log matches the leader's before it", index)
         self.me.send(leader, AppendReply(self.term, True, index))
+        if self.commit_index < request.leader_commit and self.commit_index < index:
+            self.me.explain("learns that entry {} is committed", min(request.leader_commit, index))
         self.commit_up_to(min(request.leader_commit, index))
 
     def on_append_reply(self, follower: str, reply: AppendReply) -> None:
@@ -304,6 +308,7 @@ class Raft(LeaderReplica[Entry]):
             self.refusals[follower] = reply
             resume = min(self.next_index[follower] - 1, reply.index)
             self.next_index[follower] = max(self.match_index[follower], resume) + 1
+            self.me.explain("goes back, and sends {} the entries from {} on", follower, self.next_index[follower])
         if self.next_index[follower] <= len(self.log):
             self.replicate_to(follower)
 

@@ -84,6 +84,7 @@ class TotalOrderBroadcast(Broadcast):
     def broadcast(self, value: Any) -> None:
         """Send a value to all nodes."""
         self.count += 1
+        self.me.explain("spreads {}, which has no place in the order yet", value)
         self.below.broadcast(Unordered(first_number(self.me) + self.count, value))
 
     def on_unordered(self, delivery: tuple[str, Unordered]) -> None:

@@ -94,6 +94,7 @@ class TwoPhaseCommit(AtomicCommit):
     def on_message(self, sender: str, message: Inquiry | Prepare | Vote | Decision) -> None:
         match message:
             case Inquiry() if self.decision is not None:
+                self.me.explain("answers {} with the decision that it has saved", sender)
                 self.me.send(sender, Decision(self.decision))
             case Inquiry():
                 self.commit()

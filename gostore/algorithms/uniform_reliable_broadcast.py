@@ -80,6 +80,8 @@ class UniformReliableBroadcast(Broadcast):
         if relays == self.quorum():
             self.me.explain("delivers {}: a majority has relayed it, so it cannot be lost", message.value)
             self.me.deliver((message.origin, message.value))
+        elif sender != self.me.name:
+            self.me.explain("has {} from {} of {} nodes", message.value, relays, len(self.me.peers) + 1)
 
     def note_relay(self, sender: str, message: Relay) -> bool:
         """Record a relay, and return whether it is new. A restarted node may repeat one, which must not count twice."""

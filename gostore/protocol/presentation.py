@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 C = TypeVar("C", bound=type)
 
-CHANNELS: Final = ("color", "label", "edges", "log", "chart", "layout")
+CHANNELS: Final = ("color", "label", "edges", "log", "chart", "figure", "layout")
 """The keywords of a declaration that are also encodings of ``cluster.view``."""
 _PICTURE_KEYS: Final = (*CHANNELS, "hide", "fields", "requests")
 _FUNCTIONS: Final = ("simulation", "script")
@@ -53,6 +53,7 @@ def shows(
     edges: Encoding = None,
     log: Encoding = None,
     chart: Encoding = None,
+    figure: Encoding = None,
     layout: Layout = None,
     hide: Hide = None,
     fields: Fields = None,
@@ -76,6 +77,7 @@ def shows(
         edges: The values that name the nodes to which arrows are drawn.
         log: The list that is drawn aligned with those of the other nodes.
         chart: The number that is plotted over time.
+        figure: A function of a node's object that returns elements of ``gs.figures``, such as a tally of votes.
         layout: The positions of the nodes.
         hide: The class of a layer that pictures leave out, or a list of such classes.
         fields: The fields that messages show, such as ``["term"]``, or a mapping from types of message to such names or
@@ -95,7 +97,7 @@ def shows(
         raise ConfigError(f'gs.shows takes the name of a module, as in @gs.shows("raft_demo"), got {module!r:.60}')
     given = {
         "color": color, "label": label, "edges": edges, "log": log, "chart": chart, "layout": layout, "hide": hide,
-        "fields": fields, "requests": requests, "simulation": simulation, "script": script,
+        "figure": figure, "fields": fields, "requests": requests, "simulation": simulation, "script": script,
     }  # fmt: skip
     keywords = {name: value for name, value in given.items() if value is not None}
     _presentation(None, keywords)  # validates them

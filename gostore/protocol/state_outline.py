@@ -56,6 +56,7 @@ class Field(NamedTuple):
     object), ``list``, ``collection`` or ``value``. ``node`` is the node that the value names, if any. ``size`` is the
     length of a collection. ``cells`` has (position from 1, term or "", text) for the last entries of a list.
     ``number`` is the value if that is a finite number, ``point`` if it is two, and ``targets`` are the nodes in it.
+    A field of the kind ``figure`` has only ``elements``, which the view's argument of that name has returned.
     """
 
     path: str
@@ -67,6 +68,7 @@ class Field(NamedTuple):
     number: float | None = None
     targets: tuple[str, ...] = ()
     point: tuple[float, float] | None = None
+    elements: tuple[Any, ...] = ()
 
 
 class Outline(NamedTuple):

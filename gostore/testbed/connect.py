@@ -144,6 +144,7 @@ class Client(StoreClient):
         edges: Encoding = None,
         log: Encoding = None,
         chart: Encoding = None,
+        figure: Encoding = None,
         layout: Layout = None,
         show: Show = None,
         hide: Hide = None,
@@ -164,9 +165,10 @@ class Client(StoreClient):
                 of them. Its cells are filled up to a counter such as ``commit_index``, and a mark shows disagreement in
                 the last 24 entries. The default is a list such as ``log``, which is not compared.
             chart: A number that is plotted over time. The default is the number of the colour scale.
-            layout: The positions of the nodes. It is ``"ring"``, ``"grid"``, ``"spring"``, ``"tree"`` (of the arrows),
-                a layout function of networkx, or its result. A value of the nodes orders them on a ring, or places them
-                if it is a pair of numbers. The default is the graph's ``pos``, or ``"spring"``.
+            figure: A function of a node's object that returns elements of ``gs.figures``, such as a tally of votes.
+            layout: The positions of the nodes. It is ``"ring"``, ``"line"``, ``"grid"``, ``"spring"``, ``"tree"`` (of
+                the arrows), a layout function of networkx, or its result. A value of the nodes orders them on a ring,
+                or places them if it is a pair of numbers. The default is the graph's ``pos``, or ``"spring"``.
             show: The attributes from which the view chooses whatever you do not specify; by default all. It is a list
                 of names, or a function of a node's object that returns a dictionary of values or a role.
             hide: The class of a layer whose messages, timers and attributes are left out, or a list of such classes.
@@ -182,7 +184,7 @@ class Client(StoreClient):
         """
         return self.cluster.view(
             color=color, label=label, edges=edges, log=log, chart=chart, layout=layout, show=show, hide=hide,
-            dock=dock, update_s=update_s,
+            figure=figure, dock=dock, update_s=update_s,
         )  # fmt: skip
 
     def graph(self, *, plain: bool = False) -> nx.DiGraph:

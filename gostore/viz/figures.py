@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import warnings
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
@@ -19,6 +20,7 @@ from gostore.viz.live.service_watch import watch_of
 from gostore.viz.palette import INK
 from gostore.viz.protocol_state.node_layout import CIRCLE_NODES_MAX
 from gostore.viz.saving import draw
+from gostore.viz.state_figures.shapes import draw_figures
 from gostore.viz.svg_colors import printable
 
 if TYPE_CHECKING:
@@ -89,7 +91,10 @@ def _draw_picture(picture: Picture, ring: Mapping[str, Any], ax: Axes | None) ->
     for table in picture.get("logs", ()):
         cells, bottom_px = draw_log(table, MARGIN_PX, bottom_px, LOG_COLUMNS)
         svg = printable("".join([svg.removesuffix("</svg>"), *cells, "</svg>"]))
-    extra = 2 * (bottom_px - MIDDLE[1]) / RING_PX - 1  # the height of the logs, in radii of the ring
+    if picture.get("figures"):
+        figures, bottom_px = draw_figures(picture["figures"], MARGIN_PX, bottom_px + 16, math.inf)
+        svg = printable("".join([svg.removesuffix("</svg>"), *figures, "</svg>"]))
+    extra = 2 * (bottom_px - MIDDLE[1]) / RING_PX - 1  # the height of logs and figures, in radii of the ring
     if ax is None:
         # Bypass pyplot, which would keep the figure alive. The axes display the figure in a notebook.
         from matplotlib.backends.backend_agg import FigureCanvasAgg

@@ -36,7 +36,7 @@ def listed_methods(cls, options):
 def public_callables():
     """Return the functions and classes of ``gs``, and the functions and methods in the API reference, by name."""
     found = {f"gs.{name}": resolve(f"gostore.{name}") for name in gs.__all__}
-    for name in ("algorithms", "problems", "Future", "Me", "Request"):  # modules, and what only a node creates
+    for name in ("algorithms", "figures", "problems", "Future", "Me", "Request"):  # modules, and what nodes create
         del found[f"gs.{name}"]
     for kind, name, options in ENTRIES:
         if kind == "function" and resolve(name) not in found.values():

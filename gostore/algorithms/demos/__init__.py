@@ -2,8 +2,11 @@
 
 A module has the name of its entry's module, so the package is as flat as the library. Its docstring has the title and
 the description for the website's gallery. ``picture`` must suit every run of the entry; a ``script`` adds what suits
-only its own story with ``view.encode``. A script asserts what its captions tell, and the comment ``# thumbnail`` marks
-the caption under which the gallery takes its thumbnail.
+only its own story with ``view.encode``.
+
+A script's captions state the goal, and then each rule just before the nodes apply it. The story includes the situation
+for which the key rule exists. A script asserts what its captions tell, and the comment ``# thumbnail`` marks the
+caption under which the gallery takes its thumbnail.
 """
 
 import asyncio
@@ -13,9 +16,25 @@ from typing import Any
 from gostore.algorithms.state_machines import Command
 from gostore.protocol.plain_text import plain_text
 from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol_control import ProtocolControl
 
 Cluster = SimProtocolCluster
 """The type of a demonstration's cluster."""
+
+
+def send(cluster: Cluster, node: str, kind: str, *args: Any) -> None:
+    """Send a request without waiting for its reply, so that a script can tell what happens meanwhile."""
+    ProtocolControl(cluster).send_request(node, kind, args)
+
+
+def expire(cluster: Cluster, node: str, timer: str) -> None:
+    """Let a node's timer expire now, where the story depends on which node times out first."""
+    ProtocolControl(cluster).expire(node, timer)
+
+
+def majority(size: int) -> int:
+    """Return the smallest majority of ``size`` nodes."""
+    return size // 2 + 1
 
 
 def command_text(command: Command | None) -> str | None:

@@ -8,6 +8,7 @@ from typing import Any
 import gostore as gs
 from gostore.algorithms.bracha_broadcast import Equivocator
 from gostore.algorithms.demos import Cluster
+from gostore.protocol.plain_text import plain_text
 
 
 def phase(node: Any) -> Any:
@@ -17,7 +18,19 @@ def phase(node: Any) -> Any:
     return "ready" if is_ready else "waiting"
 
 
-picture = {"color": phase, "label": False, "requests": [("broadcast", "a")], "fields": ["value"]}
+def figure(node: Any) -> Any:
+    size = len(node.me.nodes())
+    for votes in list(node.votes.values())[:1]:
+        for kind, values, needed in (
+            ("Echoes of", votes.echoes, (size + node.faulty_max) // 2 + 1),
+            ("Ready for", votes.readies, 2 * node.faulty_max + 1),
+        ):
+            for text in sorted(set(map(plain_text, values.values()))):
+                voters = [name for name, value in values.items() if plain_text(value) == text]
+                yield gs.figures.Tally(f"{kind} {text}", voters, needed, among=size)
+
+
+picture = {"color": phase, "label": False, "figure": figure, "requests": [("broadcast", "a")], "fields": ["value"]}
 
 
 def simulation(cls: type) -> Cluster:
@@ -26,10 +39,20 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n1 sends a to n2 and n3, but b to n4. Each echoes what it gets.")
-    view.step(1.5)
-    view.caption("Three echoes of a make n2 and n3 ready.")  # thumbnail
+    view.caption(
+        "Of n = 4 nodes, f = 1 may be Byzantine. The correct ones must deliver the same value or none. The origin "
+        "n1 lies: it sends a to n2 and n3, but b to n4."
+    )
+    view.step(0.5)
+    view.caption("A node echoes the first value that it gets from the origin to all, and never a second one.")
     view.step(1)
-    view.caption("Two Ready messages convince n4 too. With three, a node delivers.")
+    view.caption("More than (n + f) / 2 echoes, here 3, make a node ready. Only one value gets them.")  # thumbnail
+    view.step(1)
+    view.caption("n4 has too few echoes. But f + 1 Ready messages include a correct node's, so they make it ready too.")
+    view.step(0.51)
+    view.caption(
+        "A node delivers at 2f + 1 Ready messages. Then f + 1 correct nodes are ready, so all correct nodes will "
+        "follow."
+    )
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == [("n1", "a")] for node in ("n2", "n3", "n4"))

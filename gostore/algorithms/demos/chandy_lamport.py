@@ -1,13 +1,14 @@
 """Chandy-Lamport snapshot
 
-n1 takes a snapshot while two messages are in flight. A node changes its colour when it records its state, and again
-when its part is complete.
+n1 takes a snapshot while messages are in flight. A node changes its colour when it records its state, and again when
+its part is complete.
 """
 
 from typing import Any
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
+from gostore.protocol.plain_text import plain_text
 
 
 def phase(node: Any) -> Any:
@@ -16,27 +17,73 @@ def phase(node: Any) -> Any:
     return "complete" if node.latest else None
 
 
-def in_flight(node: Any) -> Any:
-    return node.latest and node.latest.channels.get("n3")
+def figure(node: Any) -> Any:
+    part = next(iter(node.recording.values()), node.latest)
+    channels = {} if part is None else part.channels
+    cells = {name: " ".join(map(plain_text, channels[name])) or "–" for name in channels}
+    closed = [name for name in channels if node.markers[name] >= part.number]
+    yield gs.figures.Row("States", {"now": node.balance, "recorded": part and part.state})
+    note = "filled: its marker has arrived"
+    yield gs.figures.Row(
+        "Recorded channels, by sender", dict.fromkeys(node.me.nodes()) | cells, marked=closed, note=note
+    )
 
 
-picture = {"color": phase, "requests": ["snapshot"], "fields": ["value"]}
+picture = {
+    "color": phase,
+    "label": False,
+    "log": False,
+    "figure": figure,
+    "requests": ["snapshot"],
+    "fields": {"Payload": ["value"]},
+}
 
 
 def simulation(cls: type) -> Cluster:
-    return gs.simulate(cls, 4, latency=1)
+    return gs.simulate(cls, 3, latency=1)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.encode(label=in_flight)
-    view.caption("n1 records its state, and sends a marker on every channel.")
+    view.caption(
+        "The nodes record a consistent global state without stopping. Channels are FIFO. Here, a node's state is "
+        "the number of messages sent minus those received."
+    )
+    cluster.ask_sync("n2", "send", "n3", "a")
+    view.step(1.2)
+    view.caption(
+        "Any node may begin. n1 records its state, sends a marker on every outgoing channel, and starts to record "
+        "its incoming channels."
+    )
     cluster.ask_sync("n1", "snapshot")
-    view.step(0.5)
-    view.caption("n3 has not seen a marker yet, and sends two payments.")
-    cluster.ask_sync("n3", "send", "n1", 10)
-    cluster.ask_sync("n3", "send", "n2", 20)
-    view.caption("Its first marker makes a node record, and send markers too.")  # thumbnail
-    view.step(0.7)
-    view.caption("The payments arrive before the markers of n3, so they count as in flight.")
+    view.step(0.2)
+    view.caption(
+        "The application goes on. n1 sends b behind its marker, so b is after the snapshot. n3 has seen no marker, "
+        "so its c is before the snapshot."
+    )
+    cluster.ask_sync("n1", "send", "n2", "b")
+    view.step(0.2)
+    cluster.ask_sync("n3", "send", "n1", "c")
+    view.step(0.3)
+    view.caption("At its first marker, a node records its state, and sends markers too.")  # thumbnail
+    view.step(0.4)
+    view.caption(
+        "The channel of that first marker is recorded as empty. So b, which cannot overtake the marker, is in no "
+        "recorded state or channel."
+    )
+    view.step(0.2)
+    view.caption(
+        "A message that arrives after the node has recorded, but before the marker of its channel, was in flight. "
+        "It is recorded with that channel."
+    )
+    view.step(0.4)
+    view.caption(
+        "A later marker ends the recording of its channel. With markers on all channels, a node's part is complete."
+    )
     cluster.wait_settled_sync()
-    assert cluster.instances()["n2"].latest.channels["n3"] == [20]
+    parts = [node.latest for node in cluster.instances().values()]
+    assert [part.state for part in parts] == [0, 1, 0]
+    assert parts[0].channels == {"n2": [], "n3": ["c"]}
+    view.caption(
+        "The recorded states add up to 1, and one message is recorded in flight. Nothing is received in the "
+        "snapshot that was not sent in it."
+    )

@@ -7,7 +7,13 @@ smaller timestamp than its effect.
 import gostore as gs
 from gostore.algorithms.demos import Cluster
 
-picture = {"color": "time", "label": "time", "requests": [("send", "n2", "a"), "tick"], "fields": ["timestamp"]}
+picture = {
+    "color": False,
+    "label": {"clock": "time"},
+    "figure": lambda node: gs.figures.Row("Clocks", {"counter": node.time}),
+    "requests": [("send", "n2", "a"), "tick"],
+    "fields": ["timestamp"],
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -15,17 +21,26 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.encode(color={"time": lambda node: f"t = {node.time}"}, label=False)
-    view.caption("n1 has two local events, and then sends a message with the timestamp 3.")
+    view.caption(
+        "The nodes order events without physical time. Each has a counter, and adds 1 for every event of its own."
+    )
     cluster.ask_sync("n1", "tick")
     cluster.ask_sync("n1", "tick")
+    view.caption("Sending is an event too, and the message carries its timestamp.")
     cluster.ask_sync("n1", "send", "n2", "a")
-    view.step(1.2)
-    view.caption("n2 has jumped to 4, so its receipt is later than the sending.")  # thumbnail
+    view.step(0.5)
+    view.caption("A receiver takes the maximum of its counter and the timestamp, and adds 1.")  # thumbnail
+    view.step(0.7)
+    view.caption("So timestamps grow along every chain of messages: a cause has a smaller timestamp than its effect.")
     cluster.ask_sync("n2", "send", "n3", "b")
     concurrent = cluster.ask_sync("n3", "tick")
-    view.step(0.5)
-    view.caption("The event 1 of n3 is concurrent with all others, which its timestamp does not show.")
-    view.step(1)
+    view.step(1.2)
+    view.caption("A message with an old timestamp never sets a counter back.")
+    cluster.ask_sync("n1", "send", "n3", "c")
+    view.step(1.2)
+    view.caption(
+        "The converse does not hold: event 1 of n3 has a smaller timestamp than event 3 of n1, but the two are "
+        "concurrent."
+    )
     assert concurrent == 1
-    assert cluster.delivered("n3") == [("n2", "b", 6)]
+    assert cluster.delivered("n3") == [("n2", "b", 6), ("n1", "c", 7)]

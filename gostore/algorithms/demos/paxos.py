@@ -1,32 +1,45 @@
 """Paxos
 
-Two proposers compete, and the winner crashes. A later ballot chooses its value again. The colour shows whose ballot an
-acceptor has promised.
+A majority accepts a value, but its proposer crashes before anybody knows that. A later ballot must choose the same
+value. The colour shows whose ballot an acceptor has promised.
 """
 
-import asyncio
+from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster
+from gostore.algorithms.demos import Cluster, majority, send
+from gostore.protocol.plain_text import plain_text
 
 
-async def compete(cluster: Cluster) -> None:
-    proposals = [cluster.ask(node, "propose", value, timeout_s=0.35) for node, value in {"n1": "a", "n4": "b"}.items()]
-    await asyncio.gather(*proposals, return_exceptions=True)  # the clients give up before the decision
+def proposal(accept: Any) -> Any:
+    return accept and f"{plain_text(accept.value)} in {plain_text(accept.ballot)}"
+
+
+def figure(node: Any) -> Any:
+    state = {"promised": node.promised if node.promised.number else None, "accepted": proposal(node.accepted)}
+    yield gs.figures.Row("Acceptors' state on disk", state)
+    if node.ballot.number:
+        ballot = plain_text(node.ballot)
+        size = len(node.me.nodes())
+        reports = {name: accepted.value if accepted else "–" for name, accepted in node.promises.items()}
+        note = "below a name: the value that it has accepted"
+        yield gs.figures.Tally(f"Phase 1: promises for {ballot}", reports, majority(size), among=size, note=note)
+        if node.proposal:
+            yield gs.figures.Tally(
+                f"Phase 2: votes for {proposal(node.proposal)}", node.votes, majority(size), among=size
+            )
 
 
 picture = {
-    "color": {"promised": lambda node: node.promised.proposer or None},
-    "label": {
-        "accepted": lambda node: node.accepted and node.accepted.value,
-        "decided": lambda node: node.decision and node.decision.value,
-    },
+    "color": {"promised to": lambda node: node.promised.proposer or None},
+    "label": {"decided": lambda node: node.decision and node.decision.value},
     "edges": False,
+    "figure": figure,
     "requests": [("propose", "a")],
     "fields": {
         "Prepare": ["ballot"],
-        "Promise": ["ballot", "accepted"],
-        "Accept": ["ballot", "value"],
+        "Promise": lambda promise: f"has {proposal(promise.accepted) or 'no value'}",
+        "Accept": proposal,
         "Accepted": ["ballot"],
         "Decide": ["value"],
     },
@@ -34,16 +47,42 @@ picture = {
 
 
 def simulation(cls: type) -> Cluster:
-    return gs.simulate(cls, 5, latency=0.1, seed=6)
+    return gs.simulate(cls, 3, latency=0.1, seed=6)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Phase 1: n1 proposes a, and n4 proposes b with a higher ballot.")  # thumbnail
-    cluster.run(compete(cluster))
-    view.caption("Phase 2: the acceptors vote only for the ballot of n4.", time_s=0.19)
-    assert all(node.accepted and node.accepted.value == "b" for node in cluster.instances().values())
-    cluster.faults.kill_sync("n4")
-    view.caption("A majority has accepted b, so b is chosen. But n4 crashes before anybody knows that.")
-    view.caption("A later ballot learns of b from the promises, and must propose it again.")
+    view.caption(
+        "The nodes must agree on one value, even if some crash. Phase 1: n1 wants a, picks a new ballot ⟨number, "
+        "name⟩, and asks all acceptors for a promise."
+    )
+    send(cluster, "n1", "propose", "a")
+    view.step(0.05)
+    view.caption(
+        "An acceptor promises only a ballot above all that it has promised. It saves the promise, and reports the "
+        "last value that it has accepted."
+    )
+    view.step(0.1)
+    cluster.faults.delay_sync(0.2, source="n1", target="n3")
+    view.caption("Phase 2: a majority has promised and reported no value, so n1 may propose its own.")  # thumbnail
+    view.step(0.1)
+    view.caption("An acceptor accepts a proposal unless it has promised a higher ballot. The message to n3 is slow.")
+    view.step(0.1)
+    assert [node.accepted and node.accepted.value for node in cluster.instances().values()] == ["a", "a", None]
+    cluster.faults.kill_sync("n1")
+    view.caption(
+        "A majority has accepted a, so a is chosen. But n1 crashes before anybody knows that. Now n3 wants b, and "
+        "starts a higher ballot."
+    )
+    send(cluster, "n3", "propose", "b")
+    view.step(0.12)
+    view.caption("The old proposal of n1 reaches n3, which keeps its promise and refuses it.")
+    view.step(0.05)
+    view.caption(
+        "Any two majorities overlap, so a promise reports a. A proposer must adopt the reported value of the "
+        "highest ballot, and not its own."
+    )
+    view.step(0.15)
+    view.caption("With the votes of a majority, the proposer knows that the value is chosen, and tells everybody.")
     cluster.wait_settled_sync()
-    assert all(cluster.delivered(node) == ["b"] for node in ("n1", "n2", "n3", "n5"))
+    assert all(cluster.delivered(node) == ["a"] for node in ("n2", "n3"))
+    view.caption("Both ballots have chosen a. Had n3 proposed b, two different values would have been chosen.")

@@ -1,12 +1,13 @@
 """Raft
 
-Five servers elect a leader and replicate a write. The leader crashes, and its successor goes on with the same log.
+Three servers elect a leader and replicate a write. The leader is then cut off with an uncommitted entry. Only a server
+with the committed entry can succeed it, and the new leader repairs both other logs.
 """
 
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster, command_text
+from gostore.algorithms.demos import Cluster, command_text, expire, majority, send
 
 
 def log(node: Any) -> Any:
@@ -15,22 +16,90 @@ def log(node: Any) -> Any:
     return [...] * (len(node.log) - len(entries)) + entries
 
 
-picture = {"color": "role", "label": "term", "log": log, "requests": [("write", 1), "read"], "fields": ["term"]}
+def figure(node: Any) -> Any:
+    size = len(getattr(node, "members", None) or node.me.nodes())
+    if node.votes and node.role.name != "FOLLOWER":
+        yield gs.figures.Tally(f"Votes in term {node.term}", node.votes, majority(size), among=size)
+    if node.is_leader and (last := len(node.log)):
+        matches = {name: node.match_index.get(name, 0) for name in node.me.nodes()} | {node.me.name: last}
+        copies = [name for name, index in matches.items() if index >= last]
+        yield gs.figures.Row("Match index of each server", matches, name=f"at {node.me.name}")
+        yield gs.figures.Tally(f"Copies of entry {last} in term {node.term}", copies, majority(size), among=size)
+
+
+def entries(request: Any) -> Any:
+    first = request.prev_log_index + 1
+    last = request.prev_log_index + len(request.entries)
+    span = f"entry {first}" if first == last else f"entries {first}–{last}"
+    return f"term {request.term}, {span if request.entries else 'heartbeat'}"
+
+
+picture: dict[str, Any] = {
+    "color": "role",
+    "label": "term",
+    "log": log,
+    "figure": figure,
+    "requests": [("write", 1), "read"],
+    "fields": {
+        "RequestVote": lambda request: f"term {request.term}, log of {request.last_log_index}",
+        "Vote": ["term"],
+        "AppendEntries": entries,
+        "AppendReply": lambda reply: f"term {reply.term}, {'ok' if reply.success else 'rejected'}",
+    },
+}
 
 
 def simulation(cls: type) -> Cluster:
-    return gs.simulate(cls, 5, latency=0.02, seed=1)
+    return gs.simulate(cls, 3, latency=0.02, seed=1)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("The first server whose timer expires asks for votes.")
+    view.caption(
+        "The servers keep one log of commands. A follower that hears no leader for a random timeout starts a new "
+        "term, votes for itself, and asks for votes."
+    )
+    cluster.eventually_sync(lambda nodes: any(node.term for node in nodes.values()))
+    view.caption(
+        "A server gives one vote per term. The votes of a majority make a leader, so a term has at most one. Its "
+        "heartbeats restart the followers' timers."
+    )
     cluster.eventually_sync(lambda nodes: all(node.leader for node in nodes.values()))
-    leader = cluster.instances()["n1"].leader
-    view.caption("The leader commits a write once a majority stores it.")  # thumbnail
-    cluster.ask_sync(leader, "write", 1)
-    cluster.faults.kill_sync(leader)
-    view.caption("The leader crashes, and the others elect a new one in a later term.")
-    cluster.eventually_sync(lambda nodes: any(node.is_leader for node in nodes.values()))
-    view.caption("The new leader has the committed write, and serves the next request.")
-    assert cluster.ask_sync(leader, "cas", 1, 2, retry=True)
-    view.step(0.1)
+    old = cluster.instances()["n1"].leader
+    new, behind = (node for node in cluster.nodes if node != old)
+    cluster.faults.isolate_sync(behind)
+    view.caption("The leader appends a write with its term, and commits it once a majority stores it.")  # thumbnail
+    cluster.ask_sync(old, "write", 1)
+    cluster.faults.heal_sync()
+    cluster.faults.isolate_sync(old)
+    view.caption(
+        f"{behind} has missed that entry. Now the leader is cut off. It appends another write, but cannot commit it "
+        "without a majority."
+    )
+    send(cluster, old, "write", 2)
+    view.step(0.03)
+    view.caption(
+        f"{behind} times out first. A server refuses a candidate whose log is behind its own, by last term and then "
+        "by length. So every leader has all committed entries."
+    )
+    expire(cluster, behind, "heartbeat")
+    view.step(0.06)
+    assert not cluster.instances()[behind].is_leader
+    view.caption(
+        f"{new} times out, and wins. A leader counts copies only for entries of its own term, so it appends a "
+        "no-op, which commits the older entry too."
+    )
+    expire(cluster, new, "heartbeat")
+    cluster.eventually_sync(lambda nodes: nodes[new].is_leader)
+    view.caption(
+        "A follower takes entries only if it has the one before them, with the same term. Otherwise the leader "
+        "goes back, until their logs match."
+    )
+    cluster.eventually_sync(lambda nodes: nodes[new].commit_index == 2)
+    cluster.faults.heal_sync()
+    view.caption(
+        f"{old} returns. A server that sees a higher term becomes a follower. The leader's entry replaces its "
+        "conflicting, uncommitted one."
+    )
+    cluster.eventually_sync(lambda nodes: [entry.term for entry in nodes[old].log][:2] == [1, 3])
+    view.caption("The logs agree again, and the committed write has survived the change of leaders.")
+    assert all(node.log[0].command.args == (1,) for node in cluster.instances().values())

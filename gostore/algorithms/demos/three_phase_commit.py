@@ -4,11 +4,10 @@ The coordinator crashes before it commits, and a backup finishes without it. The
 the film has no heartbeats.
 """
 
-from contextlib import suppress
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster
+from gostore.algorithms.demos import Cluster, send, two_phase_commit
 
 
 def state(node: Any) -> Any:
@@ -19,24 +18,49 @@ def state(node: Any) -> Any:
     return "uncertain" if node.vote else None
 
 
-picture = {
-    "color": state,
-    "label": "coordinator",
-    "requests": ["commit"],
-    "fields": {"Vote": lambda vote: "yes" if vote.is_yes else "no", "Decision": lambda decision: decision.outcome},
-}
+def figure(node: Any) -> Any:
+    yield gs.figures.Row("States", {"state": state(node), "coordinator": node.coordinator})
+    if node.phase:
+        names = node.me.nodes()
+        title = "Yes votes" if node.phase == "votes" else "Acknowledgements of the precommit"
+        awaited = [name for name in names if node.phase == "votes" or name not in node.detector.suspected]
+        yield gs.figures.Tally(title, [name for name in awaited if name not in node.missing], len(awaited))
+
+
+picture = two_phase_commit.picture | {"color": state, "figure": figure}
 
 
 def simulation(cls: type) -> Cluster:
     protocol = gs.role(cls, detector=gs.algorithms.PerfectDetector)
-    return gs.simulate(protocol, 5, latency=0.04)
+    return gs.simulate(protocol, 4, latency=0.04)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("All vote yes. The coordinator n1 first makes them committable.")
-    with suppress(gs.GoStoreError):  # the client gives up before the decision
-        cluster.ask_sync("n1", "commit", timeout_s=0.14)
+    view.caption(
+        "All nodes must commit, or all must abort, without blocking on a crash. Phase 1: the coordinator n1 "
+        "collects votes. One no would abort."
+    )
+    send(cluster, "n1", "commit")
+    view.step(0.06)
+    view.caption(
+        "Phase 2: all have voted yes. The coordinator does not commit yet, but first makes everybody committable, "
+        "with a precommit."
+    )
+    view.step(0.08)
+    view.caption(
+        "It would commit in phase 3, after all acknowledgements. So no node has committed while another is still "
+        "uncertain."
+    )
     cluster.faults.kill_sync("n1")
-    view.caption("n1 crashes. The backup n2 is committable, so it commits.")  # thumbnail
+    view.caption("n1 crashes. The next running node, n2, takes over and brings all into its state.")  # thumbnail
+    cluster.eventually_sync(lambda nodes: nodes["n2"].phase == "acks")
+    view.caption(
+        "A committable backup commits, because all have voted yes. An uncertain one would abort, because nobody "
+        "can have committed."
+    )
     cluster.wait_settled_sync()
-    assert all(cluster.delivered(node) == ["commit"] for node in ("n2", "n3", "n4", "n5"))
+    assert all(cluster.delivered(node) == ["commit"] for node in ("n2", "n3", "n4"))
+    view.caption(
+        "The survivors have decided without n1. This needs a perfect failure detector: in a partition, the two "
+        "sides could decide differently."
+    )

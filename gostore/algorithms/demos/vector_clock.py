@@ -10,19 +10,21 @@ import gostore as gs
 from gostore.algorithms.demos import Cluster
 
 
-def vector(node: Any) -> Any:
-    return " ".join(f"{name}:{count}" for name, count in sorted(node.vector.items())) or None
+def figure(node: Any) -> Any:
+    vector = {name: node.vector.get(name, 0) for name in node.me.nodes()}
+    return gs.figures.Row("Vectors", vector, marked=[node.me.name], note="filled: the node's own entry")
 
 
-def entries(node: Any) -> Any:
-    return ",".join(str(node.vector.get(name, 0)) for name in ("n1", "n2", "n3"))
+def timestamp(message: Any) -> Any:
+    return " ".join(f"{name}:{count}" for name, count in message.timestamp.items())
 
 
 picture = {
-    "color": {"known events": lambda node: sum(node.vector.values())},
-    "label": vector,
+    "color": False,
+    "label": {"vector": lambda node: [node.vector.get(name, 0) for name in node.me.nodes()]},
+    "figure": figure,
     "requests": [("send", "n2", "a"), "tick"],
-    "fields": ["timestamp"],
+    "fields": {"Stamped": timestamp},
 }
 
 
@@ -31,14 +33,27 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.encode(color=entries, label=False)
-    view.caption("n1 sends a message, while n3 has a local event.")
-    first = cluster.ask_sync("n1", "send", "n2", "a")
+    view.caption(
+        "Each node has a vector with one counter per node. For every event of its own, it adds 1 to its own entry."
+    )
     concurrent = cluster.ask_sync("n3", "tick")
-    view.step(1.2)
-    view.caption("Neither n2 nor n3 has all entries of the other, so their events are concurrent.")  # thumbnail
+    view.caption(
+        "Sending is an event too, and the message carries the whole vector. Entries that are not written are 0."
+    )
+    first = cluster.ask_sync("n1", "send", "n2", "a")
+    view.step(0.5)
+    view.caption("A receiver takes the maximum of each entry, and then adds 1 to its own.")  # thumbnail
+    view.step(0.7)
+    view.caption(
+        "Compare n2 and n3: each has an entry that is larger than the other's. So their latest events are concurrent."
+    )
     cluster.ask_sync("n2", "send", "n3", "b")
-    view.step(1.2)
-    view.caption("n3 takes the maximum of each entry, and so learns of the event of n1.")
+    view.step(0.5)
+    view.caption("Through n2, n3 also learns of the event of n1, which has never written to it.")
+    view.step(0.7)
     last = cluster.ask_sync("n3", "tick")
+    view.caption(
+        "An event happened before another exactly if no entry of its vector is larger, and one is smaller: [1, 0, "
+        "0] precedes [1, 2, 3]."
+    )
     assert (first, concurrent, last) == ({"n1": 1}, {"n3": 1}, {"n1": 1, "n2": 2, "n3": 3})

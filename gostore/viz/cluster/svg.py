@@ -13,6 +13,7 @@ from itertools import combinations
 from typing import Any, Final
 from xml.sax.saxutils import escape, quoteattr
 
+from gostore.protocol.layer_messages import own_label
 from gostore.protocol.values import short
 from gostore.viz.cluster.animation import Moment, animate_frames
 from gostore.viz.cluster.message_svg import draw_pulses, draw_walkthrough, walkthrough_places
@@ -21,6 +22,7 @@ from gostore.viz.cluster.ring_svg import NAMES_PX, RingAnnotations, rank_badge
 from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
+from gostore.viz.state_figures.shapes import draw_figures
 from gostore.viz.svg_colors import printable
 
 RING_PX: Final = 440
@@ -64,12 +66,15 @@ def svg_of(
 ) -> str:
     """Render the drawing data of a cluster or graph as an SVG document.
 
-    The document has about 490 x 520 pixels, or is 790 wide with the statistics panel. ``before`` holds earlier frames,
-    which are animated (:mod:`gostore.viz.cluster.animation`). ``paper`` is the background colour. ``pulses`` are
-    messages to draw on their links, and ``walkthrough`` is a followed write or rumour, up to its step ``hop``.
+    The document has about 490 x 520 pixels, or is 790 wide with the statistics panel, and 1,090 with figures too.
+    ``before`` holds earlier frames, which are animated (:mod:`gostore.viz.cluster.animation`). ``paper`` is the
+    background colour. ``pulses`` are messages to draw on their links, and ``walkthrough`` is a followed write or
+    rumour, up to its step ``hop``.
     """
     full = picture["mode"] == "cluster" and not stable
     width = RING_PX + 2 * MARGIN_PX + (SIDE_PX if full else 0)
+    if full and picture.get("figures") is not None:
+        width += SIDE_PX
     height = RING_PX + 2 * MARGIN_PX + 30 + (HEADLINE_PX if full else 0)
     frames = [_moment(frame, frame_ring, stable=stable) for frame, frame_ring in before]
     frames.append(_moment(picture, ring or {}, stable=stable, pulses=pulses, walkthrough=walkthrough))
@@ -103,7 +108,12 @@ def _moment(
     if stable or picture["mode"] != "cluster":
         return "".join([text_at(MARGIN_PX, 30, caption, size=15, weight=600), *parts])
     parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, caption, color=MUTED, size=11))
-    parts += _side(picture, RING_PX + 2 * MARGIN_PX + 8)
+    left = RING_PX + 2 * MARGIN_PX + 8
+    if picture.get("figures") is not None:
+        figures, _ = draw_figures(picture["figures"], left, 48, RING_PX + 2 * MARGIN_PX + 20)
+        parts += figures
+        left += SIDE_PX
+    parts += _side(picture, left)
     return f'{_headline(picture, walkthrough)}<g transform="translate(0 {HEADLINE_PX})">{"".join(parts)}</g>'
 
 
@@ -408,7 +418,7 @@ def _protocol_panels(picture: Picture, x: float, y: float) -> tuple[list[str], f
         left = x + 140 * (number % 2)
         top = y + 16 * (number // 2)
         out.append(f'<circle cx="{left + 4:g}" cy="{top - 4:g}" r="4" fill="{TYPE_COLORS["light"][number]}"/>')
-        out.append(text_at(left + 14, top, short(label, 18), size=11))
+        out.append(text_at(left + 14, top, short(own_label(label), 18), size=11))
     y += 16 * math.ceil(len(picture["types"][:8]) / 2)
     for name, outcome, _ in picture["invariants"][:3]:
         y += 16

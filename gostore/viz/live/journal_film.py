@@ -123,6 +123,7 @@ def _without_states(past: Picture, present: Picture) -> Picture:
         "motion": {"time_s": past["time_s"], "timers": {}, "flights": [], "dots": [], "undrawn": 0},
         "kind": present["kind"],
         "chart": None,
+        "figures": present["figures"] and [],
         "actor": "",
     }
     return present | past | stateless | {part: [] for part in ("arrows", "logs", "columns", "walls", "notices")}

@@ -26,6 +26,7 @@ from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.core.view_arguments import Show
 from gostore.faults.link_rules import LinkRule
+from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.presentation import presentation_of_run
 from gostore.protocol.reasons import ReasonLog
 from gostore.protocol.request_discovery import find_request_kinds
@@ -209,7 +210,7 @@ class ProtocolWatch:
         for name, error in next(iter(self._errors.values()), {}).items():
             if name not in declared and all(name in errors for errors in self._errors.values()):
                 raise BadRequest(error)
-        unknown = [(key, name) for key, names in given.items() for name in names if name not in paths]
+        unknown = [(key, name) for key, names in given.items() for name in names if not self._state.knows(name)]
         if show is not None and not callable(show):
             unknown += [("show", name) for name in show if not any(matches(name, path) for path in paths)]
         if not self._running:
@@ -464,6 +465,7 @@ class ProtocolWatch:
         names = self._attribute_names()
         layout = self.encodings.layout
         menu = {key: {"channel": key, "chosen": self.encodings.names(key), "options": names} for key in SELECTORS_MAX}
+        del menu["figure"]  # it takes functions, which a menu cannot offer
         menu["chart"]["options"] = list(dict.fromkeys([*self._state.series.names(), *self._properties]))
         menu["layout"]["options"] = [*LAYOUTS, *names]
         if layout is not None:
@@ -481,6 +483,10 @@ class ProtocolWatch:
                 self._running = []
                 self.flights = []
             self._state.decorate(picture, snapshot["nodes"], self._topology, self._groups())
+            if "color" in self.encodings.declared:  # the declaration cannot read a node of another class
+                for node in picture["nodes"]:
+                    if is_byzantine(self._programs.get(node["id"])):
+                        node["role"] = "Byzantine"
             picture["menu"] = self._menu()
             picture["types"] = [[label, sent.get(label, 0)] for label in list(self._types)]
             picture["invariants"] = [[one.name, _verdict_of(one), one.text] for one in self._invariants]

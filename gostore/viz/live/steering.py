@@ -65,8 +65,8 @@ class Steering:
         """Change what the open view draws, as in ``view.encode(color="term")``.
 
         Args:
-            **encodings: New values for ``color``, ``label``, ``edges``, ``log``, ``chart`` or ``layout``, as for
-                ``cluster.view``.
+            **encodings: New values for ``color``, ``label``, ``edges``, ``log``, ``chart``, ``figure`` or ``layout``,
+                as for ``cluster.view``.
 
         Raises:
             BadRequest: An argument is invalid.

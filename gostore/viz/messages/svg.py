@@ -7,6 +7,7 @@ effect its hollow head. Each part that belongs to a moment has ``data-s``, its t
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from html import escape
@@ -49,6 +50,9 @@ _SYMBOLS: Final = {
     "pale": "▷ changes nothing at its receiver",
     "stretch": "▬ one step",
 }
+
+_RECORD: Final = re.compile(r"\w+\((?=\w+=)")
+_FIELD_NAME: Final = re.compile(r"\b\w+=")
 
 
 @dataclass(frozen=True)
@@ -377,7 +381,10 @@ def _client_text(event: Event) -> str:
         return f"{data['name']}({', '.join(data['args'])})"
     if not data["ok"]:
         return f"fails: {data['value']}"
-    return "ok" if data["value"] == "None" else f"returns {data['value']}"
+    value = data["value"]
+    if _RECORD.match(value):  # the journal has only its repr
+        value = _FIELD_NAME.sub("", _RECORD.sub("(", value))
+    return "ok" if value == "None" else f"returns {value}"
 
 
 def _duration(seconds: float) -> str:

@@ -12,14 +12,15 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest
 from gostore.core.view_arguments import Selector, Show
+from gostore.figures import elements_in
 from gostore.protocol.layer_views import NOTHING_HIDDEN, HiddenLayers, Hide
 from gostore.protocol.presentation import presentation_of_run
 from gostore.protocol.state_outline import Field, Outline, fields_in, selected_field, without_layers
 from gostore.viz.messages.fields import MessageFields
 
-SELECTORS_MAX: Final = {"color": 1, "label": 8, "edges": 3, "log": 2, "chart": 1, "layout": 1}
+SELECTORS_MAX: Final = {"color": 1, "label": 8, "edges": 3, "log": 2, "chart": 1, "figure": 8, "layout": 1}
 """The channels, and how many values each can show."""
-LAYOUTS: Final = ("ring", "grid", "spring", "tree")
+LAYOUTS: Final = ("ring", "line", "grid", "spring", "tree")
 
 _MISSING: Final = object()
 
@@ -115,10 +116,15 @@ class Encodings:
                 try:
                     value = selector(app) if callable(selector) else _look_up(app, selector, graph_data)
                     if value is not _MISSING:
-                        fields[name] = selected_field(name, value, nodes, is_log=name in self.channels.get("log", ()))
+                        fields[name] = self._field_of(name, value, nodes)
                 except Exception as error:
                     errors[name] = f"{channel}: {type(error).__name__}: {error}"
         return tuple(fields.values()), errors
+
+    def _field_of(self, name: str, value: Any, nodes: Container[str]) -> Field:
+        if name in self.channels.get("figure", ()):
+            return Field(name, "figure", "", elements=elements_in(value))
+        return selected_field(name, value, nodes, is_log=name in self.channels.get("log", ()))
 
     def _shown_state(self, app: Any) -> Any:
         if not callable(self.show):

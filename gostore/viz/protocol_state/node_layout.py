@@ -1,4 +1,4 @@
-"""Places a protocol's nodes: on their graph, on a ring, in a grid, as a tree, or where the user says."""
+"""Places a protocol's nodes: on their graph, on a ring or a line, in a grid, as a tree, or where the user says."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ Pair = tuple[str, str]
 class NodePositions(NamedTuple):
     """The nodes' positions in any unit, with y pointing down.
 
-    ``shape`` is ``circle`` (the cluster's own circle, which has no ``points``), ``ring``, ``map`` (which keeps its
-    aspect ratio) or ``free`` (which may be stretched).
+    ``shape`` is ``circle`` (the cluster's own circle, which has no ``points``), ``ring``, ``line``, ``map`` (which
+    keeps its aspect ratio) or ``free`` (which may be stretched).
     """
 
     shape: str
@@ -68,6 +68,8 @@ class NodeLayout:
             given = "ring" if is_complete else "spring"
         if given == "spring":
             return NodePositions("free", stress_layout(names, edges))
+        if given == "line":
+            return NodePositions("line", {name: (place, 0) for place, name in enumerate(names)})
         if given == "tree":
             return _tree(names, edges)
         if given == "grid" or (given is None and len(names) > CIRCLE_NODES_MAX):

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from gostore.figures import Element
 from gostore.protocol.state_outline import Field, Outline
 from gostore.protocol.topology import Topology
 from gostore.protocol.values import short
@@ -24,6 +25,7 @@ from gostore.viz.protocol_state.encodings import Encodings
 from gostore.viz.protocol_state.log_tables import Groups, delivery_table, log_tables
 from gostore.viz.protocol_state.node_layout import NodeLayout, place_by_attribute
 from gostore.viz.protocol_state.time_series import TimeSeries, numbers_in
+from gostore.viz.state_figures.merging import figures_of
 
 TIMER_NAMES_MAX: Final = 500
 LABELLED_MAX: Final = 12
@@ -52,6 +54,8 @@ class StatePicture:
         show = encodings.show
         self._chooser = AttributeChooser(None if callable(show) else show, show_all=callable(show))
         self._outlines: dict[str, Outline] = {}
+        self._elements: dict[str, dict[str, tuple[Element, ...]]] = {}
+        """For each node, the result of each selector of the channel ``figure``."""
         self._choices: dict[str, tuple[object, NodeChoice]] = {}
         """The latest choice for each node, after the inputs from which it was made."""
         self._timer_spans: dict[str, float] = {}
@@ -83,6 +87,9 @@ class StatePicture:
     def observe(self, node: str, outline: Outline, time_s: float) -> list[Change]:
         """Record a state of a node, and return the changes of the attributes that are drawn."""
         before = self._outlines.get(node, Outline(()))
+        self._elements[node] = {one.path: one.elements for one in outline.fields if one.kind == "figure"}
+        if self._elements[node]:
+            outline = outline._replace(fields=tuple(one for one in outline.fields if one.kind != "figure"))
         self._outlines[node] = outline
         if len(self._timer_spans) > TIMER_NAMES_MAX:
             self._timer_spans.clear()
@@ -102,9 +109,14 @@ class StatePicture:
         """Return the paths of the attributes that any node has."""
         return list(dict.fromkeys(one.path for outline in self._outlines.values() for one in outline.fields))
 
+    def knows(self, name: str) -> bool:
+        """Return whether an attribute or a selector of this name has had a value on any node."""
+        return name in self.paths() or any(name in results for results in self._elements.values())
+
     def appearance(self) -> list[Any]:
         """Return a value that changes whenever :meth:`decorate` would draw the nodes differently."""
-        return [*self.lock_holders, *((one.fields, one.requests) for one in self._outlines.values())]
+        states = ((one.fields, one.requests) for one in self._outlines.values())
+        return [*self.lock_holders, *states, *self._elements.values()]
 
     def _choose(self, node: str, fields: Sequence[Field]) -> NodeChoice:
         holds_lock = node in self.lock_holders
@@ -182,6 +194,14 @@ class StatePicture:
         if charted is None and picture["key"]["ramp"]:
             charted = [picture["key"]["name"]]
         picture["chart"] = self.series.chart(charted[0], self._sampled_s) if charted else None
+        picture["figures"] = self._figures(outlines, outlines.keys() - drawn.keys(), labels)
+
+    def _figures(self, nodes: Iterable[str], down: set[str], labels: Mapping[str, str]) -> list[dict[str, Any]] | None:
+        if not (names := self.encodings.names("figure")):
+            return None
+        results = {node: self._elements.get(node, {}) for node in nodes}
+        elements = {node: [one for name in names for one in own.get(name, ())] for node, own in results.items()}
+        return figures_of(elements, down, labels)
 
     def _column(self, path: str, nodes: Iterable[str]) -> dict[str, Field]:
         """Return one field of each of these nodes that has it."""

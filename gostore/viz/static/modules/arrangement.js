@@ -10,7 +10,7 @@ import { fitInto, typicalGap } from "./geometry.js";
 export const LINE_PX = 14;
 export const LETTER_PX = 6.7;
 const LABELLED_MAX = 150; // of the nodes in sight
-const STRETCH_MAX = { circle: 2.4, ring: 1.5, map: 1, free: 2.4 };
+const STRETCH_MAX = { circle: 2.4, ring: 1.5, line: 1, map: 1, free: 2.4 };
 
 /**
  * @typedef {object} Demand The room that the labels would like to have.

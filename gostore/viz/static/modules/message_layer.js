@@ -1,7 +1,8 @@
 // The messages. Those that can be opened are elements. A canvas has the other messages in flight, and the pulses:
 // animations of messages that were too fast to be seen in flight.
 
-/** @import { Flight, Motion, Point } from "./types" */
+/** @import { Box, Flight, Motion, Point } from "./types" */
+import { LETTER_PX, LINE_PX, overlap } from "./arrangement.js";
 import { html, put, svg } from "./dom.js";
 import { clip, px, tone } from "./format.js";
 import { between, distance } from "./geometry.js";
@@ -12,13 +13,24 @@ const NAMED_MAX = 10; // up to this many messages in flight show their type
 const PULSES_MAX = 240;
 const PULSE_MS = 450;
 const FRAME_MS = 40; // without a GPU, each frame costs CPU time
+const NAME_OFFSETS = [-16, 17, -30, 31, -44, 45]; // from a message to the middle of its name
+
+/** @param {Flight} flight */
+function nameOf({ type, fields }) {
+  return clip(type.replace(LAYERS, ""), 20) + (fields ? ` · ${fields}` : "");
+}
+
+/** @param {Point} centre @param {number} width @param {number} height */
+function boxAround({ x, y }, width, height) {
+  return { x: x - width / 2, y: y - height / 2, width, height };
+}
 
 export class MessageLayer {
   /** @param {Map<string, Point>} nodes @param {(id: string) => void} onOpen */
   constructor(nodes, onOpen) {
     this.nodes = nodes;
     this.onOpen = onOpen;
-    this.radius = this.frame = 0;
+    this.radius = this.frame = this.width = 0;
     /** @type {string[]} */
     this.types = [];
     /** @type {string[]} */
@@ -44,6 +56,7 @@ export class MessageLayer {
 
   /** @param {number} width @param {number} height @param {number} pixelsPerUnit */
   resize(width, height, pixelsPerUnit) {
+    this.width = width;
     put(this.canvas, { width: Math.round(width * pixelsPerUnit), height: Math.round(height * pixelsPerUnit) });
     this.pen.setTransform(pixelsPerUnit, 0, 0, pixelsPerUnit, 0, 0);
   }
@@ -69,15 +82,19 @@ export class MessageLayer {
     put(this.clients, { visibility: flights.some(({ from }) => !from) ? "visible" : "hidden" });
     /** @param {Flight} flight */
     const lengthOf = ({ from, to }) => distance(this.pointOf(from), this.pointOf(to));
+    const reach = this.radius;
+    /** @type {Box[]} */
+    const taken = [...this.nodes.values()].map(({ x, y }) => boxAround({ x, y }, 2 * reach, 2 * reach));
     flights.forEach((flight, index) => {
-      const { from, to, type, progress } = flight;
+      const { from, to, progress } = flight;
       // Messages that travel together are drawn side by side. Of a broadcast, only the longest way is named.
       const earlier = flights.slice(0, index).filter((other) => other.from === from && other.to === to);
       const lane = earlier.filter((other) => Math.abs(other.progress - progress) < 0.15).length;
-      const broadcast = flights.filter((other) => other.from === from && other.type === type);
+      const broadcast = flights.filter((other) => other.from === from && nameOf(other) === nameOf(flight));
       const named = broadcast.reduce((best, other) => (lengthOf(other) > lengthOf(best) + 1 ? other : best));
       const element = this.flights.get(flight.id) ?? this.addFlight(flight);
-      this.placeFlight(element, flight, lane);
+      const at = this.placeFlight(element, flight, lane);
+      if (named === flight && flights.length <= NAMED_MAX) this.placeName(element.children[2], at, taken);
       put(element, { "aria-pressed": flight.id === selected, "data-named": named === flight });
     });
     this.dots = dots;
@@ -95,19 +112,33 @@ export class MessageLayer {
     put(element, { style: `transform: translate(${px(at.x)}px, ${px(at.y)}px); --c: ${color}` });
     put(element.children[0], { transform: `rotate(${px(degrees)}) scale(${this.scale})` });
     put(element.children[1], { r: px(14 * this.scale) });
+    return at;
+  }
+
+  /**
+   * Put a message's name at the first place near it that no node and no other name has taken.
+   * @param {Element} text @param {Point} at @param {Box[]} taken
+   */
+  placeName(text, at, taken) {
+    const width = LETTER_PX * (text.textContent ?? "").length;
+    const x = Math.max(width / 2, Math.min(at.x, this.width - width / 2));
+    const boxes = NAME_OFFSETS.map((offset) => boxAround({ x, y: at.y + offset }, width, LINE_PX - 1));
+    const box = boxes.find((one) => !taken.some((other) => overlap(one, other))) ?? boxes[0];
+    taken.push(box);
+    put(text, { x: px(x - at.x), y: px(box.y - at.y + 10) });
   }
 
   /** @param {Flight} flight */
-  addFlight({ id, type, fields, from, to }) {
+  addFlight(flight) {
+    const { id, type, fields, from, to } = flight;
     const suffix = fields ? ` · ${fields}` : "";
-    const name = clip(type.replace(LAYERS, ""), 20) + suffix;
     const label = `${type}${suffix} from ${from || "a client"} to ${to}`;
     const element = svg(
       "g",
       { class: "gs-flight", role: "button", tabindex: 0, "data-type": type, "aria-label": label },
       svg("path", { d: "M13 0L3.5 6.6A7.5 7.5 0 1 1 3.5-6.6Z" }),
       svg("circle"),
-      svg("text", { y: -12, "text-anchor": "middle" }, name),
+      svg("text", { y: -12, "text-anchor": "middle" }, nameOf(flight)),
     );
     element.addEventListener("pointerdown", () => this.onOpen(id));
     element.addEventListener("keydown", (event) => event.key === "Enter" && this.onOpen(id));

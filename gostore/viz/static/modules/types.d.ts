@@ -2,7 +2,7 @@
 
 export type Point = { x: number; y: number };
 export type Box = Point & { width: number; height: number };
-export type Shape = "circle" | "ring" | "map" | "free";
+export type Shape = "circle" | "ring" | "line" | "map" | "free";
 export type Label = [name: string, value: string];
 export type Timer = [name: string, leftS: number, fullS: number];
 export type Link = [a: string, b: string, hasFailed: boolean, label: string];
@@ -65,6 +65,20 @@ export interface Cursor {
   last: number | null;
 }
 
+export type FigureShape =
+  | [kind: "path", look: string, d: string]
+  | [kind: "circle", look: string, x: number, y: number, radius: number]
+  | [kind: "text", look: string, x: number, y: number, text: string, anchor: string];
+
+export interface StateFigure {
+  title: string;
+  /** The figure in words, for screen readers. */
+  text: string;
+  height: number;
+  is_tall: boolean;
+  shapes: FigureShape[];
+}
+
 export interface Picture {
   time_s: number;
   status: string;
@@ -82,6 +96,7 @@ export interface Picture {
   columns: string[];
   logs: unknown[];
   chart: Series | null;
+  figures: StateFigure[] | null;
   menu: { channel: string; chosen: string[] | null; options: string[] }[];
   notices: { kind: string; text: string; actions: [label: string, message: Message][] }[];
   cursor: Cursor | null;

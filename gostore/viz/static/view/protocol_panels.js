@@ -1,5 +1,7 @@
 // -- a protocol's panels and controls: invariants, logs, the selected message or node's timers, requests, the debugger
 
+import { StateFigures } from "../modules/state_figures.js";
+
 const CELL = 50; // minimum width of a log's cell, in pixels
 const OUTCOMES = { holds: "✓", violated: "✗", inconclusive: "?" };
 
@@ -12,7 +14,8 @@ class ProtocolPanels {
     this.buildMessage();
     this.timers = html("div", { class: "gs-timer-list" });
     view.detail.body.prepend(this.timers);
-    this.sections = [this.invariants, this.logs, this.message];
+    this.figures = new StateFigures();
+    this.sections = [this.invariants, this.logs, this.figures.element, this.message];
     this.buildTools();
     const close = html("button", { class: "gs-button gs-close-debugger" }, "Back to the live view");
     close.addEventListener("click", () => this.dialog.close());
@@ -71,6 +74,7 @@ class ProtocolPanels {
     if (this.kinds.children.length !== kinds.length) this.kinds.replaceChildren(...kinds.map((kind) => html("option", { value: kind })));
     put(this.input, { placeholder: kinds.join(", ") || "request" });
     this.drawInvariants(picture.invariants);
+    this.figures.apply(picture.figures);
     this.tables = picture.logs;
     this.logs.hidden = !picture.logs.length;
     this.drawLogs();

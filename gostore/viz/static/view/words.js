@@ -154,8 +154,8 @@ class Legend {
     while (this.types.children.length > (types ?? []).length) this.types.lastChild.remove();
     (types ?? []).forEach(([type, sent], i) => {
       const key = this.types.children[i] ?? this.types.appendChild(html("span", { class: "gs-type", style: `--c: ${tone(i)}` }));
-      say(key, type);
-      put(key, { title: `${sent.toLocaleString("en")} sent` });
+      say(key, type.replace(/^([A-Z_]\w*\/)+/, "")); // without the classes of its layers
+      put(key, { title: `${type}: ${sent.toLocaleString("en")} sent` });
     });
   }
 }
