@@ -8,6 +8,7 @@ to build and to parse. Texts and names are stored once and referred to by index.
 - ``messages``: the ``sender``, receiver (``to``), ``type`` and ``text`` of each message.
 - ``lost`` and ``altered`` map a message to the reason for its loss, and to the text that arrived instead.
 - ``outcomes``: the texts that describe what a client or the application sees, with which a row begins.
+- ``plain``: the text of a delivery without its classes, for the rows of a protocol that gives reasons.
 - ``bands``: (node, look, first row, last row, label) for faults and critical sections.
 - ``states``: the first portion of the nodes' state changes; see :meth:`Document.states`.
 """
@@ -28,6 +29,7 @@ from gostore.protocol.call_messages import CALL, REPLY, is_call_message
 from gostore.protocol.layer_messages import payload_of
 from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.message_labels import label_of as type_of
+from gostore.protocol.plain_text import plain_text
 from gostore.protocol.state_observer import CHARACTERS_MAX, text_of_value
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import short, unpack_foreign
@@ -99,6 +101,7 @@ class Document:
         self._sends: list[tuple[Event, int]] = []
         """The ``send`` event and the number of each message."""
         self._outcomes: set[int] = set()
+        self._plain: dict[int, str] = {}
         self._large: dict[tuple[str, int], deque[int]] = {}
         self._changes: list[list[Any]] = []
         # The part that was added last, whose changes may still be incomplete:
@@ -199,6 +202,8 @@ class Document:
             self._item(TEXT, self._texts[call[0]])
         elif words is None and event.kind == "deliver":
             self._item(VALUE, self._texts[f"delivers\n{text_of_value(event.data['value'])}"])
+            if self._ref[-1] not in self._plain:
+                self._plain[self._ref[-1]] = f"delivers {plain_text(event.data['value'])}"
         elif words is None and event.kind == "request" and row.input >= 0:
             arguments = text_of_value(tuple(unpack_foreign(run.history.inputs[row.input].what[3])))
             self._item(VALUE, self._texts[f"receives request {event.data['name']}\n{arguments}"])
@@ -381,7 +386,8 @@ class Document:
             "messages": dict(zip(("sender", "to", "type", "text"), columns, strict=True)),
             "lost": self._lost, "altered": self._altered, "bands": self._bands, "marks": self.marks,
             "selection": self._selection, "states": states, "sources": sources, "outcomes": sorted(self._outcomes),
-            "sourceOf": {node: sources.index(source) for node, source in self._sources.items()}, **more,
+            "sourceOf": {node: sources.index(source) for node, source in self._sources.items()}, "plain": self._plain,
+            **more,
         }  # fmt: skip
 
 

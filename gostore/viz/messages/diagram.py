@@ -19,7 +19,7 @@ from gostore.protocol.layer_views import HiddenLayers, Hide
 from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.presentation import presentation_of_run
 from gostore.protocol.state_observer import TIMERS
-from gostore.protocol.values import short, unpack, unpack_foreign
+from gostore.protocol.values import short
 from gostore.system.gc_tuning import collection_paused
 from gostore.trace import Causality, Journal
 from gostore.viz import static_image
@@ -313,11 +313,7 @@ def _read_message(run: Run, arrow: Arrow) -> Any:
         if row is None or row.input < 0:
             return None
         data = run.history.inputs[row.input].what[2]
-    try:
-        data = bytes.fromhex(data) if isinstance(data, str) else data
-        return unpack_foreign(data) if run.owner is None else unpack(data, run.owner.classes)
-    except Exception:  # a journal file may contain arbitrary data, and a Byzantine node may send it
-        return None
+    return run.read_message(data)
 
 
 def _notes(run: Run, selection: Selection) -> list[str]:

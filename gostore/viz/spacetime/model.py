@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Unpack
 
@@ -57,6 +57,8 @@ LATE: Final = "The violation is now unavoidable."
 """The label of the line below the turning point."""
 _LINK_CHANGES: Final = ("fail_link", "restore_link", "add_link")
 WIDTH_PX: Final = 720
+EXPLAINED_WIDTH_PX: Final = 1_100
+"""The default width of a diagram with reasons."""
 WIDTH_PX_MIN: Final = 480
 WIDTH_PX_MAX: Final = 2_400
 
@@ -73,6 +75,10 @@ class DiagramRow:
     source: int | None = None
     arrived: str | None = None
     """The text of the message as it arrived, if a fault has altered it."""
+    label: str = ""
+    """The text on the arrow of its message, if that is not the message's content."""
+    reason: str = ""
+    """The reason of the event's step, with which ``words`` begin."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,11 +138,20 @@ class SpaceTime:
             labels[self.too_late] = f"Step {step}. {LATE}" if step else LATE
         return labels
 
+    def _as_shown(self) -> SpaceTime:
+        """Return the diagram with the reasons of its steps, if its protocol gives any."""
+        from gostore.viz.spacetime.plain_rows import explains_itself, plain_rows
+
+        if self.run is None or not self.rows or not explains_itself(self.run):
+            return self
+        width_px = EXPLAINED_WIDTH_PX if self.width_px == WIDTH_PX else self.width_px
+        return replace(self, rows=plain_rows(self.run, self.rows), width_px=width_px)
+
     def svg(self) -> str:
         """Return the diagram as a self-contained SVG document that follows the reader's light or dark theme."""
         from gostore.viz.spacetime.svg import svg_of
 
-        return svg_of(self)
+        return svg_of(self._as_shown())
 
     def save(self, path: str | Path) -> Path:
         """Write the diagram or its debugger to a file, and return the path.
@@ -149,13 +164,13 @@ class SpaceTime:
         from gostore.viz.saving import save
         from gostore.viz.spacetime.svg import svg_of
 
-        return save(svg_of(self, follows_reader=False), path)
+        return save(svg_of(self._as_shown(), follows_reader=False), path)
 
     def text(self) -> str:
         """Return the space-time diagram as plain text; see :func:`gostore.viz.spacetime.text.text_diagram`."""
         from gostore.viz.spacetime.text import text_diagram
 
-        return text_diagram(self)
+        return text_diagram(self._as_shown())
 
     def image(self) -> str:
         """Return the static diagram as an ``img`` element: JupyterLab hides inline SVG in an untrusted notebook."""

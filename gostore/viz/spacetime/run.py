@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Any
 
 from gostore.core.events import Event
+from gostore.protocol.values import unpack, unpack_foreign
 from gostore.testbed.state_history import StateChange, StateHistory
 from gostore.trace import Causality, Journal
 from gostore.viz.spacetime.bands import injected_faults
@@ -128,6 +129,14 @@ class Run:
             elif row.kind != "drop" and (waiting := by_time.get((row.node, row.time_s))):
                 changes[row] = waiting.popleft()
         return changes
+
+    def read_message(self, content: bytes | str) -> Any:
+        """Return a copy of a serialized message, or None if it cannot be read. A journal file has it in hexadecimal."""
+        try:
+            data = bytes.fromhex(content) if isinstance(content, str) else content
+            return unpack_foreign(data) if self.owner is None else unpack(data, self.owner.classes)
+        except Exception:  # a journal file may contain arbitrary data, and a Byzantine node may send it
+            return None
 
     def step_of(self, event: Event) -> int | None:
         """Return the number of the step in which ``event`` happened, or None if it belongs to no step."""

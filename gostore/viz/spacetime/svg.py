@@ -338,7 +338,7 @@ def _arrows(diagram: SpaceTime, layout: Layout) -> list[str]:
             if send.node in layout.columns:
                 begin = (layout.columns[send.node], layout.ys[row.source])
                 out.append(_of_row(index, _arrow(*begin, x, y, "message", gap=4, about=row.words)))
-                names.put(index, *begin, x, y, row.arrived or label_of(send))
+                names.put(index, *begin, x, y, row.arrived or row.label or label_of(send))
         elif index in stubs:
             out.append(_of_row(index, _stub(row.event, x, y, layout)))
     return out + names.out  # labels come last, so that they are drawn over all arrows
@@ -443,7 +443,7 @@ def _label(row: DiagramRow, y: float, layout: Layout, *, focus: bool) -> str:
     event = row.event
     who = "" if event.node == TESTBED else short(event.node, NAME_CHARACTERS)
     room = layout.characters - len(who) - 1
-    quiet = event.kind in ("send", "recv") and not focus
+    quiet = event.kind in ("send", "recv") and not (focus or row.reason)
     if quiet:
         look = "muted"
     elif focus:

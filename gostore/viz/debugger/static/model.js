@@ -97,6 +97,7 @@ class Trace {
       const change = { row, splices, removed, lines, timer, reason };
       this.changes[node].push(change);
       this.changeCount++;
+      if (reason) this.hasReasons = true; // the rows are then worded for a reader, and the panels keep the complete values
       for (const [message, text] of large) {
         this.messages.text[message] = this.texts.push(text) - 1;
         this.haystacks[this.arrivedIn[message]] = undefined;
@@ -174,8 +175,8 @@ class Trace {
     const [inputs, outcomes, sent] = [[], [], new Map()];
     const label = (message, asArrived) => {
       const type = messages.type[message];
-      const values = withFields ? valuesOf(this.textOf(message, asArrived), types[type]) : "";
-      const name = withFields ? types[type] : types[type].replace(/^([A-Z_]\w*\/)+/, ""); // a headline omits the layers
+      const values = withFields ? (this.hasReasons ? shortFieldsOf : valuesOf)(this.textOf(message, asArrived), types[type]) : "";
+      const name = withFields && !this.hasReasons ? types[type] : types[type].replace(/^([A-Z_]\w*\/)+/, ""); // a headline omits the layers
       return [[name, "type", type], ...(values ? [[` ${values}`, "values"]] : [])];
     };
     if (kind === "timer") inputs.push([[`timer ${change?.timer && !change.reason ? `${change.timer} ` : ""}expires`]]);
@@ -184,7 +185,9 @@ class Trace {
       if (what === SEND) {
         const key = withFields ? `${messages.type[ref]} ${messages.text[ref]}` : messages.type[ref];
         (sent.get(key) ?? sent.set(key, [ref, new Set()]).get(key))[1].add(texts[messages.to[ref]]);
-      } else if (what === TEXT && kind === "saved" && change?.timer && !inputs.length) list.push([["persists "], [brief(change.timer), "values"]]);
+      } else if (this.hasReasons && ref in this.plain && what === VALUE) list.push([[this.plain[ref]]]);
+      else if (this.hasReasons && what === TEXT && kind === "saved" && !inputs.length && !this.outcomes.has(ref)) list.push([["has saved its state"]]);
+      else if (what === TEXT && kind === "saved" && change?.timer && !inputs.length) list.push([["persists "], [brief(change.timer), "values"]]);
       else if (what === TEXT) list.push([[texts[ref], /^(failed|loses|stops)/.test(texts[ref]) || node < 0 ? "bad" : ""]]);
       else if (what === VALUE) list.push([[texts[ref].replace(/(?<=^receives.*)\n\((.*?),?\)$/s, (_, values) => values && `(${values})`).replace("\n", " ")]]);
       else {
@@ -227,7 +230,7 @@ class Trace {
     const reason = this.reasonOf(row);
     if (reason) return [reason, joined([...outcomes, ...inputs, ...sends])];
     if (outcomes.length) return [this.withSubject(row, outcomes), joined([...inputs, ...sends])];
-    if (values.length && kind !== "request") return [this.withSubject(row, values), joined([...inputs, ...sends])];
+    if (values.length && kind !== "request" && !(this.hasReasons && inputs.length)) return [this.withSubject(row, values), joined([...inputs, ...sends])];
     if (kind === "saved" && sends.length) return [this.withSubject(row, sends), joined(inputs)];
     return [this.withSubject(row, inputs.length ? inputs : sends), joined([...values, ...(inputs.length ? sends : [])])];
   }
@@ -244,7 +247,9 @@ class Trace {
     });
     const rank = ([, , now]) => (now === undefined ? 3 : /^['"]/.test(now) ? 0 : /^(None|set\(\)|\{\}|\[\]|<.*)$/.test(now) ? 4 : now.includes("'") ? 1 : 2);
     changes.sort((one, other) => rank(one) - rank(other));
-    return changes.slice(0, LABEL_CHANGES).map(([path, old, now]) => {
+    const plain = this.hasReasons && changes.map(([path, ...texts]) => [path, ...texts.map((text) => text && plainOf(text))]);
+    const shown = plain ? plain.filter(([, old, now]) => (now ?? old).length <= PLAIN_CHARACTERS) : changes;
+    return shown.slice(0, LABEL_CHANGES).map(([path, old, now]) => {
       if (now === undefined) return [["removes "], [brief(old, 40), "values"], [` from ${path.replace(/\[[^\]]*\]$/, "")}`]];
       const isMember = old === undefined && /^\{|^set/.test(before.get(path) ?? "");
       return isMember ? [["adds "], [brief(now, 40), "values"], [` to ${path}`]] : [[`${path} = `], [brief(now, 40), "values"]];

@@ -2,6 +2,7 @@
 
 const CHILDREN_AT_ONCE = 100;
 const PARTS_CACHED = 4000;
+const PLAIN_CHARACTERS = 16; // the rows of a protocol that gives reasons leave longer values to the panels
 const partsCache = new Map();
 
 // Split a container into { kind, items }, where an item is [key, text]; return null for any other value.
@@ -57,6 +58,26 @@ function valuesOf(text, type) {
   const parts = partsOf(text.length > 2000 ? `${text.slice(0, 2000)}…` : text);
   if (!parts) return fieldsOf(text, type);
   return brief(parts.items.filter((item, index) => !isTypeField(item, index, type)).map(([, value]) => value).join(" "), 60);
+}
+
+// Return a value without the names of its classes and fields: ⟨2, n3⟩ for Ballot(round=2, node='n3').
+function plainOf(text, depth = 3) {
+  const parts = partsOf(text.length > 2000 ? `${text.slice(0, 2000)}…` : text);
+  if (!parts) return brief(text.replace(/^<\w+\.(\w+): .*>$/, "$1"));
+  if (!depth) return "…";
+  const items = parts.items.slice(0, 8).map(([key, value]) => (parts.kind === "dict" ? `${plainOf(key, depth - 1)}: ` : "") + plainOf(value, depth - 1));
+  if (parts.kind === "object" && items.length === 1) return items[0];
+  const [open, close] = { list: "[]", tuple: "()", object: "⟨⟩" }[parts.kind] ?? "{}";
+  return `${open}${items.join(", ")}${parts.items.length > 8 ? ", …" : ""}${close}`;
+}
+
+// Return a message's first short fields with their names, such as "term 2, index 5".
+function shortFieldsOf(text, type) {
+  const parts = partsOf(text.length > 2000 ? `${text.slice(0, 2000)}…` : text);
+  if (!parts) return fieldsOf(text, type);
+  const hasNames = parts.kind === "dict" || parts.kind === "object";
+  const fields = parts.items.filter((item, index) => !isTypeField(item, index, type)).map(([key, value]) => [brief(key), plainOf(value)]);
+  return fields.filter(([, value]) => value.length <= PLAIN_CHARACTERS).slice(0, 3).map(([key, value]) => (hasNames ? `${key.replaceAll("_", " ")} ${value}` : value)).join(", ");
 }
 
 // Return an element that shows `heading` and a preview, and opens into the complete value.

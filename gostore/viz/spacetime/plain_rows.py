@@ -1,0 +1,101 @@
+"""Words the space-time diagram of a protocol that explains itself for a reader, instead of for its programmer.
+
+The reason of a step (``me.explain``) begins its first row. A message has its type and its declared or first fields,
+without the classes of its layers and values. The reasons come from repeating the nodes' callbacks, so this is done
+only when a diagram is rendered. The debugger's panels keep every value complete.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from gostore.core.events import Event
+from gostore.protocol.layer_messages import own_label, payload_of
+from gostore.protocol.message_labels import LARGE_BYTES
+from gostore.protocol.plain_text import plain_text
+from gostore.protocol.presentation import presentation_of_run
+from gostore.protocol.values import short
+from gostore.viz.messages.fields import MessageFields, join_fields, parts_of
+from gostore.viz.spacetime.labels import PROTOCOL, describe_diagram_event, label_of
+from gostore.viz.spacetime.run import Run
+
+if TYPE_CHECKING:
+    from gostore.viz.spacetime.model import DiagramRow
+
+PROBED_STEPS: Final = 500
+"""A protocol counts as explaining itself if it gives a reason within this many steps."""
+EXPLAINED_STEPS_MAX: Final = 20_000
+"""Later steps are shown without their reasons, because repeating all earlier ones would take too long."""
+FIELDS_MAX: Final = 3
+FIELD_CHARACTERS: Final = 24
+
+
+def explains_itself(run: Run) -> bool:
+    """Return whether the protocol of a run gives reasons."""
+    history = run.history
+    history.advance(max(PROBED_STEPS - history.replayed, 0))
+    return any(change.reason for change in history.changes[:PROBED_STEPS])
+
+
+def plain_rows(run: Run, rows: tuple[DiagramRow, ...]) -> tuple[DiagramRow, ...]:
+    """Return the rows with their reasons, and with plain texts for their messages and values."""
+    reasons = _reasons_by_event(run, max(row.event.time_s for row in rows))
+    fields = MessageFields.of(presentation_of_run(run.owner).fields)
+    worded = []
+    told = set()
+    for row in rows:
+        words, label = _plain_words(run, row, fields)
+        step, reason = reasons.get(id(row.event), (-1, ""))
+        reason = "" if step in told else reason
+        told.add(step)
+        worded.append(replace(row, words=f"{reason} · {words}" if reason else words, label=label, reason=reason))
+    return tuple(worded)
+
+
+def _reasons_by_event(run: Run, until_s: float) -> dict[int, tuple[int, str]]:
+    """Map the ``id`` of each event of an explained callback to the callback's row in the run, and to its reason."""
+    last_inputs = run.history.inputs[EXPLAINED_STEPS_MAX : EXPLAINED_STEPS_MAX + 1]
+    changes = run.changes_until(min([until_s, *(step.time_s for step in last_inputs)]))
+    reasons = {}
+    # A timer publishes no event. If its actions wait for a save, the row of that save gets its reason.
+    untold: dict[str, str] = {}
+    for index, row in enumerate(run.rows):
+        reason = changes[row].reason if row in changes else ""
+        if not row.events:
+            untold[row.node] = reason
+            continue
+        if row.kind == "saved":
+            reason = reason or untold.get(row.node, "")
+        untold.pop(row.node, None)
+        reasons |= {id(event): (index, reason) for event in row.events if reason}
+    return reasons
+
+
+def _plain_words(run: Run, row: DiagramRow, fields: MessageFields) -> tuple[str, str]:
+    """Return the words of a row, and the label of its arrow. Words that the diagram's author has chosen stay."""
+    event = row.event
+    send = event if event.kind == "send" else run.causality.cause(event) if event.kind in ("recv", "drop") else None
+    if send is not None and send.data.get("service") == PROTOCOL and row.arrived is None:
+        label = own_label(send.data["function"])
+        text = f"{label} {_describe_fields(run, send, fields)}".strip()
+        return row.words.replace(f'"{label_of(send)}"', f'"{text}"', 1), label
+    if event.kind == "deliver":
+        return row.words.replace(describe_diagram_event(event), f"delivers {plain_text(event.data['value'])}", 1), ""
+    if event.kind == "saved" and "file" not in event.data:
+        return row.words.replace(describe_diagram_event(event), "has saved its state", 1), ""
+    return row.words, ""
+
+
+def _describe_fields(run: Run, send: Event, fields: MessageFields) -> str:
+    if send.data["bytes"] > LARGE_BYTES and id(send) not in run.contents:  # the journal has only its description
+        return ""
+    message = run.read_message(run.contents.get(id(send), send.data.get("content", b"")))
+    if message is None:
+        return ""
+    texts = fields.texts(send.data["function"], message)
+    if texts is None:
+        parts = {} if isinstance(payload_of(message), str) else parts_of(payload_of(message))
+        texts = {name: plain_text(part) for name, part in parts.items()}
+    shown = {name: short(text, FIELD_CHARACTERS) for name, text in list(texts.items())[:FIELDS_MAX] if text}
+    return ", ".join(join_fields(shown))
