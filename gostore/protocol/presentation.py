@@ -130,7 +130,11 @@ def presentation_of(cls: type) -> Presentation:
 def presentation_of_run(cluster: Any) -> Presentation:
     """Return the declaration of a cluster's first class that has one. Without a cluster or classes, it is empty."""
     origin = getattr(cluster, "origin", None)
-    classes = [] if origin is None else origin.classes()
+    return first_presentation([] if origin is None else origin.classes())
+
+
+def first_presentation(classes: Sequence[type]) -> Presentation:
+    """Return the declaration of the first of these classes that has one, or an empty one."""
     declared = map(presentation_of, classes)
     return next((presentation for presentation in declared if presentation.cls is not None), Presentation())
 

@@ -18,19 +18,19 @@ class ClusterOrigin(NamedTuple):
 
     def classes(self) -> list[type]:
         """Return the classes that the nodes run."""
-        return list(dict.fromkeys([*_classes_in(self.protocol), *_classes_in(self.others)]))
+        return list(dict.fromkeys([*classes_in(self.protocol), *classes_in(self.others)]))
 
     def recreate(self, replacements: Mapping[type, type]) -> Any:
         """Return a cluster, not yet started, in which some classes are replaced."""
         return self.create(protocol=_replaced(self.protocol, replacements), others=_replaced(self.others, replacements))
 
 
-def _classes_in(given: Any) -> list[type]:
+def classes_in(given: Any) -> list[type]:
     """Return the classes in an argument ``protocol`` or ``others``: a class, a role, or a mapping of those."""
     if isinstance(given, Mapping):
-        return [cls for value in given.values() for cls in _classes_in(value)]
+        return [cls for value in given.values() for cls in classes_in(value)]
     if isinstance(given, Role):
-        return _classes_in(given.protocol)
+        return classes_in(given.protocol)
     return [given] if isinstance(given, type) else []
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import html
 import math
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Unpack, cast
@@ -27,6 +28,8 @@ from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import describe_missing
 from gostore.lazy_views import load_view
 from gostore.protocol.model_comparison import broken_by_scenario
+from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.rerun import discard
 
 if TYPE_CHECKING:
     from gostore.public_types import DiagramOptions, FilmPlayer, SpaceTime, ViewOptions
@@ -133,6 +136,15 @@ class CounterexampleReplay(ReplayResult):
         director = Director(self.token, self._director.found, self._director.seed, step)
         director.perform()
         return CounterexampleReplay(director)
+
+    def _clusters_by_step(self) -> Iterator[SimProtocolCluster]:
+        """Replay the counterexample once more, and yield its cluster after the start and after each step."""
+        director = Director(self.token, self._director.found, self._director.seed, self.step)
+        try:
+            for _ in director.perform_stepwise():
+                yield director.cluster
+        finally:
+            discard(director.cluster)
 
     @property
     def _is_failure(self) -> bool:

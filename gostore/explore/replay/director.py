@@ -8,7 +8,7 @@ sends the requests and checks the properties.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, cast
@@ -123,20 +123,38 @@ class Director:
         self.cluster.run(self._perform())
         self.run.raise_error()
 
+    def perform_stepwise(self) -> Iterator[None]:
+        """Do the same as :meth:`perform`, but pause the cluster and yield after its start and after each step."""
+        stages = self._stages()
+
+        async def advance() -> bool:
+            return await anext(stages, None) is not None
+
+        self.cluster.start_sync()
+        while self.cluster.run(advance()):
+            yield
+        self.run.raise_error()
+
     async def _perform(self) -> None:
-        """Check the initial state, perform the steps with a check after each, and check the end of the run."""
+        async for _ in self._stages():
+            pass
+
+    async def _stages(self) -> AsyncIterator[int]:
+        """Check the initial state, each step and the end of the run. Yields the number of steps performed so far."""
         run = self.run
         run.start_clients()
         await self._performer.settle()
         self._set_clocks(None)
         await run.check_step(None, is_last=not self.token.steps)
+        yield 0
         if not run.is_over:
-            await self._perform_steps()
+            async for number in self._perform_steps():
+                yield number
         if not self.strayed:
             run.check_end(len(self.began))
         await run.stop_clients()
 
-    async def _perform_steps(self) -> None:
+    async def _perform_steps(self) -> AsyncIterator[int]:
         """Perform the steps until a property is violated, a step is impossible in the cluster, or none is left."""
         run = self.run
         walk = self._walk
@@ -150,6 +168,7 @@ class Director:
             self._set_clocks(step)
             is_last = number == len(self.token.steps) or run.violates_peek(step)
             await run.check_step(step, is_last=is_last)
+            yield number
             if run.is_over or is_last:
                 break
 

@@ -130,4 +130,4 @@ class Recording(FilmPlayer):
 
 def play_counterexample(replay: Any, hide: Hide = None, **encodings: Any) -> FilmPlayer:
     """Return the player of a replayed counterexample, drawn with the encodings of a live view."""
-    return FilmPlayer(film_counterexample(replay, Encodings.for_cluster(replay.cluster, hide=hide, **encodings)))
+    return FilmPlayer(film_counterexample(replay, Encodings.for_replay(replay, hide=hide, **encodings)))

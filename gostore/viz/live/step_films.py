@@ -181,14 +181,17 @@ def _rerun(index: StepIndex) -> Iterator[Rerun]:
 # counterexamples
 
 
-def film_counterexample(replay: Any, encodings: Encodings) -> Film:
-    """Return the film of a :class:`~gostore.explore.replay.counterexample.CounterexampleReplay`."""
+def film_counterexample(replay: Any, encodings: Encodings, **options: Any) -> Film:
+    """Return the film of a :class:`~gostore.explore.replay.counterexample.CounterexampleReplay`.
+
+    ``options`` are those of its ``space_time``. With ``too_late=None``, no search looks for the turning point.
+    """
     if replay.step > COUNTEREXAMPLE_STEPS_MAX:
         raise BadRequest(
             f"a film of a counterexample has at most {COUNTEREXAMPLE_STEPS_MAX} steps, and this one has "
             f'{replay.step:,}; use space_time().save("run.html") for the debugger'
         )
-    diagram = replay.space_time()
+    diagram = replay.space_time(**options)
     run = diagram.whole_run()
     changes = run.changes_until(math.inf)
     style = ProtocolWatch(replay.cluster, encodings)
@@ -198,8 +201,7 @@ def film_counterexample(replay: Any, encodings: Encodings) -> Film:
     film = Film(is_stepwise=True)
     camera = Camera()
     previous = None
-    for step in range(replay.step + 1):
-        cluster = replay.at(step).cluster
+    for step, cluster in enumerate(replay._clusters_by_step()):
         watch = ProtocolWatch(cluster, encodings)
         watch.adopt_choices(style)
         rows = [row for row in run.rows if row.step == step]
@@ -220,7 +222,6 @@ def film_counterexample(replay: Any, encodings: Encodings) -> Film:
             picture["story"]["more"] = LATE
         film.add_picture(Position(step), picture, watch.links())
         previous = watch
-        discard(cluster)
     if run.is_violation or replay.token.what:
         last = film.frames[-1]
         story = {"head": f"Violation: {diagram.title}", "more": last.picture["story"]["head"]}

@@ -14,8 +14,9 @@ from gostore.core.errors import BadRequest
 from gostore.core.view_arguments import Selector, Show
 from gostore.figures import elements_in
 from gostore.protocol.layer_views import NOTHING_HIDDEN, HiddenLayers, Hide
-from gostore.protocol.presentation import presentation_of_run
+from gostore.protocol.presentation import first_presentation
 from gostore.protocol.state_outline import Field, Outline, fields_in, selected_field, without_layers
+from gostore.testbed.cluster_origin import classes_in
 from gostore.viz.messages.fields import MessageFields
 
 SELECTORS_MAX: Final = {"color": 1, "label": 8, "edges": 3, "log": 2, "chart": 1, "figure": 8, "layout": 1}
@@ -42,12 +43,24 @@ class Encodings:
     @classmethod
     def for_cluster(cls, cluster: Any, show: Show = None, hide: Hide = None, **channels: Any) -> Encodings:
         """Combine the arguments of a protocol's view with what its class declares. Raises :class:`BadRequest`."""
-        presentation = presentation_of_run(cluster)
+        origin = getattr(cluster, "origin", None)
+        return cls._for_classes([] if origin is None else origin.classes(), cluster, show, hide, channels)
+
+    @classmethod
+    def for_replay(cls, replay: Any, show: Show = None, hide: Hide = None, **channels: Any) -> Encodings:
+        """Do the same for a replayed counterexample, whose classes are those of its specification."""
+        classes = [*classes_in(replay.spec.protocol), *classes_in(replay.spec.others)]
+        return cls._for_classes(classes, replay.cluster, show, hide, channels)
+
+    @classmethod
+    def _for_classes(
+        cls, classes: list[type], cluster: Any, show: Show, hide: Hide, channels: dict[str, Any]
+    ) -> Encodings:
+        presentation = first_presentation(classes)
         hidden = cluster.hidden_layers(presentation.hide if hide is None else hide)
         # With `show`, the user asks the view to choose among other attributes.
         declared = {} if show is not None else presentation.encodings
         declared = {channel: given for channel, given in declared.items() if channels.get(channel) is None}
-        classes = [] if presentation.cls is None else cluster.origin.classes()
         return replace(
             cls.of(show, hidden, **(channels | declared)),
             fields=MessageFields.of(presentation.fields),
