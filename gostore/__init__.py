@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from gostore.cluster import HashRing
     from gostore.core.errors import GoStoreError
     from gostore.demonstration import demo
+    from gostore.entry_rules import rules
     from gostore.experiments.sweeps.compare import compare
     from gostore.experiments.sweeps.plot import plot
     from gostore.experiments.sweeps.run import rerun, sweep
@@ -94,6 +95,7 @@ __all__ = [
     "replay",
     "rerun",
     "role",
+    "rules",
     "run",
     "safety",
     "search_faults",
@@ -121,6 +123,7 @@ _HOMES = {
     "run": "gostore.problems.solved_run",
     "shows": "gostore.protocol.presentation",
     "demo": "gostore.demonstration",
+    "rules": "gostore.entry_rules",
     "launch": "gostore.launch",
     "classroom": "gostore.launch.classroom",
     "join": "gostore.launch.classroom_join",

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import warnings
+from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Any, Final
 
 import traitlets
@@ -12,6 +15,7 @@ import traitlets
 from gostore.check.planned_requests import parse_client_requests
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, GoStoreError
+from gostore.entry_rules import ClassicMistake, Rules, inherited_rules
 from gostore.problems.declaration import problem_of
 from gostore.problems.scenarios import sizes_of, specification_for
 from gostore.protocol.assumptions import assumptions_of
@@ -22,11 +26,16 @@ from gostore.sim import simulate
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import ProtocolControl
 from gostore.sim.quiescence import is_quiet
-from gostore.viz.film.captions import CHARACTERS_MAX
+from gostore.sim.rerun import discard
+from gostore.viz.film.captions import CHARACTERS_MAX, PAUSE_S, Caption
 from gostore.viz.film.frames import Film
+from gostore.viz.film.page import write_page
+from gostore.viz.film.playback import player_data, shots_of
 from gostore.viz.live.film_player import FilmPlayer
+from gostore.viz.live.step_films import film_counterexample
 from gostore.viz.live.widget import ClusterView, film_of
 from gostore.viz.messages.diagram import MessageDiagram, UnreadableDiagram, message_diagram
+from gostore.viz.protocol_state.encodings import Encodings
 
 DIAGRAM_NODES_MAX: Final = 7
 """The diagram of more nodes would not fit beside the film."""
@@ -41,35 +50,91 @@ ENDING_S_MAX: Final = 60.0
 
 
 class Demonstration(FilmPlayer):
-    """A widget that plays a demonstration. ``gs.demo`` returns one, and its ``save`` writes a page that plays it."""
+    """A widget that plays a demonstration. ``gs.demo`` returns one, and its ``save`` writes a page that plays it.
+
+    That of a library entry has a switch, which plays the entry's classic mistakes. The switch changes only what the
+    screen shows: ``headlines``, ``diagram`` and ``caption`` belong to the film that ``gs.demo`` was asked for.
+    """
 
     figure = traitlets.Unicode().tag(sync=True)
     autoplay = traitlets.Bool(default_value=True).tag(sync=True)
+    rules: Any = traitlets.Dict(None, allow_none=True).tag(sync=True)
+    films: Any = traitlets.Dict().tag(sync=True)
 
-    def __init__(self, film: Film, diagram: MessageDiagram | None) -> None:
-        film.is_narrated = True
-        film.figure = "" if diagram is None else diagram.svg()
-        super().__init__(film)
+    def __init__(self, film: Film, diagram: MessageDiagram | None, rules: Rules | None = None, first: str = "") -> None:
+        """``rules`` has the mistakes of the switch, and ``first`` names the one that ``film`` shows, if any."""
+        super().__init__(_narrated(film, diagram))
         self.figure = film.figure
         self.diagram: MessageDiagram | None = diagram
         """The message diagram of the run, or None if it would be unreadable."""
+        self._rules = rules
+        self._other_films: list[str] = []
+        if rules is not None:
+            self._other_films = [name for name in ("", *rules.mistakes) if name != first]
+            mistakes = [{"name": one.name, "rule": one.rule, "summary": one.summary} for one in rules.mistakes.values()]
+            self.rules = {"texts": rules.texts, "mistakes": mistakes, "first": first}
+            self.on_msg(self._on_message)
+
+    def _on_message(self, _widget: object, content: Any, _buffers: object) -> None:
+        match content:
+            case {"type": "film", "name": name} if name in self._other_films:
+                self._add_film(name)
+
+    def _add_film(self, name: str) -> None:
+        """Give the switch the film of a mistake or, for "", that of the correct algorithm."""
+        if name in self.films or self._rules is None:
+            return
+        played = _play_mistake(self._rules.mistakes[name]) if name else _play_script(self._rules.entry)
+        film = _narrated(*played)
+        self.films = self.films | {name: {"playback": player_data(shots_of(film)), "figure": film.figure}}
+
+    def save(self, path: str | Path) -> Path:
+        """Write the film to a file, and return its path.
+
+        Args:
+            path: An ``.html`` page gets the film, the switch and the films of all mistakes. A ``.gif`` file gets the
+                film, and a ``.pdf``, ``.svg`` or ``.png`` file its last frame.
+
+        Raises:
+            ValueError: The file has another type.
+            OSError: The file cannot be written.
+        """
+        path = Path(path)
+        if path.suffix.lower() != ".html":
+            return super().save(path)
+        for name in self._other_films:
+            self._add_film(name)
+        write_page(self._shots, path, self.figure, rules=self.rules, films=self.films)
+        return path
 
 
-def demo(cls: type) -> Demonstration:
+def _narrated(film: Film, diagram: MessageDiagram | None) -> Film:
+    film.is_narrated = True
+    film.figure = "" if diagram is None else diagram.svg()
+    return film
+
+
+def demo(cls: type, mistake: str | None = None) -> Demonstration:
     """Play the demonstration of a protocol class: a film whose headlines give the reasons, beside a message diagram.
 
     The class declares the demonstration with :func:`gostore.shows`, and a subclass inherits it. If a subclass takes
     another course than the script expects, the film ends there, with a ``RuntimeWarning``. Without a script, the nodes
     start, and get the declared requests or a few of the class's problem.
 
+    The demonstration of a library entry has a switch that breaks one of its :func:`~gostore.rules`, and plays the
+    counterexample up to the violation.
+
     Args:
-        cls: An entry of ``gs.algorithms``, or your own protocol class.
+        cls: An entry of ``gs.algorithms``, a variant of one with a classic mistake, or your own protocol class.
+        mistake: The name of one of the entry's classic mistakes, such as ``"NeverSaves"`` for Paxos. The film is then
+            the counterexample of that mistake.
 
     Returns:
         The player, which a notebook displays. Its ``save`` writes an ``.html`` page, and ``diagram.save`` a figure.
 
     Raises:
-        BadRequest: The argument is no class, or its declared ``simulation`` returns no simulation of a protocol.
+        BadRequest: The argument is no class, or its declared ``simulation`` returns no simulation of a protocol. Or
+            the class is no entry with this ``mistake``.
         ConfigError: The declaration is invalid.
 
     Example::
@@ -92,6 +157,56 @@ def demo(cls: type) -> Demonstration:
             f"gs.demo takes a protocol class, such as gs.algorithms.Raft, got {cls!r:.60}; "
             "to choose its parameters, declare a simulation with gs.shows"
         )
+    rules = inherited_rules(cls)
+    chosen = _chosen_mistake(cls, rules, mistake)
+    if chosen is not None:
+        return Demonstration(*_play_mistake(chosen), rules, chosen.name)
+    # The stored counterexamples are those of the entry, and say nothing about a user's subclass.
+    return Demonstration(*_play_script(cls), rules if rules and rules.entry is cls else None)
+
+
+def _chosen_mistake(cls: type, rules: Rules | None, name: object) -> ClassicMistake | None:
+    """Return the mistake that ``name`` names or that ``cls`` is, or None. Raises :class:`BadRequest`."""
+    mistakes = {} if rules is None else rules.mistakes
+    if name is None:
+        return next((mistake for mistake in mistakes.values() if mistake.cls is cls), None)
+    if rules is None:
+        raise BadRequest(
+            f"mistake={name!r:.60}: only the entries of gs.algorithms have classic mistakes; to see a bug of your own "
+            f"class, use gs.find_bugs({cls.__name__}).film()"
+        )
+    entry = rules.entry.__name__
+    if not isinstance(name, str) or name not in mistakes:
+        raise BadRequest(f"mistake={name!r:.60}: the mistakes of {entry} are {', '.join(map(repr, mistakes))}")
+    if cls is not rules.entry:
+        raise BadRequest(
+            f"the counterexample of {name} is stored for {entry}, and not for its subclass {cls.__name__}; pass "
+            f"gs.algorithms.{entry}. Or derive a class from both {mistakes[name].cls.__module__}.{name} and "
+            f"{cls.__name__}, and use gs.find_bugs(ThatClass).film()"
+        )
+    return mistakes[name]
+
+
+def _play_mistake(mistake: ClassicMistake) -> tuple[Film, MessageDiagram | None]:
+    """Film the stored counterexample. Its caption is the mistake, and the consequence stands below the violation."""
+    replay = mistake.counterexample()
+    declared = presentation_of(mistake.cls)
+    try:
+        film = film_counterexample(replay, Encodings.for_replay(replay), too_late=None)
+        run = replay.space_time(too_late=None, title="")
+        diagram = _diagram_of(replay.cluster, partial(run.message_diagram, fields=declared.fields, hide=declared.hide))
+    finally:
+        discard(replay.cluster)
+    last = film.frames[-1]
+    story = last.picture["story"] | {"more": mistake.consequence}
+    film.frames[-1] = replace(last, picture=last.picture | {"story": story})
+    opening = f"Rule {mistake.rule} is broken. {mistake.summary}"
+    film.captions.add(Caption(opening, film.frames[0].position, PAUSE_S, waits=False))
+    film.captions.add(Caption("", film.frames[-2].position, PAUSE_S, waits=False))
+    return film, diagram
+
+
+def _play_script(cls: type) -> tuple[Film, MessageDiagram | None]:
     declared = presentation_of(cls)
     scenario = None if declared.simulation or declared.script or declared.requests else _scenario_of(cls)
     simulation = declared.simulation(cls) if declared.simulation else _simulate(cls, scenario)
@@ -104,7 +219,7 @@ def demo(cls: type) -> Demonstration:
             (declared.script or partial(_send_requests, declared, scenario))(cluster, view)
         except (AssertionError, GoStoreError) as error:
             _report_deviation(cls, view, error)
-        return Demonstration(film_of(view), _diagram_of(cluster))
+        return film_of(view), _diagram_of(cluster, partial(message_diagram, cluster.events))
 
 
 def _scenario_of(cls: type) -> Specification | None:
@@ -141,14 +256,14 @@ def _report_deviation(cls: type, view: ClusterView, error: Exception) -> None:
     what = error.message if isinstance(error, GoStoreError) else str(error)
     text = f"{cls.__name__} departs from the script here" + (f": {what}" if what else ", so the film ends.")
     view.caption(short(text, CHARACTERS_MAX))
-    warnings.warn(text, RuntimeWarning, stacklevel=3)
+    warnings.warn(text, RuntimeWarning, stacklevel=4)
 
 
-def _diagram_of(cluster: SimProtocolCluster) -> MessageDiagram | None:
+def _diagram_of(cluster: SimProtocolCluster, draw: Callable[..., MessageDiagram]) -> MessageDiagram | None:
     if len(cluster.nodes) > DIAGRAM_NODES_MAX:
         return None
     try:
-        diagram = message_diagram(cluster.events, width_px_max=DIAGRAM_WIDTH_PX_MAX)
+        diagram = draw(width_px_max=DIAGRAM_WIDTH_PX_MAX)
     except UnreadableDiagram:
         return None
     return diagram if diagram.messages else None

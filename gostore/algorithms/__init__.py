@@ -193,6 +193,9 @@ MODULES: dict[str, str] = {
     "Kademlia": "kademlia",
 }
 
+STAND_INS: tuple[str, ...] = ("DirectLinks", "PerfectDetector")
+"""The classes that only stand in for a layer. They have no rules, and are tested with the entries that use them."""
+
 __all__ = list(MODULES)
 
 __getattr__, __dir__ = lazy(__name__, {name: f"{__name__}.{module}" for name, module in MODULES.items()})

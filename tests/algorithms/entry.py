@@ -42,11 +42,6 @@ class Entry:
     """The formula that ``measure`` checks, for the manual."""
     measure: Callable[[], Iterable[Cost]]
     """Runs simulations without faults, and yields their costs."""
-    mistakes: tuple[type, ...]
-    """Subclasses with a classic mistake, which a search of their ``example()`` must refute.
-
-    The first line of each docstring names the mistake in the manual.
-    """
     sizes: tuple[int, ...] = (5,)
     """The numbers of nodes from which a trial draws."""
     network: Callable[[Random, int], Any] | None = None
@@ -80,6 +75,11 @@ class Entry:
     @property
     def cls(self) -> Any:
         return getattr(gs.algorithms, self.name)
+
+    @property
+    def mistakes(self) -> list[Any]:
+        """The variants with a classic mistake, which ``test_mistakes.py`` tests."""
+        return [mistake.cls for mistake in gs.rules(self.cls).mistakes.values()]
 
     @property
     def scenarios(self) -> list[str]:

@@ -1,24 +1,6 @@
 """Variants of EPaxos that each get one rule wrong."""
 
 from gostore.algorithms import EPaxos
-from gostore.algorithms.dependency_graph import DependencyGraph
-
-
-class EPaxosAddsNoDependencies(EPaxos):
-    """A replica pre-accepts a command without adding the conflicting commands that it knows."""
-
-    def dependencies(self, proposal):
-        return proposal.deps
-
-
-class EPaxosWithOneBallot(EPaxos):
-    """The published bug (Sutra, 2020): a replica reports the last ballot that it has joined as that of its vote."""
-
-    def promise(self, instance, ballot):
-        record = self.record(instance)
-        if record.status == "accepted" and ballot > record.promised:
-            self.update(instance, accepted=record.promised)
-        super().promise(instance, ballot)
 
 
 class EPaxosSkipsValidation(EPaxos):
@@ -63,16 +45,3 @@ class EPaxosForgetsOpenInstances(EPaxos):
         super().update(instance, **changes)
         if self.record(instance).status != "committed":
             del self.me.storage["instance", *instance]
-
-
-class GraphWithoutWaiting(DependencyGraph):
-    def is_ready(self, instance):
-        return True
-
-
-class EPaxosExecutesOnCommit(EPaxos):
-    """A replica executes a command although one of its dependencies is not committed yet."""
-
-    def __init__(self, me, **parameters):
-        super().__init__(me, **parameters)
-        self.graph = GraphWithoutWaiting(self.nodes)

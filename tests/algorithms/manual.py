@@ -1,7 +1,5 @@
 """The manual's table of algorithms, which ``docs/generate.py`` writes from the data of the tests."""
 
-import inspect
-
 import gostore as gs
 from gostore.check.predicates import name_of
 from gostore.core.plural import plural
@@ -15,11 +13,11 @@ _TOLERANCES = {"minority": "f < n/2", "third": "f < n/3", "quarter": "f < n/4", 
 
 
 def table_rows():
-    yield "class", "provides", "assumes", "cost", "mistake that `example()` refutes"
+    yield "class", "provides", "assumes", "cost", "classic mistakes"
     for family in FAMILIES:
         yield f"**{family.TITLE}**", "", "", "", ""
         for entry in family.ENTRIES:
-            mistakes = " ".join(inspect.getdoc(mistake).splitlines()[0] for mistake in entry.mistakes)
+            mistakes = " ".join(mistake.summary for mistake in gs.rules(entry.cls).mistakes.values())
             yield f"`{entry.name}`", entry.guarantee, assumed(entry), entry.cost, mistakes
 
 

@@ -6,7 +6,7 @@ import pytest
 import gostore as gs
 from gostore.algorithms import DolevStrong
 from gostore.algorithms.dolev_strong import Chain, Conspirator
-from tests.algorithms.entries.byzantine import DolevStrongOneRoundShort
+from gostore.algorithms.mistakes import dolev_strong
 from tests.algorithms.test_byzantine_messages import corruptions
 from tests.support.group_members import Bystander
 
@@ -21,7 +21,7 @@ def decisions(protocol, nodes, byzantine):
 @pytest.mark.parametrize("f", [1, 2, pytest.param(5, marks=pytest.mark.slow)])
 def test_f_conspirators_split_the_correct_nodes_after_f_rounds_but_not_after_one_more(f):
     relay = {f"n{i}": gs.role(Conspirator, faulty_max=f, plan={i: f"n{i + 1}"}) for i in range(1, f + 1)}
-    assert decisions(gs.role(DolevStrongOneRoundShort, faulty_max=f), f + 2, relay) == [None, "n1"]
+    assert decisions(gs.role(dolev_strong.OneRoundShort, faulty_max=f), f + 2, relay) == [None, "n1"]
     assert decisions(gs.role(DolevStrong, faulty_max=f), f + 2, relay) == [None, None]
 
 

@@ -16,15 +16,12 @@ import gostore as gs
 from gostore.problems.declaration import problem_of
 from gostore.protocol.assumptions import assumptions_of
 from tests.algorithms import trial
-from tests.algorithms.entries import ENTRIES
+from tests.algorithms.entries import ENTRIES, data_types
 
 SEEDS = int(os.environ.get("GOSTORE_SEEDS", "3"))
 PLANTED_BUG_SEEDS = 100
 SEARCH_LIMIT_S = 600
 """Far more than a search needs, so that a busy machine does not change its outcome."""
-
-PARTS_OF_ENTRIES = {"DirectLinks", "PerfectDetector"}
-"""The classes that stand in for a layer, and are tested with the entries that use them."""
 
 SECTIONS = ("Assumptions", "Guarantee", "Costs?", "Left out", "Sources?")
 
@@ -44,20 +41,15 @@ def search(entry, cls):
 
 def test_every_class_of_the_library_has_its_data():
     classes = {name for name in gs.algorithms.__all__ if isinstance(getattr(gs.algorithms, name), type)}
-    assert sorted(entry.name for entry in ENTRIES) == sorted(classes - PARTS_OF_ENTRIES)
+    assert sorted(entry.name for entry in ENTRIES) == sorted(classes - set(gs.algorithms.STAND_INS))
 
 
 @every_entry
-def test_an_entry_states_its_model_and_has_a_mistake(entry):
+def test_an_entry_states_its_model(entry):
     text = f"{inspect.getdoc(sys.modules[entry.cls.__module__])}\n{inspect.getdoc(entry.cls)}"
     assert [section for section in SECTIONS if not re.search(rf"^\W*{section}\b", text, re.M)] == []
     assert assumptions_of(entry.cls).faults is not None
     assert problem_of(entry.cls) is not None
-    assert entry.mistakes
-    for mistake in entry.mistakes:
-        assert issubclass(mistake, entry.cls)
-        assert mistake.__doc__
-        assert "example" not in vars(mistake), "a mistake is refuted within the bounds of the entry"
 
 
 def test_the_library_uses_only_the_public_api():
@@ -118,9 +110,9 @@ def test_a_search_finds_no_violation_in_a_further_scenario(name, scenario):
 
 
 @pytest.mark.slow
-@every_variant("mistakes")
-def test_the_same_search_refutes_a_classic_mistake(entry, variant):
-    result = search(entry, variant)
+@pytest.mark.parametrize("variant", [data_types.NeverRemoves, data_types.AlwaysAppends])
+def test_the_same_search_refutes_a_data_type_that_converges_to_a_wrong_value(variant):
+    result = gs.explore(variant.example(), limit_s=SEARCH_LIMIT_S)
     assert result.outcome == "violated", result
     assert result.kind != "exception", result
 

@@ -10,6 +10,7 @@ import pytest
 import gostore as gs
 from gostore.algorithms import EPaxos
 from gostore.algorithms.dependency_graph import InstanceId
+from gostore.algorithms.mistakes import epaxos
 from tests.algorithms import epaxos_bugs as bugs
 from tests.algorithms.epaxos_schedules import Run
 
@@ -37,14 +38,14 @@ def test_random_schedules_keep_the_invariants_and_end_with_every_instance_execut
 @pytest.mark.parametrize(
     ("variant", "size", "violated"),
     [
-        (bugs.EPaxosAddsNoDependencies, 3, "visibility"),
+        (epaxos.AddsNoDependencies, 3, "visibility"),
         (bugs.EPaxosSkipsValidation, 5, "visibility"),
         (bugs.EPaxosAbortsInsteadOfValidating, 5, "agreement"),
         (bugs.EPaxosYieldsToAnyRival, 5, "agreement"),
         (bugs.EPaxosWaitsForEveryRival, 5, "progress"),
         (bugs.EPaxosWithMajorityAsFastQuorum, 7, "agreement"),
         (bugs.EPaxosForgetsOpenInstances, 5, "agreement|visibility"),
-        (bugs.EPaxosExecutesOnCommit, 3, "order"),
+        (epaxos.ExecutesOnCommit, 3, "order"),
     ],
 )
 def test_the_same_schedules_catch_a_planted_bug(variant, size, violated):
@@ -78,7 +79,7 @@ def recover_with_an_old_vote(cls):
 
 def test_one_ballot_variable_commits_two_values_and_two_variables_do_not():
     assert recover_with_an_old_vote(EPaxos) == [None, None]
-    noop, command = recover_with_an_old_vote(bugs.EPaxosWithOneBallot)
+    noop, command = recover_with_an_old_vote(epaxos.OneBallotVariable)
     assert noop is None
     assert command.kind == "write"
 

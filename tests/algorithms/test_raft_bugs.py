@@ -6,7 +6,14 @@ The specifications offer requests and budgets of faults. None of them restricts 
 import pytest
 
 import gostore as gs
-from tests.algorithms import raft_bugs as bugs
+from gostore.algorithms.mistakes import (
+    raft_deployed,
+    raft_lease,
+    raft_membership,
+    raft_pre_vote,
+    raft_read_index,
+    raft_snapshots,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -29,14 +36,14 @@ def own_example(cls):
 
 
 SPECIFICATIONS = {
-    bugs.PreVotesCountAsVotes: clients_that_move,
-    bugs.ReadsBeforeFirstCommit: clients_that_move,
-    bugs.ReadsShareAnEarlierRound: clients_that_move,
-    bugs.LeaseWithoutLoyalty: own_example,
-    bugs.LeaseCountsFromTheAnswers: own_example,
-    bugs.SnapshotWithoutSessions: own_example,
-    bugs.ChangesBeforeFirstCommit: own_example,
-    bugs.LeaseNeverEnds: own_example,
+    raft_pre_vote.PreVotesCountAsVotes: clients_that_move,
+    raft_read_index.ReadsBeforeFirstCommit: clients_that_move,
+    raft_read_index.ReusesEarlierRound: clients_that_move,
+    raft_lease.VotesDuringLease: own_example,
+    raft_lease.LeaseCountsFromAnswers: own_example,
+    raft_snapshots.ForgetsSessions: own_example,
+    raft_membership.ChangesBeforeFirstCommit: own_example,
+    raft_deployed.LeaseNeverEnds: own_example,
 }
 
 

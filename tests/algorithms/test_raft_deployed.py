@@ -20,9 +20,9 @@ from gostore.algorithms import (
     ReconfigurableRaft,
     SnapshotRaft,
 )
+from gostore.algorithms.mistakes import raft_deployed
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.object_attributes import Handle
-from tests.algorithms import raft_bugs as bugs
 
 # A cluster that has shrunk to two nodes meets the same faults, and only has to survive them.
 pytestmark = pytest.mark.filterwarnings("ignore:.* assumes at most 0 faulty nodes")
@@ -147,7 +147,7 @@ def test_all_extensions_are_linearizable_with_joins_departures_and_faults(seed):
 
 @pytest.mark.slow
 def test_the_same_runs_catch_a_stale_read():
-    assert any(churn(bugs.LeaseNeverEnds, seed).outcome == "violated" for seed in range(100))
+    assert any(churn(raft_deployed.LeaseNeverEnds, seed).outcome == "violated" for seed in range(100))
 
 
 @pytest.mark.slow

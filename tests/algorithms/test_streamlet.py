@@ -7,12 +7,13 @@ import pytest
 import gostore as gs
 from gostore.algorithms import Streamlet
 from gostore.algorithms.blockchain import common_prefix
+from gostore.algorithms.mistakes import streamlet
 from gostore.algorithms.streamlet import Propose, Vote
 from gostore.core.errors import Timeout
-from tests.algorithms.replication_bugs import StreamletFinalizesAtOnce, StreamletNeverRelays
+from tests.algorithms.replication_bugs import StreamletNeverRelays
 
 
-@pytest.mark.parametrize(("cls", "is_safe"), [(Streamlet, True), (StreamletFinalizesAtOnce, False)])
+@pytest.mark.parametrize(("cls", "is_safe"), [(Streamlet, True), (streamlet.FinalizesAtOnce, False)])
 def test_a_notarized_block_may_still_be_abandoned(cls, is_safe):
     async def hide_the_first_votes():
         write = asyncio.ensure_future(cluster.ask("n2", "write", 1))

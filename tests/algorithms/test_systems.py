@@ -6,6 +6,7 @@ import pytest
 
 import gostore as gs
 from gostore.algorithms import COPS, PrimaryBackup, Spanner, cops
+from gostore.algorithms.mistakes import spanner
 from gostore.algorithms.view_service import View
 from gostore.core.errors import RequestFailed, Timeout
 from tests.algorithms import trial
@@ -44,7 +45,7 @@ def test_spanner_is_strictly_serializable_for_100_seeds_of_its_fault_model(first
 
 @pytest.mark.slow
 def test_find_bugs_refutes_spanner_without_commit_wait():
-    found = gs.find_bugs(systems.SpannerWithoutCommitWait.example(), runs=300, seed=1, jobs=1)
+    found = gs.find_bugs(spanner.SkipsCommitWait.example(), runs=300, seed=1, jobs=1)
     assert "realtime" in found.violation
     assert gs.replay(found.token, found.spec).outcome == "violated"
 
@@ -56,7 +57,7 @@ def test_the_verdict_on_spanner_names_no_limit_of_the_search_that_find_bugs_has_
     assert "max_states" not in summary
 
 
-@pytest.mark.parametrize(("cls", "outcome"), [(Spanner, "holds"), (systems.SpannerWithoutCommitWait, "violated")])
+@pytest.mark.parametrize(("cls", "outcome"), [(Spanner, "holds"), (spanner.SkipsCommitWait, "violated")])
 def test_a_slow_clock_misses_a_completed_write_only_without_commit_wait(cls, outcome):
     with gs.simulate(cls, 8, latency=0.0005, seed=1) as cluster:
         values(cluster, "n7")

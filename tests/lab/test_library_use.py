@@ -104,12 +104,14 @@ def test_a_wheel_can_omit_an_answer_and_what_builds_on_it(tmp_path):
     assert "TotalOrderBroadcast" in result.output
     with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as wheel:
         assert b"class Paxos" not in wheel.read("gostore/algorithms/paxos.py")
+        assert b"RULES" not in wheel.read("gostore/algorithms/mistakes/paxos.py")
         wheel.extractall(tmp_path / "installed")
     program = """
 import gostore as gs
 from IPython.core.interactiveshell import InteractiveShell
 assert "installed" in gs.__file__
 print([getattr(gs.algorithms, name) for name in gs.algorithms.__all__ if name == "Echo" or "Paxos" in name])
+assert gs.rules(gs.algorithms.Echo).mistakes["EchoesEarly"].counterexample().violation
 InteractiveShell.instance().run_cell("import gostore as gs; gs.algorithms.TotalOrderBroadcast")
 """
     done = subprocess.run(

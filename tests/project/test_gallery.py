@@ -8,7 +8,6 @@ import gostore as gs
 from docs.website.gallery import pages, products
 from docs.website.gallery.cards import read_card, read_cards
 from tests.algorithms.entry import Cost
-from tests.algorithms.test_entries import PARTS_OF_ENTRIES
 
 SCRIPT = '''"""Echo
 
@@ -39,7 +38,8 @@ def card(tmp_path, monkeypatch):
 def test_every_algorithm_has_a_card_whose_script_runs_it():
     classes = {name for name in gs.algorithms.__all__ if isinstance(getattr(gs.algorithms, name), type)}
     scripts = {card.subject.class_name: card.code for card in read_cards()}
-    assert [name for name in classes - PARTS_OF_ENTRIES if f"gs.algorithms.{name}" not in scripts.get(name, "")] == []
+    entries = classes - set(gs.algorithms.STAND_INS)
+    assert [name for name in entries if f"gs.algorithms.{name}" not in scripts.get(name, "")] == []
     assert {"ring", "replication", "gossip"} <= {card.name for card in read_cards()}
 
 

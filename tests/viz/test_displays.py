@@ -66,6 +66,7 @@ DISPLAYS = {
     "SpaceTime": "display(cluster.space_time(), real.space_time())",
     "MessageDiagram": "cluster.message_diagram()",
     "Demonstration": "gs.demo(gs.algorithms.ChangRoberts)",
+    "Rules": "gs.rules(gs.algorithms.ChangRoberts)",
     "Run": "gs.run(gs.algorithms.Echo, nx.path_graph(['$1', '$2']), seed=1)",
     "Debugger": "cluster.space_time().debugger()",
     "Steps": "cluster.events.play()",

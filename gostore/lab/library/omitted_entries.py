@@ -49,10 +49,13 @@ def replaced_files(modules: list[str]) -> dict[str, bytes]:
     entries = entries_by_module()
     files = {}
     for module in modules:
-        files[f"gostore/algorithms/{module}.py"] = (
+        notice = (
             '"""This module is left out, because it solves a lab."""\n\n'
             f"from {__name__} import refuse_omitted\n\nrefuse_omitted({entries.get(module, module)!r})\n"
         ).encode()
+        files[f"gostore/algorithms/{module}.py"] = notice
+        if (FOLDER / "mistakes" / f"{module}.py").exists():  # its rules and variants would reveal the solution too
+            files[f"gostore/algorithms/mistakes/{module}.py"] = notice
     # A loop over all entries, or the completion of a name, must not run into an omitted one.
     remaining = [entry for entry, module in algorithms.MODULES.items() if module not in modules]
     files["gostore/algorithms/__init__.py"] = (

@@ -35,14 +35,17 @@ showFilmPage("{data}", document.getElementById("film"));
 """
 
 
-def write_page(shots: Sequence[Shot], path: Path, figure: str = "") -> None:
-    """Write the player, the shots and the SVG ``figure`` beside them to ``path``. Raises ``OSError``."""
+def write_page(shots: Sequence[Shot], path: Path, figure: str = "", **traits: object) -> None:
+    """Write the player, the shots and the SVG ``figure`` beside them to ``path``. Raises ``OSError``.
+
+    ``traits`` are further data for the player, as a widget would have them.
+    """
     last = shots[-1].frame.picture
     page = _PAGE.format(
         title=escape(printable(last["title"])),
         ending=escape(printable(picture_alt_text(last))),
         style=style(),
         script=script(),
-        data=packed({"playback": player_data(shots), "figure": figure}, level=6),
+        data=packed({"playback": player_data(shots), "figure": figure, **traits}, level=6),
     )
     write_output(path, _SAVED_FILM, page)

@@ -16,25 +16,11 @@ def flood_set_costs():
             yield Cost(sent(cluster), (faulty + 1) * size * (size - 1), f"messages, n = {size}, f = {faulty}")
 
 
-class OneRoundShort(gs.algorithms.FloodSet):
-    """It runs f rounds instead of f + 1."""
-
-    def rounds(self):
-        return self.faulty_max
-
-
 def phase_king_costs():
     for size, faulty in ((5, 1), (10, 2)):
         with settled(gs.algorithms.PhaseKing, size) as cluster:
             yield Cost(cluster.totals_sync()["rounds"], 2 * (faulty + 1), f"rounds, n = {size}, f = {faulty}")
             yield Cost(sent(cluster), (faulty + 1) * (size**2 - 1), f"messages, n = {size}, f = {faulty}")
-
-
-class OneKingShort(gs.algorithms.PhaseKing):
-    """It has f kings instead of f + 1."""
-
-    def kings(self):
-        return super().kings()[:-1]
 
 
 def ben_or_costs():
@@ -45,13 +31,6 @@ def ben_or_costs():
             yield Cost(sent(cluster), 3 * size * (size - 1), f"messages, n = {size}")
 
 
-class AlwaysFlips(gs.algorithms.BenOr):
-    """A node flips its coin although it has seen a ratified bit."""
-
-    def next_estimate(self, ratified):
-        return self.me.random.randrange(2)
-
-
 def commit_costs(cls, phases):
     for size in (2, 6):
         with gs.simulate(cls, size) as cluster:
@@ -60,34 +39,12 @@ def commit_costs(cls, phases):
             yield Cost(sent(cluster) - sent(cluster, "Heartbeat"), phases * (size - 1), f"messages, n = {size}")
 
 
-class AbortsWhenUncertain(gs.algorithms.TwoPhaseCommit):
-    """A participant that has voted yes aborts after a timeout."""
-
-    def when_uncertain(self):
-        self.decide("abort")
-
-
-class ForgetsDecision(gs.algorithms.TwoPhaseCommit):
-    """The decision is not saved."""
-
-    def save_decision(self, outcome):
-        pass
-
-
-class SkipsPrecommit(gs.algorithms.ThreePhaseCommit):
-    """The coordinator commits right after the vote."""
-
-    def when_unanimous(self):
-        self.announce("commit")
-
-
 ENTRIES = [
     Entry(
         name="FloodSet",
         guarantee="consensus",
         cost="f + 1 rounds of n(n - 1) messages",
         measure=flood_set_costs,
-        mistakes=(OneRoundShort,),
         latency_s=2.0,
         sizes=(5, 6, 7),
     ),
@@ -96,7 +53,6 @@ ENTRIES = [
         guarantee="Byzantine agreement on a bit",
         cost="(f + 1)(n² - 1) messages in 2(f + 1) rounds",
         measure=phase_king_costs,
-        mistakes=(OneKingShort,),
         real_nodes=5,
         latency_s=2.0,
         byzantine={"n1": Traitor},
@@ -107,7 +63,6 @@ ENTRIES = [
         guarantee="consensus on a bit, with probability 1",
         cost="3n(n - 1) messages for equal proposals",
         measure=ben_or_costs,
-        mistakes=(AlwaysFlips,),
         latency_s=1.5,
         think_s=0.5,
         requests=5,
@@ -117,7 +72,6 @@ ENTRIES = [
         guarantee="atomic commitment, which may block",
         cost="3(n - 1) messages",
         measure=lambda: commit_costs(gs.algorithms.TwoPhaseCommit, 3),
-        mistakes=(AbortsWhenUncertain, ForgetsDecision),
         latency_s=0.45,
         think_s=4.0,
         checks=checks.all_reply_the_decision("commit"),
@@ -127,7 +81,6 @@ ENTRIES = [
         guarantee="non-blocking atomic commitment",
         cost="5(n - 1) messages",
         measure=lambda: commit_costs(gs.algorithms.ThreePhaseCommit, 5),
-        mistakes=(SkipsPrecommit,),
         latency_s=0.05,
         think_s=4.0,
         checks=checks.all_reply_the_decision("commit"),

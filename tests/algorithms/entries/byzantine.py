@@ -2,6 +2,7 @@
 
 import gostore as gs
 from gostore.algorithms.dolev_strong import Conspirator
+from gostore.algorithms.mistakes import dolev_strong, hotstuff
 from tests.algorithms.entries.replication import BYZANTINE_LOG, DELAY_S, cost_of
 from tests.algorithms.entry import TWINS, Cost, Entry, sent
 from tests.algorithms.fault_schedules import partitions, short_faults
@@ -17,45 +18,11 @@ def dolev_strong_costs():
             yield Cost(sent(cluster), (size - 1) ** 2, f"messages, n = {size}, f = {faulty}")
 
 
-class DolevStrongOneRoundShort(gs.algorithms.DolevStrong):
-    """It runs f rounds instead of f + 1."""
-
-    def rounds(self):
-        return self.faulty_max
-
-
-class DolevStrongAcceptsShortChains(gs.algorithms.DolevStrong):
-    """The sender's signature is enough in any round."""
-
-    def is_convincing(self, signers, round_number):
-        return self.sender in signers
-
-
-class DolevStrongNeverRelays(gs.algorithms.DolevStrong):
-    def relay(self, chain):
-        if not chain.signatures:
-            super().relay(chain)
-
-
 def hotstuff_costs():
     for size in (4, 7, 13, 25):
         with gs.simulate(gs.algorithms.HotStuff, size, latency=DELAY_S) as cluster:
             for node in ("n1", "n3"):
                 yield Cost(cost_of(cluster, node, "write", 1), 9 * (size - 1), f"messages, at {node}, n = {size}")
-
-
-class HotStuffWithSmallQuorums(gs.algorithms.HotStuff):
-    """Quorums have f + 1 replicas."""
-
-    def quorum_size(self):
-        return self.f + 1
-
-
-class HotStuffTrustsCertificates(gs.algorithms.HotStuff):
-    """A replica does not verify the leader's certificate."""
-
-    def is_certificate(self, certificate):
-        return True
 
 
 class HotStuffWithoutPacemaker(gs.algorithms.HotStuff):
@@ -72,8 +39,7 @@ ENTRIES = [
         real_nodes=4,
         latency_s=0.1,
         parameters={"timeout_s": 0.25},
-        mistakes=(HotStuffWithSmallQuorums, HotStuffTrustsCertificates),
-        planted_bugs=(HotStuffWithSmallQuorums, HotStuffWithoutPacemaker),
+        planted_bugs=(hotstuff.SmallQuorums, HotStuffWithoutPacemaker),
         requests=30,
         think_s=1.0,
         sizes=(4,),
@@ -86,8 +52,7 @@ ENTRIES = [
         guarantee="Byzantine broadcast",
         cost="(n - 1)² messages in f + 1 rounds",
         measure=dolev_strong_costs,
-        mistakes=(DolevStrongOneRoundShort, DolevStrongAcceptsShortChains),
-        planted_bugs=(DolevStrongNeverRelays,),
+        planted_bugs=(dolev_strong.NeverRelays,),
         sizes=(4, 5, 7),
         latency_s=2.0,
         byzantine={"n1": Conspirator, "n2": Conspirator},

@@ -3,6 +3,7 @@
 from random import Random
 
 import gostore as gs
+from gostore.algorithms.mistakes import add_wins_set, replicated_counter, rga
 from tests.algorithms.entry import Cost, Entry, sent
 from tests.algorithms.fault_schedules import failovers, random_faults
 from tests.algorithms.networks import connected, size_of
@@ -24,48 +25,11 @@ def update_costs(cls, *update):
         yield Cost(sent(cluster, "Offer", "Ask"), 4 * graph.size(), f"messages in a period, {size_of(graph)}", True)
 
 
-class AppliesDuplicates(gs.algorithms.ReplicatedCounter):
-    """An update that arrives twice is applied twice."""
-
-    def on_updates(self, updates):
-        self.total += sum(update.effect for update in updates if update.number <= self.version.get(update.origin, 0))
-        super().on_updates(updates)
-        self.announce()
-
-
-class ForgetsOnRestart(gs.algorithms.ReplicatedCounter):
-    """Updates are not saved."""
-
-    def store(self, update, request_id):
-        pass
-
-
-class RemovesEveryTag(gs.algorithms.AddWinsSet):
-    """A removal also cancels the additions that it has not observed."""
-
-    def surviving_tags(self, change):
-        return set()
-
-
 class NeverRemoves(gs.algorithms.AddWinsSet):
     """Removals are ignored, although the replicas converge."""
 
     def surviving_tags(self, change):
         return self.tags.get(change.element, set())
-
-
-class IgnoresCausalOrder(gs.algorithms.AddWinsSet):
-    """A removal may be applied before the addition that it has observed."""
-
-    def is_ready(self, update):
-        return True
-
-
-class InsertsRightAfterAnchor(gs.algorithms.RGA):
-    """Concurrent insertions at one place are not ordered by timestamp."""
-
-    def skip_later_insertions(self, index, timestamp):
-        return index
 
 
 class AlwaysAppends(gs.algorithms.RGA):
@@ -83,8 +47,7 @@ ENTRIES = [
         guarantee="a counter that converges",
         cost=COST,
         measure=lambda: update_costs(gs.algorithms.ReplicatedCounter, "add", 1),
-        mistakes=(AppliesDuplicates, ForgetsOnRestart),
-        planted_bugs=(ForgetsOnRestart,),
+        planted_bugs=(replicated_counter.ForgetsOnRestart,),
         **TRIAL,
     ),
     Entry(
@@ -92,8 +55,7 @@ ENTRIES = [
         guarantee="a set that converges; an addition wins over a concurrent removal",
         cost=COST,
         measure=lambda: update_costs(gs.algorithms.AddWinsSet, "add", "x"),
-        mistakes=(RemovesEveryTag, NeverRemoves),
-        planted_bugs=(RemovesEveryTag, IgnoresCausalOrder),
+        planted_bugs=(add_wins_set.RemovesEveryTag, add_wins_set.IgnoresCausalOrder),
         **TRIAL,
     ),
     Entry(
@@ -101,8 +63,7 @@ ENTRIES = [
         guarantee="a text that converges, and keeps the order of its characters",
         cost=COST,
         measure=lambda: update_costs(gs.algorithms.RGA, "insert", 0, "a"),
-        mistakes=(InsertsRightAfterAnchor, AlwaysAppends),
-        planted_bugs=(InsertsRightAfterAnchor,),
+        planted_bugs=(rga.InsertsRightAfterAnchor,),
         **TRIAL,
     ),
 ]

@@ -7,6 +7,7 @@ import networkx as nx
 
 import gostore as gs
 from gostore.algorithms.demos import compete
+from gostore.algorithms.mistakes import maekawa
 from tests.algorithms.entry import Cost, Entry, sent
 from tests.algorithms.fault_schedules import (
     crash_last,
@@ -24,13 +25,6 @@ def chang_roberts_costs():
             yield Cost(sent(cluster), 2 * size - 1 + size, f"messages, n = {size}, ascending labels")
 
 
-class PassesEveryLabel(gs.algorithms.ChangRoberts):
-    """Smaller labels are passed on too."""
-
-    def gives_way_to(self, label):
-        return True
-
-
 def hirschberg_sinclair_costs():
     rings = [("ascending", nx.cycle_graph(3)), ("ascending", nx.cycle_graph(100)), ("random", ring(Random(0), 100))]
     for order, graph in rings:
@@ -43,13 +37,6 @@ def hirschberg_sinclair_costs():
             yield Cost(sent(cluster, "Elected"), size, f"announcements, {case}")
 
 
-class SwallowsNoProbe(gs.algorithms.HirschbergSinclair):
-    """Probes with a smaller label survive."""
-
-    def gives_way_to(self, label):
-        return True
-
-
 def extinction_costs():
     for graph in (connected(Random(0), 20), nx.path_graph(10), nx.complete_graph(6)):
         with settled(gs.algorithms.EchoExtinction, graph) as cluster:
@@ -58,26 +45,11 @@ def extinction_costs():
             yield Cost(sent(cluster, "Elected"), 2 * graph.size(), f"announcements, {size_of(graph)}")
 
 
-class CountsSmallerWaves(gs.algorithms.EchoExtinction):
-    """A message of a smaller wave counts as an echo."""
-
-    def extinguish(self, label):
-        self.heard += 1
-        self.echo_if_complete()
-
-
 def bully_costs():
     for size in (2, 6):
         with gs.simulate(gs.algorithms.Bully, size, latency=0.01) as cluster:
             cluster.sleep_sync(2)
             yield Cost(sent(cluster, "Election", "Alive", "Coordinator"), size**2 - 1, f"messages, n = {size}")
-
-
-class TimeoutTooShort(gs.algorithms.Bully):
-    """The timeout covers one delay instead of a round trip."""
-
-    def answer_timeout_s(self):
-        return 0.04
 
 
 def messages_per_visit(cluster, node):
@@ -94,13 +66,6 @@ def ricart_agrawala_costs():
             yield Cost(messages_per_visit(cluster, "n1"), 2 * (size - 1), f"messages per entry, n = {size}")
 
 
-class NoTieBreak(gs.algorithms.RicartAgrawala):
-    """Claims with equal numbers are not ordered by name."""
-
-    def has_priority_over(self, rival, number):
-        return self.claim is not None and self.claim < number
-
-
 def raymond_costs():
     graph = tree(Random(0), 20)
     with settled(gs.algorithms.Raymond, graph) as cluster:
@@ -110,25 +75,10 @@ def raymond_costs():
             yield Cost(messages_per_visit(cluster, node), 2 * distance, f"messages per entry, d = {distance}")
 
 
-class DoesNotAskAgain(gs.algorithms.Raymond):
-    """A node passes the token on, and does not ask for it for those still waiting."""
-
-    def assign_privilege(self):
-        super().assign_privilege()
-        self.has_asked = bool(self.queue)
-
-
 def lamport_lock_costs():
     for size in (1, 2, 7):
         with settled(gs.algorithms.LamportLock, size) as cluster:
             yield Cost(messages_per_visit(cluster, "n1"), 3 * (size - 1), f"messages per entry, n = {size}")
-
-
-class TrustsItsQueue(gs.algorithms.LamportLock):
-    """The first node in its own queue enters without hearing from the others."""
-
-    def has_heard_from_all(self):
-        return True
 
 
 def maekawa_costs():
@@ -142,32 +92,11 @@ def maekawa_costs():
             yield Cost((sent(cluster) - before) / size, 5 * (quorum - 1), f"{case}, all compete", is_bound=True)
 
 
-class NeverInquires(gs.algorithms.Maekawa):
-    """A voter never asks for its vote back, which ends in a deadlock."""
-
-    def inquire(self, vote):
-        pass
-
-
-class OvertakesSilently(gs.algorithms.Maekawa):
-    """A voter does not tell a request that an earlier one has overtaken it, as in the original paper."""
-
-    def displace(self, claim):
-        pass
-
-
 def suzuki_kasami_costs():
     for size in (2, 7):
         with settled(gs.algorithms.SuzukiKasami, size) as cluster:
             yield Cost(messages_per_visit(cluster, "n2"), size, f"messages per entry, n = {size}")
             yield Cost(messages_per_visit(cluster, "n2"), 0, f"messages per entry with the token, n = {size}")
-
-
-class ForgetsWaitingNodes(gs.algorithms.SuzukiKasami):
-    """A node that leaves does not queue the requests that have arrived meanwhile."""
-
-    def queue_outstanding(self, token):
-        pass
 
 
 ENTRIES = [
@@ -176,7 +105,6 @@ ENTRIES = [
         guarantee="one leader",
         cost="3n - 1 to n(n + 3)/2 messages",
         measure=chang_roberts_costs,
-        mistakes=(PassesEveryLabel,),
         latency_s=1.0,
         network=directed_ring,
     ),
@@ -185,7 +113,6 @@ ENTRIES = [
         guarantee="one leader",
         cost="at most 8n(1 + ⌈log₂ n⌉) + n messages",
         measure=hirschberg_sinclair_costs,
-        mistakes=(SwallowsNoProbe,),
         latency_s=0.5,
         network=ring,
     ),
@@ -194,7 +121,6 @@ ENTRIES = [
         guarantee="one leader, on any connected graph",
         cost="at most 2m(n + 1) messages",
         measure=extinction_costs,
-        mistakes=(CountsSmallerWaves,),
         latency_s=0.5,
         network=connected,
     ),
@@ -203,7 +129,6 @@ ENTRIES = [
         guarantee="the highest running node leads",
         cost="n² - 1 messages",
         measure=bully_costs,
-        mistakes=(TimeoutTooShort,),
         latency_s=0.05,
         later_faults=(crash_last,),
     ),
@@ -212,7 +137,6 @@ ENTRIES = [
         guarantee="mutual exclusion",
         cost="2(n - 1) messages per entry",
         measure=ricart_agrawala_costs,
-        mistakes=(NoTieBreak,),
         latency_s=0.2,
         requests=20,
     ),
@@ -221,7 +145,6 @@ ENTRIES = [
         guarantee="mutual exclusion",
         cost="2d messages at the distance d from the token",
         measure=raymond_costs,
-        mistakes=(DoesNotAskAgain,),
         latency_s=0.2,
         network=tree,
         requests=48,
@@ -231,7 +154,6 @@ ENTRIES = [
         guarantee="mutual exclusion, in the order of timestamps",
         cost="3(n - 1) messages per entry",
         measure=lamport_lock_costs,
-        mistakes=(TrustsItsQueue,),
         latency_s=0.2,
         requests=20,
     ),
@@ -240,8 +162,7 @@ ENTRIES = [
         guarantee="mutual exclusion",
         cost="3(K - 1) messages per entry without contention, for quorums of K ≈ √n",
         measure=maekawa_costs,
-        mistakes=(NeverInquires,),
-        planted_bugs=(OvertakesSilently,),
+        planted_bugs=(maekawa.OvertakesSilently,),
         sizes=(6, 7, 10, 13),
         latency_s=1.0,
         think_s=0.5,
@@ -252,7 +173,6 @@ ENTRIES = [
         guarantee="mutual exclusion",
         cost="n messages per entry, or none with the token",
         measure=suzuki_kasami_costs,
-        mistakes=(ForgetsWaitingNodes,),
         latency_s=0.5,
         requests=20,
     ),

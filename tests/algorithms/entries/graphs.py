@@ -6,7 +6,6 @@ from random import Random
 import networkx as nx
 
 import gostore as gs
-from gostore.algorithms import ghs
 from tests.algorithms import entry_checks as checks
 from tests.algorithms.entry import Cost, Entry, sent
 from tests.algorithms.fault_schedules import (
@@ -26,13 +25,6 @@ def echo_costs():
             yield Cost(sent(cluster), 2 * graph.size(), f"messages, {size_of(graph)}")
 
 
-class EchoesEarly(gs.algorithms.Echo):
-    """A node echoes after its first message."""
-
-    def is_complete(self):
-        return self.heard > 0
-
-
 def search_costs():
     for graph in GRAPHS:
         with settled(gs.algorithms.BreadthFirstSearch, graph) as cluster:
@@ -42,24 +34,10 @@ def search_costs():
             yield Cost(measured, formula, f"rounds, {size_of(graph)}", is_bound=True)
 
 
-class TakesLatestOffer(gs.algorithms.BreadthFirstSearch):
-    """A node that is in the tree accepts a later offer."""
-
-    def accepts(self, offer):
-        return not self.is_root
-
-
 def bellman_ford_costs():
     for graph in GRAPHS:
         with settled(gs.algorithms.BellmanFord, graph, latency=0.01) as cluster:
             yield Cost(sent(cluster), 2 * graph.size() * (len(graph) - 1), f"messages, {size_of(graph)}", is_bound=True)
-
-
-class TakesFirstOffer(gs.algorithms.BellmanFord):
-    """The first path that a node learns is taken for the shortest."""
-
-    def is_improvement(self, distance):
-        return self.distance == math.inf
 
 
 def ghs_costs():
@@ -70,25 +48,11 @@ def ghs_costs():
             yield Cost(measured, formula, f"messages, {size_of(graph)}", is_bound=True)
 
 
-class AnswersTestAtOnce(gs.algorithms.GHS):
-    """A node answers a test from a higher level."""
-
-    def must_wait(self, sender, message):
-        return not isinstance(message, ghs.Test) and super().must_wait(sender, message)
-
-
 def luby_costs():
     for size in (16, 256):
         with settled(gs.algorithms.Luby, connected(Random(size), size)) as cluster:
             measured = cluster.totals_sync()["rounds"]
             yield Cost(measured, 3 * 4 * math.log2(size), f"rounds against 12 log₂ n, n = {size}", is_bound=True)
-
-
-class NoTieBreak(gs.algorithms.Luby):
-    """Marked neighbours of equal degree both join."""
-
-    def beats(self, rival, marked):
-        return len(self.undecided) >= marked.degree
 
 
 def colouring_costs():
@@ -98,29 +62,10 @@ def colouring_costs():
             yield Cost(sent(cluster), size * (shortenings + 6), f"messages, n = {size}")
 
 
-class OmitsTheBit(gs.algorithms.ColeVishkin):
-    """The new colour is the index of the bit, without its value."""
-
-    def shorten(self, predecessor):
-        return super().shorten(predecessor) // 2
-
-
 def link_reversal_costs():
     for bad in (1, 4, 7):
         with settled(gs.algorithms.LinkReversal, nx.path_graph(range(bad + 1, -1, -1))) as cluster:
             yield Cost(len(cluster.deliveries), bad * (bad + 1) // 2, f"reversals, b = {bad}")
-
-
-class RisesTooLittle(gs.algorithms.LinkReversal):
-    """A node rises to its highest neighbour, and not above it."""
-
-    def raised_height(self):
-        return max(self.heights.values())
-
-    def announce(self):
-        if getattr(self, "announced", None) != self.height:
-            self.announced = self.height
-            super().announce()
 
 
 def snapshot_costs():
@@ -129,13 +74,6 @@ def snapshot_costs():
             cluster.ask_sync(1, "snapshot")
             cluster.wait_settled_sync()
             yield Cost(sent(cluster), 2 * graph.size(), f"markers, {size_of(graph)}")
-
-
-class IgnoresChannels(gs.algorithms.ChandyLamport):
-    """Only the states of the nodes are recorded."""
-
-    def record_in_flight(self, sender, value):
-        pass
 
 
 def termination_costs():
@@ -147,24 +85,10 @@ def termination_costs():
             yield Cost(sent(cluster), size, f"messages in one round, n = {size}")
 
 
-class OnlyCounts(gs.algorithms.Safra):
-    """Messages are counted, but no node turns black."""
-
-    def blacken(self):
-        pass
-
-
 def stabilization_costs():
     with gs.simulate(gs.role(gs.algorithms.DijkstraRing, period_s=1), 6) as cluster:
         cluster.sleep_sync(10.5)
         yield Cost(sent(cluster), 10 * 6, "messages in 10 periods, n = 6")
-
-
-class BottomNeverWaits(gs.algorithms.DijkstraRing):
-    """The bottom node increments before its value has come round."""
-
-    def is_privileged(self, predecessor):
-        return self.is_bottom or super().is_privileged(predecessor)
 
 
 ENTRIES = [
@@ -173,7 +97,6 @@ ENTRIES = [
         guarantee="a spanning tree, and its size",
         cost="2m messages",
         measure=echo_costs,
-        mistakes=(EchoesEarly,),
         latency_s=2.0,
         network=connected,
     ),
@@ -182,7 +105,6 @@ ENTRIES = [
         guarantee="paths with the fewest hops",
         cost="2m - n + 1 messages",
         measure=search_costs,
-        mistakes=(TakesLatestOffer,),
         latency_s=2.0,
         network=connected,
         checks=checks.attribute_is_delivered("depth"),
@@ -192,7 +114,6 @@ ENTRIES = [
         guarantee="shortest weighted paths",
         cost="at most 2m(n - 1) messages with equal delays",
         measure=bellman_ford_costs,
-        mistakes=(TakesFirstOffer,),
         latency_s=2.0,
         network=connected,
         checks=checks.attribute_is_delivered("distance"),
@@ -202,7 +123,6 @@ ENTRIES = [
         guarantee="the minimum spanning tree",
         cost="at most 5n log₂ n + 2m messages",
         measure=ghs_costs,
-        mistakes=(AnswersTestAtOnce,),
         latency_s=1.0,
         network=connected,
         checks=checks.two_nodes_announce_the_end,
@@ -212,7 +132,6 @@ ENTRIES = [
         guarantee="a maximal independent set",
         cost="O(log n) rounds in expectation",
         measure=luby_costs,
-        mistakes=(NoTieBreak,),
         latency_s=0.5,
         network=connected,
         checks=checks.attribute_is_delivered("is_member"),
@@ -222,7 +141,6 @@ ENTRIES = [
         guarantee="a colouring with three colours",
         cost="O(log* n) + 6 rounds of n messages",
         measure=colouring_costs,
-        mistakes=(OmitsTheBit,),
         latency_s=1.0,
         network=directed_ring,
     ),
@@ -231,7 +149,6 @@ ENTRIES = [
         guarantee="loop-free routes while links change",
         cost="b(b + 1)/2 reversals for a chain of b nodes without a route",
         measure=link_reversal_costs,
-        mistakes=(RisesTooLittle,),
         real_nodes=4,
         latency_s=0.5,
         network=connected,
@@ -243,7 +160,6 @@ ENTRIES = [
         guarantee="a consistent snapshot",
         cost="2m markers",
         measure=snapshot_costs,
-        mistakes=(IgnoresChannels,),
         latency_s=1.0,
         network=connected,
         requests=25,
@@ -253,7 +169,6 @@ ENTRIES = [
         guarantee="termination detection",
         cost="n messages per round of the token",
         measure=termination_costs,
-        mistakes=(OnlyCounts,),
         latency_s=0.5,
         requests=24,
         checks=checks.all_become_passive,
@@ -263,7 +178,6 @@ ENTRIES = [
         guarantee="self-stabilizing mutual exclusion",
         cost="n messages per period",
         measure=stabilization_costs,
-        mistakes=(BottomNeverWaits,),
         think_s=4.0,
         network=directed_ring,
         requests=12,

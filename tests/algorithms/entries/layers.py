@@ -21,31 +21,10 @@ def links_costs():
         yield Cost(sent(cluster), 2 * 5, "messages for 5 values")
 
 
-class KeepsDuplicates(gs.algorithms.PerfectLinks):
-    """A retransmitted message is delivered again."""
-
-    def is_duplicate(self, sender, number):
-        return False
-
-
 def detector_costs(cls):
     with gs.simulate(cls, 4) as cluster:
         cluster.sleep_sync(0.95)
         yield Cost(sent(cluster), 10 * 4 * 3, "messages in 10 periods, n = 4")
-
-
-class NeverForgives(gs.algorithms.HeartbeatDetector):
-    """A suspicion is never withdrawn."""
-
-    def restore(self, peer):
-        pass
-
-
-class KeepsItsLeader(gs.algorithms.EventualLeader):
-    """A node changes its leader only when it suspects that one."""
-
-    def choose(self, suspected):
-        return super().choose(suspected) if self.leader in suspected else self.leader
 
 
 def broadcast_costs(cls, formula):
@@ -56,99 +35,11 @@ def broadcast_costs(cls, formula):
             yield Cost(sent(cluster, "Data"), formula(size), f"values on the links, n = {size}")
 
 
-class ForgetsItself(gs.algorithms.BestEffortBroadcast):
-    """The origin sends only to the others."""
-
-    def deliver_locally(self, value):
-        pass
-
-
-class NeverRelays(gs.algorithms.EagerReliableBroadcast):
-    """A node delivers a value without relaying it."""
-
-    def relay(self, message):
-        pass
-
-
-class DeliversAtOnce(gs.algorithms.UniformReliableBroadcast):
-    """A node delivers a value when it first sees it."""
-
-    def quorum(self):
-        return 1
-
-
-class SkipsGaps(gs.algorithms.FifoBroadcast):
-    """The lowest number that has arrived is delivered, without waiting for a gap."""
-
-    def next_of(self, origin):
-        return min(self.held_back, default=None)
-
-
-class OnlyFifo(gs.algorithms.CausalBroadcast):
-    """Only the origin's own entry of the vector is compared."""
-
-    def is_ready(self, origin, message):
-        return self.delivered[origin] >= message.past[origin]
-
-
-class DeliversOwnProposal(gs.algorithms.TotalOrderBroadcast):
-    """A node delivers the values that it has, instead of the decided batch."""
-
-    def deliver_batch(self, batch):
-        values = self.unordered | batch.values
-        batch.values.clear()
-        batch.values.update((key, value) for key, value in values.items() if key not in self.delivered)
-        super().deliver_batch(batch)
-
-
-class SmallEchoQuorum(gs.algorithms.BrachaBroadcast):
-    """The echoes of f + 1 nodes make a node ready."""
-
-    def may_be_ready(self, echoes, readies):
-        return max(echoes, readies) > self.faulty_max
-
-
-class NoAmplification(gs.algorithms.BrachaBroadcast):
-    """Only echoes make a node ready."""
-
-    def may_be_ready(self, echoes, readies):
-        return super().may_be_ready(echoes, 0)
-
-
 def clock_costs(cls):
     with gs.simulate(cls, 2) as cluster:
         cluster.ask_sync("n1", "send", "n2", "a")
         cluster.wait_settled_sync()
         yield Cost(sent(cluster), 1, "messages for one value of the application")
-
-
-class OnlyCounts(gs.algorithms.LamportClock):
-    """A receiver counts on from its own time."""
-
-    def merge(self, received):
-        pass
-
-
-class TakesReceivedEntries(gs.algorithms.VectorClock):
-    """A receiver replaces its vector with the message's."""
-
-    def merge(self, received):
-        self.vector = dict(received)
-
-
-class CountsForAll(gs.algorithms.VectorClock):
-    """An event increments every entry, so concurrent events seem ordered."""
-
-    def tick(self):
-        self.merge({peer: self.vector.get(peer, 0) + 1 for peer in self.me.peers})
-        return super().tick()
-
-
-class IgnoresSender(gs.algorithms.HybridLogicalClock):
-    """A receiver stamps by its own clock alone."""
-
-    def merge(self, received):
-        return self.latest
 
 
 def synchronizer_costs():
@@ -161,13 +52,6 @@ def synchronizer_costs():
         yield Cost(sent(cluster, "Ack"), len(graph), f"acknowledgements for {len(graph)} values")
 
 
-class SafeWithoutAcks(gs.algorithms.AlphaSynchronizer):
-    """A node is safe as soon as it has sent its messages."""
-
-    def is_safe(self):
-        return True
-
-
 def to_all_pairs(size):
     return size * (size - 1)
 
@@ -178,7 +62,6 @@ ENTRIES = [
         guarantee="each message arrives exactly once",
         cost="2 messages per value",
         measure=links_costs,
-        mistakes=(KeepsDuplicates,),
         requests=20,
         think_s=3.0,
     ),
@@ -187,7 +70,6 @@ ENTRIES = [
         guarantee="eventually perfect failure detection",
         cost="n(n - 1) messages per period",
         measure=lambda: detector_costs(gs.algorithms.HeartbeatDetector),
-        mistakes=(NeverForgives,),
         later_faults=(crash_first,),
         sizes=(4,),
     ),
@@ -196,7 +78,6 @@ ENTRIES = [
         guarantee="eventually, one running leader",
         cost="that of its detector",
         measure=lambda: detector_costs(gs.algorithms.EventualLeader),
-        mistakes=(KeepsItsLeader,),
         later_faults=(crash_first,),
         sizes=(4,),
     ),
@@ -205,7 +86,6 @@ ENTRIES = [
         guarantee="delivery if the origin survives",
         cost="n - 1 values on the links",
         measure=lambda: broadcast_costs(gs.algorithms.BestEffortBroadcast, lambda size: size - 1),
-        mistakes=(ForgetsItself,),
         requests=12,
         think_s=4.0,
     ),
@@ -214,7 +94,6 @@ ENTRIES = [
         guarantee="all deliver what a surviving node delivers",
         cost="n(n - 1) values on the links",
         measure=lambda: broadcast_costs(gs.algorithms.EagerReliableBroadcast, to_all_pairs),
-        mistakes=(NeverRelays,),
         latency_s=0.1,
         requests=12,
         think_s=4.0,
@@ -224,7 +103,6 @@ ENTRIES = [
         guarantee="all deliver what any node delivers",
         cost="n(n - 1) values on the links",
         measure=lambda: broadcast_costs(gs.algorithms.UniformReliableBroadcast, to_all_pairs),
-        mistakes=(DeliversAtOnce,),
         latency_s=0.1,
         requests=12,
         think_s=4.0,
@@ -234,7 +112,6 @@ ENTRIES = [
         guarantee="FIFO order",
         cost="n(n - 1) values on the links",
         measure=lambda: broadcast_costs(gs.algorithms.FifoBroadcast, to_all_pairs),
-        mistakes=(SkipsGaps,),
         latency_s=0.1,
         requests=12,
         think_s=4.0,
@@ -244,7 +121,6 @@ ENTRIES = [
         guarantee="causal order",
         cost="n(n - 1) values on the links",
         measure=lambda: broadcast_costs(gs.algorithms.CausalBroadcast, to_all_pairs),
-        mistakes=(OnlyFifo,),
         latency_s=0.1,
         requests=12,
         think_s=4.0,
@@ -254,7 +130,6 @@ ENTRIES = [
         guarantee="total order",
         cost="n(n - 1) values on the links, and one consensus per batch",
         measure=lambda: broadcast_costs(gs.algorithms.TotalOrderBroadcast, to_all_pairs),
-        mistakes=(DeliversOwnProposal,),
         sizes=(3,),
         requests=12,
         think_s=4.0,
@@ -264,7 +139,6 @@ ENTRIES = [
         guarantee="Byzantine reliable broadcast",
         cost="(n - 1)(2n + 1) values on the links",
         measure=lambda: broadcast_costs(gs.algorithms.BrachaBroadcast, lambda size: (size - 1) * (2 * size + 1)),
-        mistakes=(SmallEchoQuorum, NoAmplification),
         real_nodes=4,
         byzantine=TWINS,
         sizes=(4,),
@@ -276,7 +150,6 @@ ENTRIES = [
         guarantee="numbers that respect causality",
         cost="no messages of its own",
         measure=lambda: clock_costs(gs.algorithms.LamportClock),
-        mistakes=(OnlyCounts,),
         requests=40,
         checks=checks.something_is_delivered,
     ),
@@ -285,7 +158,6 @@ ENTRIES = [
         guarantee="timestamps that show causality and concurrency",
         cost="no messages of its own",
         measure=lambda: clock_costs(gs.algorithms.VectorClock),
-        mistakes=(TakesReceivedEntries, CountsForAll),
         requests=30,
         checks=checks.something_is_delivered,
     ),
@@ -294,7 +166,6 @@ ENTRIES = [
         guarantee="timestamps that respect causality",
         cost="no messages of its own",
         measure=lambda: clock_costs(gs.algorithms.HybridLogicalClock),
-        mistakes=(IgnoresSender,),
         requests=60,
         checks=checks.something_is_delivered,
     ),
@@ -303,7 +174,6 @@ ENTRIES = [
         guarantee="rounds on an asynchronous network",
         cost="2m messages per round, and one per value",
         measure=synchronizer_costs,
-        mistakes=(SafeWithoutAcks,),
         latency_s=1.0,
         network=connected,
         requests=8,

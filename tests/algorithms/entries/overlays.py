@@ -4,7 +4,6 @@ import math
 from random import Random
 
 import gostore as gs
-from gostore.algorithms import push_sum
 from tests.algorithms import entry_checks as checks
 from tests.algorithms.entry import Cost, Entry, sent
 from tests.algorithms.fault_schedules import crash_any, joining, random_faults, restart_crashed
@@ -31,24 +30,9 @@ def push_sum_costs():
         yield Cost(measured, 10 * size, f"messages in 10 periods, n = {size}")
 
 
-class KeepsItsWeight(gs.algorithms.PushSum):
-    """A node sends half of its weight, but keeps all of it."""
-
-    def split(self):
-        self.total /= 2
-        return push_sum.Share(self.total, self.weight / 2)
-
-
 def swim_costs():
     for size in (2, 30):
         yield Cost(sent_in_periods(gs.algorithms.SWIM, size, 0.3), 10 * 2 * size, f"messages in 10 periods, n = {size}")
-
-
-class NeverRefutes(gs.algorithms.SWIM):
-    """A member believes that it is a suspect, instead of refuting it."""
-
-    def refutation_of(self, status):
-        return status
 
 
 def cyclon_costs():
@@ -57,26 +41,12 @@ def cyclon_costs():
         yield Cost(measured, 10 * 2 * size, f"messages in 10 periods, n = {size}")
 
 
-class KnowsItself(gs.algorithms.Cyclon):
-    """A node keeps an entry that names itself."""
-
-    def accepts(self, node):
-        return node not in self.view
-
-
 def hyparview_costs():
     protocol = gs.algorithms.HyParView
     measured = sent_in_periods(protocol, 40, 0.5, "KeepAlive", after=10)
     yield Cost(measured, 10 * 40 * 5, "keep-alives in 10 periods, n = 40", is_bound=True)
     measured = sent_in_periods(protocol, 40, 0.5, "Shuffle", "ShuffleReply", after=10)
     yield Cost(measured, 10 * 40 * 7, "shuffle messages in 10 periods, n = 40", is_bound=True)
-
-
-class EvictsSilently(gs.algorithms.HyParView):
-    """A node drops a neighbour without telling it."""
-
-    def evict(self, node):
-        self.remove_active(node)
 
 
 def plumtree_costs():
@@ -90,13 +60,6 @@ def plumtree_costs():
             cluster.wait_settled_sync()
             yield Cost(sent(cluster, "Gossip") - before, size - 1, f"messages with the value, {size_of(graph)}")
             yield Cost(sent(cluster, "IHave"), 2 * (graph.size() - size + 1), f"announcements, {size_of(graph)}")
-
-
-class NeverGrafts(gs.algorithms.Plumtree):
-    """A node ignores announcements, so a tree that was pruned too much stays broken."""
-
-    def on_announcement(self, sender, missing):
-        pass
 
 
 def messages_per_lookup(protocol, size, label):
@@ -113,25 +76,11 @@ def chord_costs():
         yield Cost(measured, math.log2(size) / 2 + 1, f"hops, mean of 100 lookups, n = {size}", is_bound=True)
 
 
-class GivesAwayItsOwnKey(gs.algorithms.Chord):
-    """The interval of the successor's keys is closed at its start."""
-
-    def owns(self, successor, identifier):
-        return identifier == self.identifier or super().owns(successor, identifier)
-
-
 def kademlia_costs():
     protocol = gs.role(gs.algorithms.Kademlia, is_joined=True, k=1, alpha=1, period_s=1000)
     for size in (16, 128):
         measured = messages_per_lookup(protocol, size, "Find")
         yield Cost(measured, math.log2(size), f"steps, mean of 100 lookups, n = {size}", is_bound=True)
-
-
-class TrustsItsOwnTable(gs.algorithms.Kademlia):
-    """A lookup ends with the closest nodes that the asking node knows itself."""
-
-    def is_finished(self, lookup):
-        return True
 
 
 ENTRIES = [
@@ -140,7 +89,6 @@ ENTRIES = [
         guarantee="every estimate converges to the average",
         cost="n messages per period",
         measure=push_sum_costs,
-        mistakes=(KeepsItsWeight,),
         network=connected,
         checks=checks.additions_change_the_average,
     ),
@@ -149,7 +97,6 @@ ENTRIES = [
         guarantee="an eventually perfect failure detector",
         cost="2n messages per period",
         measure=swim_costs,
-        mistakes=(NeverRefutes,),
         sizes=(6,),
         later_faults=(crash_any, restart_crashed),
     ),
@@ -158,7 +105,6 @@ ENTRIES = [
         guarantee="random partial views that stay connected",
         cost="2n messages per period",
         measure=cyclon_costs,
-        mistakes=(KnowsItself,),
         sizes=(12,),
         faults=AFTER_JOINING,
         problem=ALL_HAVE_JOINED,
@@ -169,7 +115,6 @@ ENTRIES = [
         guarantee="a symmetric overlay that repairs itself",
         cost="at most 5 keep-alives and 7 shuffle messages per node and period",
         measure=hyparview_costs,
-        mistakes=(EvictsSilently,),
         sizes=(12,),
         faults=AFTER_JOINING,
         problem=ALL_HAVE_JOINED,
@@ -180,7 +125,6 @@ ENTRIES = [
         guarantee="every running node delivers each broadcast once",
         cost="n - 1 messages with the value",
         measure=plumtree_costs,
-        mistakes=(NeverGrafts,),
         sizes=(6,),
         requests=12,
         think_s=3.0,
@@ -190,7 +134,6 @@ ENTRIES = [
         guarantee="a lookup finds the successor of its key",
         cost="at most (log n) / 2 + 1 hops on average",
         measure=chord_costs,
-        mistakes=(GivesAwayItsOwnKey,),
         parameters={"timeout_s": 3.0, "is_joined": False, "successors": 8},
         sizes=(9,),
         requests=10,
@@ -203,7 +146,6 @@ ENTRIES = [
         guarantee="a lookup finds the closest nodes to its key",
         cost="at most log n steps on average",
         measure=kademlia_costs,
-        mistakes=(TrustsItsOwnTable,),
         parameters={"k": 4, "is_joined": False, "timeout_s": 3.0},
         sizes=(10,),
         requests=12,

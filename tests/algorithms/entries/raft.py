@@ -1,7 +1,6 @@
 """The extensions of Raft."""
 
 import gostore as gs
-from tests.algorithms import raft_bugs as bugs
 from tests.algorithms.entries.replication import DELAY_S, IMPATIENT, cost_of, measure_leader
 from tests.algorithms.entry import Cost, Entry, sent
 from tests.algorithms.fault_schedules import failovers, short_faults
@@ -68,7 +67,6 @@ ENTRIES = [
         guarantee="Raft whose leader a returning server does not depose",
         cost="2(n - 1) more messages per election",
         measure=measure_pre_vote,
-        mistakes=(bugs.PreVotesCountAsVotes,),
         **TRIAL,
     ),
     Entry(
@@ -76,7 +74,6 @@ ENTRIES = [
         guarantee="Raft with reads that write nothing",
         cost="2(n - 1) messages per round of reads",
         measure=measure_read_index,
-        mistakes=(bugs.ReadsBeforeFirstCommit,),
         **TRIAL,
     ),
     Entry(
@@ -84,7 +81,6 @@ ENTRIES = [
         guarantee="Raft with local reads at the leader, if clocks are good",
         cost="no message per read",
         measure=measure_lease,
-        mistakes=(bugs.LeaseCountsFromTheAnswers,),
         sampling=SAMPLING,
         **TRIAL,
     ),
@@ -93,7 +89,6 @@ ENTRIES = [
         guarantee="Raft with bounded memory and disk",
         cost="two intervals of entries and one snapshot",
         measure=measure_snapshots,
-        mistakes=(bugs.SnapshotWithoutSessions,),
         parameters={"snapshot_interval": 3},
         sampling=SAMPLING,
         **TRIAL,
@@ -103,7 +98,6 @@ ENTRIES = [
         guarantee="Raft whose servers join and leave",
         cost="2(n - 1) messages per change",
         measure=measure_membership,
-        mistakes=(bugs.FormerMembersCount,),
         sampling=SAMPLING,
         **TRIAL,
     ),
@@ -112,7 +106,6 @@ ENTRIES = [
         guarantee="Raft with all five extensions",
         cost="2(n - 1) messages per write",
         measure=measure_leader("DeployedRaft"),
-        mistakes=(bugs.LeaseNeverEnds,),
         parameters={"snapshot_interval": 3},
         sampling=SAMPLING,
         **TRIAL,

@@ -3,8 +3,8 @@
 import gostore as gs
 from gostore.algorithms import COPS, PrimaryBackup, Spanner
 from gostore.algorithms.cops import Committed
+from gostore.algorithms.mistakes import cops, primary_backup, spanner
 from gostore.algorithms.tablet import Tablet
-from gostore.algorithms.view_service import ViewService
 from tests.algorithms.entries.replication import DELAY_S, IMPATIENT, LOG, cost_of
 from tests.algorithms.entry import Cost, Entry, sent
 from tests.algorithms.fault_schedules import failovers, random_faults, short_faults
@@ -12,39 +12,11 @@ from tests.algorithms.fault_schedules import failovers, random_faults, short_fau
 TITLE = "Systems"
 
 
-class PrimaryReadsAlone(PrimaryBackup):
-    """The primary answers a read without its backup."""
-
-    def on_command(self, command):
-        if self.is_query(command):
-            self.send_result(command.origin, self.query(command))
-        else:
-            super().on_command(command)
-
-
-class PromotesUnacknowledged(ViewService):
-    def may_promote(self):
-        return self.view.backup not in self.silent
-
-
-class PrimaryBackupPromotesEarly(PrimaryBackup):
-    """The view service promotes a backup that has not caught up."""
-
-    view_service = PromotesUnacknowledged
-
-
 class BackupKeepsOwnLog(PrimaryBackup):
     """A former primary keeps its uncommitted commands as a backup."""
 
     def on_view(self, view):
         self.begin_view()
-
-
-class COPSWithoutDependencies(COPS):
-    """A write carries no dependencies."""
-
-    def context_of(self, client):
-        return ()
 
 
 class COPSAcceptsGreaterVersion(COPS):
@@ -58,51 +30,12 @@ class COPSAcceptsGreaterVersion(COPS):
             super().on_dep_check(sender, version)
 
 
-class COPSKeepsLastArrival(COPS):
-    """The write that arrives last wins."""
-
-    def is_last_writer(self, version):
-        return True
-
-
 class COPSForgetsOutbox(COPS):
     """A restarted node no longer replicates its earlier writes."""
 
     def recover(self):
         super().recover()
         self.outbox.clear()
-
-
-class SpannerWithoutCommitWait(Spanner):
-    """A commit is visible before its timestamp has passed."""
-
-    async def commit_wait(self, timestamp):
-        pass
-
-
-class SharesWriteLocks(Tablet):
-    def _conflicts(self, holder, key, writes):
-        return False
-
-
-class SpannerWithoutLocks(Spanner):
-    """Transactions prepare without regard to each other's locks."""
-
-    tablet = SharesWriteLocks
-
-
-class IgnoresPrepared(Tablet):
-    def snapshot(self, keys, timestamp):
-        locks, self.locks = self.locks, {}
-        values = super().snapshot(keys, timestamp)
-        self.locks = locks
-        return values
-
-
-class SpannerReadsUnsafe(Spanner):
-    """A snapshot does not wait for prepared transactions."""
-
-    tablet = IgnoresPrepared
 
 
 class ForgetsRequests(Tablet):
@@ -167,8 +100,7 @@ ENTRIES = [
         cost="2 messages per request",
         measure=measure_primary_backup,
         latency_s=0.04,
-        mistakes=(PrimaryReadsAlone,),
-        planted_bugs=(PrimaryReadsAlone, PrimaryBackupPromotesEarly, BackupKeepsOwnLog),
+        planted_bugs=(primary_backup.PrimaryReadsAlone, primary_backup.PromotesEarly, BackupKeepsOwnLog),
         requests=150,
         think_s=0.4,
         sizes=(3, 4, 5),
@@ -181,8 +113,7 @@ ENTRIES = [
         cost="2(d - 1)(1 + dependencies) messages per write, for d data centres",
         measure=measure_cops,
         latency_s=0.1,
-        mistakes=(COPSWithoutDependencies,),
-        planted_bugs=(COPSWithoutDependencies, COPSKeepsLastArrival, COPSForgetsOutbox),
+        planted_bugs=(cops.SendsNoDependencies, cops.KeepsLastArrival, COPSForgetsOutbox),
         requests=150,
         think_s=0.3,
         sizes=(4, 5, 6),
@@ -196,8 +127,7 @@ ENTRIES = [
         cost="2k + 1 log entries per transaction on k shards",
         measure=measure_spanner,
         latency_s=0.002,
-        mistakes=(SpannerWithoutCommitWait,),
-        planted_bugs=(SpannerWithoutLocks, SpannerReadsUnsafe, SpannerCommitsRetries),
+        planted_bugs=(spanner.IgnoresLocks, spanner.ReadsBeforeSafeTime, SpannerCommitsRetries),
         sampling={"seed": 1, "max_states": 10_000},
         parameters={"timeout_s": 1.0},
         requests=48,

@@ -21,6 +21,7 @@
 
 import { html, put, say, svg } from "../modules/dom.js";
 import { FigurePanel } from "../modules/figure_panel.js";
+import { MistakeSwitch } from "../modules/mistake_switch.js";
 import { FilmControls } from "../modules/film_controls.js";
 import { decodeFrames, motionTowards, unpack } from "../modules/film_data.js";
 import { Fold } from "../modules/fold.js";

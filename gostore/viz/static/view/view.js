@@ -72,11 +72,10 @@ class View {
     const tools = html("div", { class: "gs-tools" }, this.ask, this.protocol.tools, this.actions);
     this.frame = html("div", { class: "gs-frame" }, this.head, this.bar.element, this.story, main, side, this.legend.element, tools, this.consensus.element, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
     this.root.append(this.frame);
-    if (model.get("figure")) {
-      this.figure = new FigurePanel(model.get("figure"));
-      side.append(this.figure.element);
-      main.append(this.protocol.logs);
-      this.root.dataset.figure = "true";
+    this.setFigure(model.get("figure"));
+    if (model.get("rules")) {
+      this.mistakes = new MistakeSwitch(model, (variant) => this.playVariant(variant));
+      this.chips.after(this.mistakes.element);
     }
     if (this.recorded) new FilmControls(this.bar, this.root);
     this.root.addEventListener("keydown", (event) => this.key(event));
@@ -88,6 +87,31 @@ class View {
     }));
     this.home = el;
     el.append(this.root);
+  }
+
+  // Show a demonstration's message diagram beside the stage, in place of an earlier one. Without markup, there is none.
+  setFigure(markup) {
+    if (this.figure) {
+      this.figure.element.remove();
+      this.logsPlace.replaceWith(this.protocol.logs);
+      delete this.root.dataset.figure;
+    }
+    this.figure = markup ? new FigurePanel(markup) : null;
+    if (!this.figure) return;
+    this.frame.querySelector(".gs-side").append(this.figure.element);
+    this.logsPlace = document.createComment("");
+    this.protocol.logs.replaceWith(this.logsPlace);
+    this.frame.querySelector(".gs-main").append(this.protocol.logs);
+    this.root.dataset.figure = "true";
+  }
+
+  // Play another film of a demonstration from its start.
+  playVariant({ playback, figure }) {
+    this.select(null);
+    this.setFigure(figure);
+    this.film.load(decodeFrames(playback));
+    this.bar.live();
+    if (!matchMedia("(prefers-reduced-motion: reduce)").matches) this.bar.playButton.click();
   }
 
   // Move the view into another element of the page, keeping its state.
@@ -146,7 +170,7 @@ class View {
     // Keep the notebook from treating keys typed here as commands.
     event.stopPropagation();
     if (this.protocol.dialog.open || this.scenes.key(event) || this.walk.key(event)) return;
-    const plain = !event.ctrlKey && !event.metaKey && !event.altKey && !event.target.matches("input[type=text]");
+    const plain = !event.ctrlKey && !event.metaKey && !event.altKey && !event.target.matches("input[type=text], .gs-mistakes select");
     if (plain && KEYS[event.key]) {
       event.preventDefault();
       const button = this.root.querySelector(KEYS[event.key]);
@@ -277,6 +301,7 @@ class View {
       this.model.off("change:docking", onDocking);
       if (this.recorded) this.model.off("change:playback", onPlayback);
       this.walk.halt();
+      this.mistakes?.close();
       this.model.off("msg:custom", onMessage);
       this.observer.disconnect();
       this.theme.disconnect();

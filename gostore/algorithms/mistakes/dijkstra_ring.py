@@ -1,0 +1,30 @@
+"""The rules of :class:`DijkstraRing`, and its classic mistakes."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from gostore.algorithms.dijkstra_ring import DijkstraRing
+
+RULES: Final = (
+    "Each node holds one of K values, and periodically sends it to its successor on the ring.",
+    "The bottom node is privileged only when its value equals its predecessor's. It then increments its value modulo "
+    "K.",
+    "Any other node is privileged when its value differs from its predecessor's. It then copies that value.",
+    "K exceeds the number of values that the ring can hold, so the bottom node eventually has a value that occurs "
+    "nowhere else.",
+    "That value must travel round the whole ring before the bottom node moves again. From then on, exactly one node "
+    "is privileged.",
+)
+
+
+class BottomNeverWaits(DijkstraRing):
+    """The bottom node increments before its value has come round.
+
+    It keeps creating new privileges, so the ring never stabilizes to a single one.
+    """
+
+    broken_rule = 2
+
+    def is_privileged(self, predecessor: int) -> bool:
+        return self.is_bottom or super().is_privileged(predecessor)

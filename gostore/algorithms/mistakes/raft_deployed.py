@@ -1,0 +1,31 @@
+"""The rules of :class:`DeployedRaft`, and its classic mistakes."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from gostore.algorithms.raft_deployed import DeployedRaft
+
+RULES: Final = (
+    "The rules of Raft elect a leader and replicate its log.",
+    "A server starts an election only after a majority has granted it a pre-vote.",
+    "The answers of a majority to a heartbeat give the leader a lease, during which it serves reads without any "
+    "message.",
+    "The leader checks its clock before each read. Once the lease has expired, a read waits until a majority confirms "
+    "the leadership again.",
+    "Each server replaces the beginning of its log by a snapshot, which the leader sends to a follower that is far "
+    "behind.",
+    "The members change through the log, one server at a time.",
+)
+
+
+class LeaseNeverEnds(DeployedRaft):
+    """A leader relies on its lease until it learns that it is deposed.
+
+    A leader that is cut off keeps serving reads after its successor has committed a write.
+    """
+
+    broken_rule = 4
+
+    def has_lease(self) -> bool:
+        return self.lease_end_s is not None
