@@ -196,11 +196,12 @@ class ClusterState(SyncTwins, ABC):
 
     def _why_not_running(self) -> str:
         """Return the message of the error for a call to a cluster that is not running."""
+        call = "gs.simulate(...)" if self.backend == "simulation" else "gs.launch(...)"
         if self._stopped:
-            return "the cluster is not running: it was stopped; start a new one, as with `await gs.launch(5)`"
+            return f"the cluster is not running: it was stopped; start a new one, as with `await {call}`"
         return (
-            "the cluster is not running: start it with `cluster = await gs.launch(5)`, "
-            "or in a script with `with gs.launch(5) as cluster:`"
+            f"the cluster is not running: start it with `cluster = await {call}`, "
+            f"or in a script with `with {call} as cluster:`"
         )
 
     def _check_running(self) -> None:

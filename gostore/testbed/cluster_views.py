@@ -176,6 +176,8 @@ class ClusterViews(ClusterQueries):
         idle_filter = self.events.idle_filter if has_messages else IdleTrafficFilter()
         self.watch_sync(*SEEN)
         self.events.idle_filter = idle_filter
+        if self.backend == "simulation" and not (self._running or self._stopped):
+            self.start_sync()  # unlike real processes, a simulation that nobody stops costs nothing
         view: ClusterView = load_view("ClusterView", "view")(
             self, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout, show=show, hide=hide,
             figure=figure, dock=dock, update_s=update_s,

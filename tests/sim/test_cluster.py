@@ -223,8 +223,7 @@ def test_mistakes():
 
 def test_a_cluster_that_does_not_run_says_why():
     cluster = simulate(2)
-    assert "await gs.launch(5)" in cluster._repr_html_()
-    assert cluster.view().picture["story"]["head"] == "The cluster has not been started."
+    assert "await gs.simulate(...)" in cluster._repr_html_()
     with pytest.raises(Unavailable, match="start it with `cluster = await"):
         cluster.fs.read_sync("/a")
     with cluster:

@@ -168,7 +168,8 @@ def test_an_invariant_is_an_indicator_and_the_debugger_opens_at_the_moment():
 def test_a_cluster_that_has_not_started_or_has_stopped_says_so(start):
     cluster = start(2, protocol=Copy)
     with contextlib.closing(cluster.view()) as view:
-        assert view.picture["story"]["head"] == "The cluster has not been started."
+        is_started = view.picture["story"]["head"] != "The cluster has not been started."
+        assert is_started == (start is gs.simulate), "a view starts a simulation, but no processes"
     with cluster:
         cluster.ask_sync("n1", "write", 3)
     with contextlib.closing(cluster.view()) as view:
