@@ -2,8 +2,14 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
 from gostore.protocol.topology import Topology
 from gostore.viz.svg_colors import printable
+
+_NAME: Final = re.compile(r"\w+(?:[.-]\w+)*")
 
 
 def shown_names(topology: Topology | None) -> dict[str, str]:
@@ -13,3 +19,20 @@ def shown_names(topology: Topology | None) -> dict[str, str]:
     """
     labels = {} if topology is None else {**topology.departed, **topology.labels}
     return {name: printable(label) for name, label in labels.items() if isinstance(label, str) and label.strip()}
+
+
+def with_labels(text: str, labels: Mapping[str, str]) -> str:
+    """Return a text in which each word that is a node's name is replaced by that node's label."""
+    return _NAME.sub(lambda word: labels.get(word[0], word[0]), text) if labels else text
+
+
+def labels_in(picture: Mapping[str, Any]) -> dict[str, str]:
+    """Return the labels that differ from their nodes' names in the picture of a protocol."""
+    nodes = picture["nodes"] if picture.get("kind") == "protocol" else ()
+    return {node["id"]: node["label"] for node in nodes if node["label"] != node["id"]}
+
+
+def labelled_story(picture: Mapping[str, Any]) -> dict[str, str]:
+    """Return a picture's headline and the line below it, with labels in the place of derived names."""
+    labels = labels_in(picture)
+    return {part: with_labels(text, labels) for part, text in picture["story"].items()}

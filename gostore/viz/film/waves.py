@@ -20,6 +20,7 @@ from typing import Final
 
 from gostore.core.plural import plural
 from gostore.protocol.reasons import subject_of
+from gostore.viz.cluster.node_names import labelled_story
 from gostore.viz.film.frames import FilmedStep, Frame
 from gostore.viz.spacetime.model import natural_sort_key
 
@@ -126,6 +127,7 @@ class _Wave:
             "actors": list(dict.fromkeys(step.node for step in self._steps)),
             "is_routine": all(frame.picture["is_routine"] for frame in self._frames),
         }
+        picture["story"] = labelled_story(picture)
         return replace(last, picture=picture, is_key=any(frame.is_key for frame in self._frames))
 
     def _describe_actions(self) -> str:

@@ -44,6 +44,7 @@ from gostore.testbed.node_outlines import copied_objects, reported_outlines
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.fault_labels import weight_text
+from gostore.viz.cluster.node_names import labelled_story, labels_in, with_labels
 from gostore.viz.cluster.partitions import running_nodes
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.frames import Setting
@@ -493,6 +494,10 @@ class ProtocolWatch:
         self._describe_cluster(picture)
         if snapshot["running"]:
             self._tell_step(picture)
+        if labels := labels_in(picture):
+            picture["story"] = labelled_story(picture)
+            for node in picture["nodes"]:
+                node["labels"] = [[name, with_labels(text, labels)] for name, text in node["labels"]]
 
     def _tell_step(self, picture: Picture) -> None:
         """Make the latest step the headline. The cluster's condition, such as a node that is down, moves below it."""

@@ -22,6 +22,7 @@ from gostore.sim.protocol_control import InFlight
 from gostore.sim.rerun import Rerun, StepIndex, discard
 from gostore.testbed.state_history import StateChange
 from gostore.viz.cluster.networkx_graph import ClusterGraph
+from gostore.viz.cluster.node_names import labelled_story
 from gostore.viz.cluster.recent_events import KINDS, RecentEvents, format_clock
 from gostore.viz.cluster.view_model import Picture, cluster_picture
 from gostore.viz.film.captions import Position
@@ -218,6 +219,7 @@ def film_counterexample(replay: Any, encodings: Encodings, **options: Any) -> Fi
         picture["motion"] = picture["motion"] | {"flights": flights, "dots": [], "timers": {}}
         picture |= {"uptime": "", "is_finished": False, "actor": next((row.node for row in rows), "")}
         picture["story"] = _story(run, rows, changes) if step else {"head": "The nodes start.", "more": ""}
+        picture["story"] = labelled_story(picture)
         if step and step == run.turning_step():
             picture["story"]["more"] = LATE
         film.add_picture(Position(step), picture, watch.links())

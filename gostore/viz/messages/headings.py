@@ -10,6 +10,7 @@ from gostore.protocol.layer_messages import own_label, payload_of
 from gostore.protocol.plain_text import plain_text
 from gostore.protocol.reasons import subject_of
 from gostore.protocol.values import short
+from gostore.viz.cluster.node_names import with_labels
 from gostore.viz.messages.columns import Columns
 from gostore.viz.messages.fields import MessageFields, join_fields, parts_of
 from gostore.viz.messages.selection import Selection
@@ -115,7 +116,7 @@ def _merge_reasons(steps: Sequence[Step], names: Mapping[str, str]) -> list[tupl
     for reason in acting_first:
         lanes = {step.lane for step in by_reason[reason]}
         subject = subject_of([name for lane, name in names.items() if lane in lanes])
-        sentence = short(f"{subject} {reason}", REASON_CHARACTERS_MAX)
+        sentence = short(f"{subject} {with_labels(reason, names)}", REASON_CHARACTERS_MAX)
         if len(sentence) <= room:
             sentences[reason] = sentence
             room -= len(sentence)

@@ -1,5 +1,6 @@
 """Simultaneous steps share a frame, and a film still shows every message in flight."""
 
+import re
 from contextlib import closing
 
 import networkx as nx
@@ -114,3 +115,15 @@ def test_merging_hides_no_message_and_keeps_the_end(seed, latencies):
         merged, single = (frames_in(view.film(every_step=every).playback) for every in (False, True))
     assert ids(merged) == ids(single) != set()
     assert merged[-1]["picture"]["nodes"] == single[-1]["picture"]["nodes"]
+
+
+def test_headlines_and_values_call_the_nodes_by_their_labels():
+    graph = nx.star_graph(["東京", "10.0.0.1", "Zürich"])
+    with gs.simulate(gs.algorithms.Echo, graph, latency=1) as cluster, closing(cluster.view(label="parent")) as view:
+        view.step(5)
+        told = " ".join(
+            [*view.film().headlines, view.picture["story"]["head"], str(view.picture["nodes"][1]["labels"])]
+        )
+        told += " ".join(re.findall(">([^<]+)</t(?:ext|span)>", cluster.message_diagram().svg()))
+        assert [name for name in cluster.nodes if name in told] == []
+    assert "Each of Zürich, 10.0.0.1 takes 東京" in told

@@ -34,6 +34,7 @@ class Gauges {
 class Ticker {
   constructor(onPick) {
     this.rows = new Map();
+    this.labels = new Map(); // a protocol's nodes are called by their labels, not by the names derived from these
     this.onPick = onPick;
     this.list = html("ol", { class: "gs-events-list", tabindex: 0, "aria-label": "Events, newest first" });
     this.element = this.list;
@@ -64,8 +65,9 @@ class Ticker {
       say(row.time, line.time);
       say(row.tag, line.topic ?? line.tag);
       put(row.tag, { "data-tag": line.tag });
-      say(row.text, line.text);
-      put(row.item, { title: line.text });
+      const text = line.text.replace(/\w+(?:[.-]\w+)*/g, (word) => this.labels.get(word) ?? word);
+      say(row.text, text);
+      put(row.item, { title: text });
     }
     for (const [id, row] of this.rows) {
       if (this.rows.size <= LINES_MAX) break;

@@ -444,6 +444,7 @@ class View {
     this.showFacts([...picture.facts, picture.uptime ? `${picture.clock || this.recorded ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
     this.showChips(picture.chips);
     this.legend.showTypes(picture.types);
+    if (picture.motion) this.ticker.labels = new Map(picture.nodes.map(({ id, label }) => [id, label]));
     this.protocol.apply(picture);
     this.stage.apply(picture);
     if (picture.motion) this.showMotion(picture.motion);
