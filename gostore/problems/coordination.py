@@ -21,12 +21,21 @@ class Election(Problem):
 
     name = "election"
     sizes = (3, 4, 5, 8)
+    terminates = True
     winner: str | None = None
     """The node that must win: the one with the ``"largest"`` or ``"smallest"`` label, the ``"first"`` or ``"last"`` of
     ``me.nodes()``, or None for any."""
     may_change: bool = False
     """Whether a node may deliver one leader after another. In the end, all must then follow a running one."""
     choices = {"winner": (None, "largest", "smallest", "first", "last")}  # noqa: RUF012
+
+    def __init__(self, **parameters: object) -> None:
+        super().__init__(**parameters)
+        if self.may_change and "terminates" not in parameters:  # Such nodes keep watching their leader.
+            self.terminates = False
+
+    def is_about_crashes(self) -> bool:
+        return self.may_change
 
     def _winner_among(self, view: RunView, nodes: tuple[str, ...]) -> str | None:
         if self.winner in ("largest", "smallest"):

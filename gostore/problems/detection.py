@@ -27,6 +27,9 @@ class FailureDetection(Problem):
     is_perfect: bool = False
     """Whether no node may ever suspect one that has not crashed."""
 
+    def is_about_crashes(self) -> bool:
+        return True
+
     def _suspects(self, view: RunView) -> dict[str, set[str]]:
         return {node: set(map(view.name_of, view.last.get(node, ()))) for node in view.running}
 
@@ -127,6 +130,7 @@ class Snapshot(Service):
     name = "snapshot"
     topology = "connected"
     sizes = (3, 4, 6)
+    terminates = True
 
     def _snapshots(self, view: RunView) -> dict[Hashable, dict[str, Any]]:
         """Return the parts of each snapshot, by its number and by node."""

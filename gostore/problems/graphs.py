@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Hashable, Iterable, Mapping
+from itertools import pairwise
 from numbers import Real
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -68,6 +69,7 @@ class OnGraph(Problem):
     topology = "connected"
     sizes: tuple[int, ...] = (4, 5, 6, 8, 12)
     first_steps: int | None = 600
+    terminates = True
 
 
 class OnWeightedGraph(OnGraph):
@@ -76,6 +78,8 @@ class OnWeightedGraph(OnGraph):
     weight: str | None = "weight"
     """The attribute of an edge that holds its weight, unless the class has a parameter ``weight``. With None, all
     weights are 1."""
+    weight_min: int = 1
+    """The least weight of an edge in a random instance."""
 
     def _weight(self, view: RunView) -> str | None:
         weight: str | None = view.parameters.get("weight", self.weight)
@@ -101,7 +105,7 @@ class OnWeightedGraph(OnGraph):
         if self.weight is not None:
             heaviest = rng.choice([2, 9, 99])  # small weights cause ties
             for _, _, attributes in graph.edges(data=True):
-                attributes[self.weight] = rng.randint(1, heaviest)
+                attributes[self.weight] = rng.randint(self.weight_min, heaviest)
 
 
 class SpanningTree(OnGraph):
@@ -246,8 +250,11 @@ class ShortestPaths(OnWeightedGraph):
     """
 
     name = "shortest paths"
+    weight_min = 0  # A node that also adopts an equally long path loops only on a cycle without weight.
     parent: str = "parent"
     """The attribute that holds the previous node on a shortest path."""
+    only_improves: bool = False
+    """Whether each delivery of a node must be less than its previous one."""
 
     def _distances(self, view: RunView) -> Mapping[str, float]:
         import networkx as nx
@@ -265,6 +272,15 @@ class ShortestPaths(OnWeightedGraph):
             least = distances.get(node, math.inf)
             if not isinstance(value, Real) or (value < least and not math.isclose(value, least)):
                 return f"{node} delivered {show_value(value)}, but its shortest path has the length {least}"
+        return None
+
+    @safety
+    def distances_decrease(self, view: RunView) -> str | None:
+        lives = view.lives if self.only_improves else []
+        for node, distances in lives:
+            for earlier, later in pairwise(distances):
+                if not (isinstance(earlier, Real) and isinstance(later, Real) and later < earlier):
+                    return f"{node} delivered {show_value(later)} after {show_value(earlier)}, which is no improvement"
         return None
 
     @goal

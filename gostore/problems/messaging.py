@@ -144,6 +144,9 @@ class Broadcast(Service):
     def check_for(self, view: RunView) -> Any:
         return super().check_for(view) or ("total-order" if self.order == "total" else self.order)
 
+    def is_about_crashes(self) -> bool:
+        return self.agreement is not None
+
     def _broadcasts(self, view: RunView) -> Counter[Transfer]:
         accepted = (one for one in view.requests if one.kind == "broadcast" and one.args and not one.is_refused)
         return Counter(Transfer(request.node, "", _Value(request.args[-1])) for request in accepted)

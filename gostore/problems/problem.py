@@ -125,6 +125,8 @@ class Problem:
     """The virtual time within which the goals must be reached, once faults and requests are over."""
     goals_last: bool = True
     """Whether the goals must stay true. If not, they need only be true together at some time."""
+    terminates: bool = False
+    """Whether the nodes must stop sending messages in the end. Those that a periodic timer sends are allowed."""
     waits_for_goals: bool = False
     """Whether requests get the right replies only once the goals are reached, so that a run sends them after that."""
     think_s: float = 0.0
@@ -180,6 +182,13 @@ class Problem:
     def check_options(self) -> Mapping[str, object]:
         """Return the fields of a specification that adapt ``check``, such as ``consistency``. The default is none."""
         return {}
+
+    def is_about_crashes(self) -> bool:
+        """Return whether a property says nothing unless a node crashes. The default is False.
+
+        If so, the random tests of a class that declares no ``faults`` let a minority, or one node, crash for ever.
+        """
+        return False
 
     def refuse_input(self, view: RunView) -> None:
         """Raise ``ConfigError`` for an instance to which the properties do not apply. By default, all are accepted.

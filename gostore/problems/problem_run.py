@@ -136,8 +136,21 @@ class ProblemRun(SpecifiedRun):
                 self._give_up_if_late(now_s - began_s)
             elif reached_s is None:
                 reached_s = now_s if self.problem.goals_last else began_s
-            if reached_s is not None and now_s - reached_s >= STABLE_S:
+            if reached_s is None or now_s - reached_s < STABLE_S:
+                continue
+            if not self.problem.terminates or self._has_timers():
                 return
+            self._give_up_if_endless(now_s - began_s)
+
+    def _give_up_if_endless(self, waited_s: float) -> None:
+        may_go_on = waited_s < self.limit_s if self._is_limit_given else self._is_merely_slow()
+        if may_go_on:
+            return
+        self.unfinished = (
+            f"the goals are reached, but the nodes still send messages after {waited_s:.0f} s; within_s= allows more, "
+            "and terminates=False in gs.solves says that they never stop"
+        )
+        self.end()
 
     def _give_up_if_late(self, waited_s: float) -> None:
         if waited_s < self.limit_s or (not self._is_limit_given and self._is_merely_slow()):
@@ -147,11 +160,12 @@ class ProblemRun(SpecifiedRun):
 
     def _is_merely_slow(self) -> bool:
         """Return whether only messages keep the run going, and so few that the network's delays explain its length."""
-        drivers = self.cluster.drivers().values()
-        if any(driver.has_timer() for driver in drivers):
-            return False
-        sent = sum(sum(driver.figures.sent_to.values()) for driver in drivers)
-        return 0 < sent < MESSAGES_PER_LINK_MAX * (len(self.names) + link_count(self.cluster))
+        sent = sum(sum(driver.figures.sent_to.values()) for driver in self.cluster.drivers().values())
+        sent_max = MESSAGES_PER_LINK_MAX * (len(self.names) + link_count(self.cluster))
+        return 0 < sent < sent_max and not self._has_timers()
+
+    def _has_timers(self) -> bool:
+        return any(driver.has_timer() for driver in self.cluster.drivers().values())
 
     def view(self) -> RunView:
         """Return the view of the present state."""

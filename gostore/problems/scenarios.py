@@ -34,7 +34,7 @@ WORKLOADS: Final = (4, 8, 12)
 UNDISTURBED_SHARE: Final = 0.2
 """The share of random tests without timeouts and faults, if the problem has properties that need such a run."""
 
-PROGRESS: Final = ("eventually", "sometimes", None)
+PROGRESS: Final = ("eventually", "quiescence", "sometimes", None)
 
 
 def specify(
@@ -55,8 +55,9 @@ def specify(
         protocol: A class with ``gs.solves``, or a role of one.
         nodes: The number of nodes, their names or a graph, as for ``gs.Specification``.
         progress: How the goals are checked. With ``"eventually"``, every fair execution must reach them. With
-            ``"sometimes"``, one execution must, after all requests; use that if timers make the former too expensive.
-            None leaves them out.
+            ``"quiescence"``, the messages must also cease, which only a search or a simulation can see. With
+            ``"sometimes"``, one execution must reach the goals, after all requests; use that if timers make the others
+            too expensive. None leaves the goals out.
         without: The name of a property to leave out, or several, such as a goal that a ``partition`` rules out.
         **fields: Further fields of ``gs.Specification``. Functions are added to the problem's own, and ``check``
             replaces its check. Without ``ask``, there are about two requests of the problem's workload.
@@ -99,8 +100,13 @@ def _specify(
         predicate = _combined(problem_is_solved, progress == "sometimes", *goals)
         changes[argument] = [*functions_in(getattr(spec, argument)), predicate]
         # A randomized algorithm need only reach its goals with probability 1.
-        changes["fair_draws"] = fields.get("fair_draws", progress == "eventually")
-    return spec.replace(**changes)
+        changes["fair_draws"] = fields.get("fair_draws", progress != "sometimes")
+    spec = spec.replace(**changes)
+    return _with_quiescence(spec) if progress == "quiescence" else spec
+
+
+def _with_quiescence(spec: Specification) -> Specification:
+    return spec.replace(eventually=[*functions_in(spec.eventually), observed(messages_cease)])
 
 
 def _properties_without(problem: Problem, without: str | Collection[str]) -> list[list[Callable[..., object]]]:
@@ -142,6 +148,11 @@ def problem_is_solved(needs_all_requests: bool, /, *goals_and_view: Any) -> bool
     return True
 
 
+def messages_cease(view: RunView, in_flight: Sequence[object]) -> bool | Unmet:
+    """Return True if no message is in flight. Once faults stop, timers wait for messages, so they do not prevent it."""
+    return not in_flight or Unmet("the nodes never stop sending; if that is intended, give gs.solves terminates=False")
+
+
 def problem_is_solved_undisturbed(*properties_and_view: Any) -> bool | Unmet:
     """Return True if the properties hold in the view after all requests, and no node has crashed."""
     view = properties_and_view[-1]
@@ -164,6 +175,8 @@ def specification_for(protocol: Any, size: int, seed: int | str, *, is_small: bo
     problem = declared_problem(protocol)
     rng = Random(f"{size} {seed}")
     spec = random_specification(problem, protocol, size, rng, is_small=is_small)
+    if problem.terminates:
+        spec = _with_quiescence(spec)
     undisturbed = problem.properties(UNDISTURBED)
     # An exhaustive search is followed by simulations, in which timers expire whatever their budget is.
     if is_small or not undisturbed or rng.random() >= UNDISTURBED_SHARE:
@@ -182,7 +195,7 @@ def random_specification(
     problem.instance(rng, graph)
     # A class on a complete graph may rely on having no graph at all, as it does with a number of nodes.
     nodes = size if shape == "complete" and not _has_inputs(graph) else graph
-    faults = _tolerated_faults(rng, protocol, list(graph))
+    faults = _tolerated_faults(problem, rng, protocol, list(graph))
     spec = _specify(problem, protocol, nodes, {"ask": None, **faults})
     count = SMALL_WORKLOAD if is_small else rng.choice(WORKLOADS)
     return problem.adapt(rng, with_workload(problem, spec, rng, count))
@@ -197,10 +210,12 @@ def _has_inputs(graph: nx.Graph) -> bool:
     return any(data for *_, data in (*graph.nodes(data=True), *graph.edges(data=True)))
 
 
-def _tolerated_faults(rng: Random, protocol: Any, names: list[str]) -> dict[str, Any]:
+def _tolerated_faults(problem: Problem, rng: Random, protocol: Any, names: list[str]) -> dict[str, Any]:
     """Return the fields of a specification for as many faults as the class tolerates."""
     assumed = assumptions_of(protocol)
     models = (assumed, assumptions_of(solver_of(protocol).protocol))  # a stack tolerates no more than its upper layer
+    if problem.is_about_crashes() and all(model.faults is None for model in models):
+        return {"crashes": min(max(assumed.faulty_max(len(names)), 1), BUDGET_MAX), "restarts": False}
     faulty = min(0 if model.faults is None else model.faulty_max(len(names)) for model in models)
     if assumed.faults != "byzantine":
         return {"crashes": min(faulty, BUDGET_MAX)}

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import gc
 import hashlib
 import importlib
 import io
@@ -19,16 +20,18 @@ import sys
 import tempfile
 import warnings
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from multiprocessing.connection import Connection
 from pathlib import Path
+from types import SimpleNamespace
 from unittest import mock
 
 from entry_mutants import EntryMutant, sample_of, source_of
 
 import gostore as gs
 from gostore.core.errors import PolicyError
-from gostore.explore.sampling import fault_sampler
+from gostore.explore.bugs import search as bug_search
+from gostore.explore.sampling import fault_sampler, model_checks
 from gostore.problems.declaration import declared_problem
 from gostore.problems.graphs import OnGraph
 from gostore.problems.overlays import JoinedNetwork
@@ -39,7 +42,7 @@ STATE = ROOT / ".mutation" / "entries.jsonl"
 SEED = 0
 RUNS = 300
 CPU_S_MAX = 30
-"""The CPU time of one mutant. A search that takes longer counts as a miss."""
+"""The CPU time of one mutant in one stage. A search that takes longer counts as a miss."""
 
 FAMILIES = {
     "graphs": (OnGraph, 85),
@@ -52,6 +55,10 @@ FAMILIES = {
 ALL_PERCENT_MIN = 75
 
 CAUGHT = ("violation", "exception")
+
+RANDOM = "random"
+EXHAUSTIVE = "exhaustive"
+"""The two independent stages of ``gs.find_bugs``. The random runs come first here, because they catch most sooner."""
 
 
 def family_of(entry: type) -> str:
@@ -71,16 +78,29 @@ def loaded(entry: type, source: str) -> Iterator[type]:
         yield getattr(importlib.import_module(name), entry.__name__)
 
 
-def search(entry: type, source: str, runs: int) -> str:
-    """Return "violation", "exception" or "missed" for a module. A counterexample is confirmed, but not shrunk."""
+@contextlib.contextmanager
+def without_exhaustive_search() -> Iterator[None]:
+    """Let ``gs.find_bugs`` go straight to its random runs."""
+    nothing = SimpleNamespace(outcome="inconclusive", violation=None, stopped="")
+    with (
+        mock.patch.object(bug_search.BugSearch, "_search_exhaustively", return_value=nothing),
+        mock.patch.object(bug_search, "clean_verdict", return_value=nothing),
+    ):
+        yield
+
+
+def search(entry: type, source: str, runs: int, stage: str = RANDOM) -> str:
+    """Return "violation", "exception" or "missed" for a module. A counterexample is confirmed, but not shortened."""
     with (
         loaded(entry, source) as cls,
+        without_exhaustive_search() if stage == RANDOM else contextlib.nullcontext(),
         mock.patch.object(fault_sampler, "shrink", lambda system, moves, *_, **__: moves),
+        mock.patch.object(model_checks, "SHORTENING_STEPS", 0),
         warnings.catch_warnings(action="ignore"),
         contextlib.redirect_stderr(io.StringIO()),
     ):
         try:
-            result = gs.find_bugs(cls, seed=SEED, runs=runs, jobs=1)
+            result = gs.find_bugs(cls, seed=SEED, runs=runs if stage == RANDOM else 1, jobs=1)
         except PolicyError:  # The class fails when it starts.
             return "exception"
     if result.outcome != "violated":
@@ -88,20 +108,21 @@ def search(entry: type, source: str, runs: int) -> str:
     return "exception" if result.kind == "exception" else "violation"
 
 
-def _search_and_send(entry: type, source: str, runs: int, results: Connection) -> None:
+def _search_and_send(entry: type, source: str, runs: int, stage: str, results: Connection) -> None:
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     resource.setrlimit(resource.RLIMIT_CPU, (CPU_S_MAX, CPU_S_MAX))
     try:
-        results.send(search(entry, source, runs))
+        results.send(search(entry, source, runs, stage))
     except Exception as error:  # A property or the search cannot handle this mutant, which is no verdict.
         results.send(f"error: {error!r:.200}")
 
 
-def search_in_fork(entry: type, source: str, runs: int) -> str:
+def search_in_fork(entry: type, source: str, runs: int, stage: str) -> str:
     """Return the result of :func:`search`, "timeout" or an error. A fork keeps a mutant from affecting the next one."""
+    gc.freeze()  # Otherwise, each collection in the fork would copy the pages of this process.
     context = multiprocessing.get_context("fork")
     receiver, sender = context.Pipe(duplex=False)
-    child = context.Process(target=_search_and_send, args=(entry, source, runs, sender))
+    child = context.Process(target=_search_and_send, args=(entry, source, runs, stage, sender))
     with receiver:
         child.start()
         sender.close()
@@ -116,8 +137,10 @@ def search_in_fork(entry: type, source: str, runs: int) -> str:
 class Measurement:
     """The outcomes so far. They stay valid while GoStore is unchanged; ``keeps_catches`` trusts older catches too."""
 
-    def __init__(self, runs: int, *, keeps_catches: bool) -> None:
+    def __init__(self, runs: int, stages: Sequence[str], sample: int, *, keeps_catches: bool) -> None:
         self.runs = runs
+        self.stages = stages
+        self.sample = sample
         files = sorted((ROOT / "gostore").rglob("*.py"))
         self.version = hashlib.sha256(b"".join(map(Path.read_bytes, files))).hexdigest()
         STATE.parent.mkdir(exist_ok=True)
@@ -129,18 +152,25 @@ class Measurement:
             if version == self.version or (keeps_catches and outcome in CAUGHT)
         }
 
-    def key_of(self, entry: type, source: str) -> str:
-        return hashlib.sha256(f"{entry.__name__} {SEED} {self.runs} {source}".encode()).hexdigest()
+    def key_of(self, entry: type, source: str, stage: str) -> str:
+        return hashlib.sha256(f"{entry.__name__} {SEED} {self.runs} {stage} {source}".encode()).hexdigest()
 
     def outcomes(self, entry: type) -> dict[EntryMutant, str]:
-        """Return the outcome of each mutant of an entry's sample, and search for those that are not known yet."""
-        keys = {mutant: self.key_of(entry, mutant.source) for mutant in sample_of(entry)}
+        """Return the outcome of each mutant of an entry's sample. A later stage gets only the survivors."""
+        outcomes = dict.fromkeys(sample_of(entry, self.sample), "missed")
+        for stage in self.stages:
+            survivors = [mutant for mutant, outcome in outcomes.items() if outcome == "missed"]
+            outcomes |= self._outcomes_in(stage, entry, survivors)
+        return outcomes
+
+    def _outcomes_in(self, stage: str, entry: type, mutants: list[EntryMutant]) -> dict[EntryMutant, str]:
+        keys = {mutant: self.key_of(entry, mutant.source, stage) for mutant in mutants}
         missing = [mutant for mutant, key in keys.items() if key not in self.known]
         # This search also loads the modules that the forks need.
-        if missing and search(entry, source_of(entry), self.runs) != "missed":
+        if missing and search(entry, source_of(entry), self.runs, stage) != "missed":
             raise SystemExit(f"{entry.__name__} violates its problem without any change, so a catch would mean nothing")
         for mutant in missing:
-            self.known[keys[mutant]] = outcome = search_in_fork(entry, mutant.source, self.runs)
+            self.known[keys[mutant]] = outcome = search_in_fork(entry, mutant.source, self.runs, stage)
             with STATE.open("a") as file:
                 print(json.dumps([keys[mutant], self.version, outcome]), file=file)
         return {mutant: self.known[key] for mutant, key in keys.items()}
@@ -169,12 +199,15 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=RUNS, help="the random runs for each mutant")
     parser.add_argument("--survivors", action="store_true", help="show the mutants that were missed")
     parser.add_argument("--again", action="store_true", help="after a change of GoStore, search only the survivors")
+    parser.add_argument("--random-only", action="store_true", help="skip the exhaustive search, for a lower bound")
+    parser.add_argument("--sample", type=int, default=0, help="another sample, with which to improve a problem")
     options = parser.parse_args()
     entries = library_entries()
     if unknown := set(options.names) - {*FAMILIES, *(entry.__name__ for entry in entries)}:
         parser.error(f"{min(unknown)} is neither an entry of gs.algorithms nor a family")
     chosen = [one for one in entries if not options.names or {one.__name__, family_of(one)} & set(options.names)]
-    measurement = Measurement(options.runs, keeps_catches=options.again)
+    stages = [RANDOM] if options.random_only else [RANDOM, EXHAUSTIVE]
+    measurement = Measurement(options.runs, stages, options.sample, keeps_catches=options.again)
     by_family = defaultdict(list)
     for entry in chosen:
         outcomes = measurement.outcomes(entry)

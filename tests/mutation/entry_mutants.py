@@ -49,8 +49,11 @@ def source_of(entry: type) -> str:
     return inspect.getsource(sys.modules[entry.__module__])
 
 
-def sample_of(entry: type) -> list[EntryMutant]:
-    """Return up to :data:`SAMPLE_SIZE` different mutants, which depend only on the entry's name and source."""
+def sample_of(entry: type, number: int = 0) -> list[EntryMutant]:
+    """Return up to :data:`SAMPLE_SIZE` different mutants, which depend only on the entry's name and source.
+
+    The sample with the ``number`` 0 is the measured one. Each further one has no mutant of the earlier ones.
+    """
     source = source_of(entry)
     places = defaultdict(list)
     for function in _functions_of(entry, ast.parse(source)):
@@ -60,11 +63,11 @@ def sample_of(entry: type) -> list[EntryMutant]:
     shuffled = [rng.sample(changes, len(changes)) for changes in rng.sample(list(places.values()), len(places))]
     sample: dict[str, EntryMutant] = {}
     for change in (change for turn in zip_longest(*shuffled) for change in turn if change is not None):
-        if len(sample) == SAMPLE_SIZE:
+        if len(sample) == (number + 1) * SAMPLE_SIZE:
             break
         if (mutated := _apply(change, source)) is not None:
             sample.setdefault(mutated, EntryMutant(change.line, change.operator, mutated))
-    return sorted(sample.values())
+    return sorted(list(sample.values())[number * SAMPLE_SIZE :])
 
 
 def _functions_of(entry: type, module: ast.Module) -> list[Function]:
