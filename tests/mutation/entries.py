@@ -18,6 +18,7 @@ import multiprocessing
 import resource
 import sys
 import tempfile
+import time
 import warnings
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -41,8 +42,9 @@ STATE = ROOT / ".mutation" / "entries.jsonl"
 
 SEED = 0
 RUNS = 300
-CPU_S_MAX = 30
-"""The CPU time of one mutant in one stage. A search that takes longer counts as a miss."""
+CPU_FACTOR = 2
+CPU_MARGIN_S = 2
+"""A search of a mutant may take this multiple of the unchanged entry's CPU time, and so much more. It is then a miss."""
 
 FAMILIES = {
     "graphs": (OnGraph, 85),
@@ -108,21 +110,21 @@ def search(entry: type, source: str, runs: int, stage: str = RANDOM) -> str:
     return "exception" if result.kind == "exception" else "violation"
 
 
-def _search_and_send(entry: type, source: str, runs: int, stage: str, results: Connection) -> None:
+def _search_and_send(entry: type, source: str, runs: int, stage: str, cpu_s_max: int, results: Connection) -> None:
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    resource.setrlimit(resource.RLIMIT_CPU, (CPU_S_MAX, CPU_S_MAX))
+    resource.setrlimit(resource.RLIMIT_CPU, (cpu_s_max, cpu_s_max))
     try:
         results.send(search(entry, source, runs, stage))
     except Exception as error:  # A property or the search cannot handle this mutant, which is no verdict.
         results.send(f"error: {error!r:.200}")
 
 
-def search_in_fork(entry: type, source: str, runs: int, stage: str) -> str:
+def search_in_fork(entry: type, source: str, runs: int, stage: str, cpu_s_max: int) -> str:
     """Return the result of :func:`search`, "timeout" or an error. A fork keeps a mutant from affecting the next one."""
     gc.freeze()  # Otherwise, each collection in the fork would copy the pages of this process.
     context = multiprocessing.get_context("fork")
     receiver, sender = context.Pipe(duplex=False)
-    child = context.Process(target=_search_and_send, args=(entry, source, runs, stage, sender))
+    child = context.Process(target=_search_and_send, args=(entry, source, runs, stage, cpu_s_max, sender))
     with receiver:
         child.start()
         sender.close()
@@ -166,11 +168,13 @@ class Measurement:
     def _outcomes_in(self, stage: str, entry: type, mutants: list[EntryMutant]) -> dict[EntryMutant, str]:
         keys = {mutant: self.key_of(entry, mutant.source, stage) for mutant in mutants}
         missing = [mutant for mutant, key in keys.items() if key not in self.known]
+        began_s = time.process_time()
         # This search also loads the modules that the forks need.
         if missing and search(entry, source_of(entry), self.runs, stage) != "missed":
             raise SystemExit(f"{entry.__name__} violates its problem without any change, so a catch would mean nothing")
+        cpu_s_max = round(CPU_FACTOR * (time.process_time() - began_s) + CPU_MARGIN_S)
         for mutant in missing:
-            self.known[keys[mutant]] = outcome = search_in_fork(entry, mutant.source, self.runs, stage)
+            self.known[keys[mutant]] = outcome = search_in_fork(entry, mutant.source, self.runs, stage, cpu_s_max)
             with STATE.open("a") as file:
                 print(json.dumps([keys[mutant], self.version, outcome]), file=file)
         return {mutant: self.known[key] for mutant, key in keys.items()}
@@ -182,7 +186,8 @@ def percent_caught(outcomes: list[str]) -> float:
 
 def describe(name: str, outcomes: list[str]) -> str:
     exceptions = outcomes.count("exception")
-    return f"{name:28} {percent_caught(outcomes):3.0f} % of {len(outcomes)} caught, {exceptions} by an exception"
+    unfinished = f"; {timeouts} out of time" if (timeouts := outcomes.count("timeout")) else ""
+    return f"{name:28} {percent_caught(outcomes):3.0f} % of {len(outcomes)} caught, {exceptions} by an exception{unfinished}"
 
 
 def show_survivors(entry: type, outcomes: dict[EntryMutant, str]) -> None:
