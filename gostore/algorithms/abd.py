@@ -44,7 +44,14 @@ class Store:
 
 
 @gs.solves("register", cost="messages == 4 * (n - 1) * requests")
-@gs.assumes(channels="lossy", topology="complete", faults="crash-recovery", tolerates="minority", membership="fixed")
+@gs.assumes(
+    channels="lossy",
+    topology="complete",
+    faults="crash-recovery",
+    tolerates="minority",
+    membership="fixed",
+    timely_delay_s=("timeout_s", 2),  # A round trip must fit into the longest wait, which is four timeouts.
+)
 @gs.shows("gostore.algorithms.demos.abd")
 class ABD(QuorumRegister):
     """The ABD register asks a majority for the latest version, and then stores one at a majority.

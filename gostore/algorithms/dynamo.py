@@ -103,7 +103,13 @@ def position(name: str) -> bytes:
 
 @gs.solves("register", consistency="regular")
 @gs.assumes(
-    channels="lossy", topology="complete", nodes_min=3, faults="crash-recovery", tolerates=1, membership="fixed"
+    channels="lossy",
+    topology="complete",
+    nodes_min=3,
+    faults="crash-recovery",
+    tolerates=1,
+    membership="fixed",
+    timely_delay_s=("timeout_s", 2),  # A round trip must fit into the longest wait, which is four timeouts.
 )
 @gs.shows("gostore.algorithms.demos.dynamo")
 class Dynamo(QuorumRegister):

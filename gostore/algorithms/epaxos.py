@@ -58,7 +58,14 @@ SILENT_REPEATS_MAX: Final = 2
 
 
 @gs.solves("generalized consensus", cost="messages ~ (n - 1) * (3 * requests + 2 * n * time_s / timeout_s)")
-@gs.assumes(channels="lossy", topology="complete", faults="crash-recovery", tolerates="minority", membership="fixed")
+@gs.assumes(
+    channels="lossy",
+    topology="complete",
+    faults="crash-recovery",
+    tolerates="minority",
+    membership="fixed",
+    timely_delay_s=("timeout_s", 4),  # The round trips of a recovery must fit into the longest wait.
+)
 @gs.shows("gostore.algorithms.demos.epaxos")
 class EPaxos(Replica):
     """Egalitarian Paxos lets every node commit a command in one round trip, unless a concurrent command conflicts.

@@ -59,7 +59,14 @@ class Decide:
 
 
 @gs.solves("consensus", request="propose", deciders="proposers", cost="messages ~ 5 * (n - 1)")
-@gs.assumes(channels="lossy", topology="complete", faults="crash-recovery", tolerates="minority", membership="fixed")
+@gs.assumes(
+    channels="lossy",
+    topology="complete",
+    faults="crash-recovery",
+    tolerates="minority",
+    membership="fixed",
+    timely_delay_s=("timeout_s", 1),  # The two round trips of a ballot must fit into the longest wait.
+)
 @gs.shows("gostore.algorithms.demos.paxos")
 class Paxos:
     """Paxos lets the nodes agree on one of the values that they propose.

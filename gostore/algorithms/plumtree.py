@@ -5,12 +5,16 @@ from __future__ import annotations
 import copy
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from functools import cached_property
+from typing import Any, Final
 
 import gostore as gs
 from gostore.algorithms.broadcast import Broadcast
 from gostore.algorithms.numbering import first_number
 from gostore.algorithms.parameters import check_layer, check_seconds
+
+FIRST_PEERS_MAX: Final = 64
+"""A node copies more peers only when it needs them. Without a graph, the start would otherwise be quadratic."""
 
 MessageId = tuple[str, int]
 """The origin of a broadcast, and its number there."""
@@ -58,6 +62,7 @@ class Plumtree(Broadcast):
     Guarantee: every running node delivers each broadcast of a running node exactly once, as ``(origin, value)``.
 
     Cost: after the first broadcast, n - 1 messages with the value, and at most two announcements on each other link.
+    Without a graph or an overlay, all nodes are linked, so that is about n² messages.
 
     Left out: the optimization that shortens the tree, batches of announcements, and forgetting old broadcasts.
 
@@ -72,17 +77,22 @@ class Plumtree(Broadcast):
     def __init__(self, me: gs.Me, overlay: Any = None, timeout_s: float = 0.5) -> None:
         super().__init__(me)
         self.timeout_s = check_seconds("timeout_s", timeout_s)
-        self.eager: set[str] = set()
         self.lazy: set[str] = set()
         self.count = 0
         self.received: dict[MessageId, Any] = {}
         self.announcers: dict[MessageId, list[str]] = {}  # of each value that is missing
         self.overlay = None
-        if overlay is None:
-            self.set_neighbours(me.peers)
-        else:
+        if overlay is not None:
             check_layer("overlay", overlay, "overlay", is_symmetric=True)
+            self.set_neighbours(())
             self.overlay = me.use(overlay, on_deliver=self.set_neighbours)
+        elif len(me.peers) <= FIRST_PEERS_MAX:
+            self.set_neighbours(me.peers)
+
+    @cached_property
+    def eager(self) -> set[str]:
+        """The neighbours in the tree, which at first are all peers."""
+        return set(self.me.peers)
 
     def set_neighbours(self, neighbours: Iterable[str]) -> None:
         """A new neighbour begins in the tree, because it may have no other link."""

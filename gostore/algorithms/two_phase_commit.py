@@ -16,7 +16,14 @@ from gostore.algorithms.parameters import check_seconds
 
 
 @gs.solves("atomic commitment", cost="messages <= 3 * (n - 1) + 2 * requests")
-@gs.assumes(channels="lossy", topology="complete", faults="crash-recovery", tolerates="all but one", membership="fixed")
+@gs.assumes(
+    channels="lossy",
+    topology="complete",
+    faults="crash-recovery",
+    tolerates="all but one",
+    membership="fixed",
+    timely_delay_s=("timeout_s", 0.5),  # With slower votes, every transaction aborts.
+)
 @gs.shows("gostore.algorithms.demos.two_phase_commit")
 class TwoPhaseCommit(AtomicCommit):
     """Commits a transaction at all nodes or at none.

@@ -8,8 +8,11 @@ from __future__ import annotations
 
 import math
 import statistics
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from functools import cached_property
+from itertools import product
 from typing import Any, Final
 
 from gostore.core.durations import Draw, LabelOf, sampler_of
@@ -118,6 +121,16 @@ class RegionLatencies:
         if callable(entry):
             raise ConfigError(f"latency[{source!r}][{target!r}] is a function, so choose the nearest node with to=")
         return float(statistics.median(entry) if isinstance(entry, Iterable) else entry)
+
+    def longest_s(self, nodes: Iterable[str]) -> float:
+        """Return the largest median latency between two of ``nodes``. A function has none, and is left out."""
+        sizes = Counter(self._regions[node] for node in nodes)
+        pairs = [(source, target) for source, target in product(sizes, sizes) if source != target or sizes[source] > 1]
+        longest_s = 0.0
+        for pair in pairs:
+            with suppress(ConfigError):
+                longest_s = max(longest_s, self.typical_s(*pair))
+        return longest_s
 
     @cached_property
     def unit_hint(self) -> str:

@@ -13,7 +13,7 @@ import math
 import warnings
 import weakref
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
@@ -63,6 +63,8 @@ class ModelWatch:
         self.has_conditions = False
         self.latency_s = 0.0
         """The latency of every message, if the user has given it as a number."""
+        self.longest_latency_s: Callable[[Iterable[str]], float] | None = None
+        """Returns the longest latency between some nodes, if the user has given a table of regions."""
         self.first_nodes: tuple[str, ...] = ()
         """The nodes with which the cluster has started."""
         self.keeps_first_nodes = False
@@ -377,6 +379,12 @@ class ModelWatch:
         limit_s = min(model.assumed.delay_limit_s, model.assumed.max_delay_s or math.inf)
         if self.latency_s > limit_s:
             yield _delay_breach(model, f"the latency is {self.latency_s:g} s", limit_s)
+        # Single messages are compared with `timely_delay_s` if the class has both bounds, so they do not show this.
+        bound_s = model.assumed.max_delay_s
+        if bound_s is not None and self.longest_latency_s is not None:
+            latency_s = self.longest_latency_s(self._among(model, tuple(self._cluster.nodes)))
+            if latency_s > bound_s:
+                yield _delay_breach(model, f"the latency between its regions is up to {latency_s:g} s", bound_s)
 
     def _compare_delay(self, receiver: str, message: SlowMessage) -> None:
         sent_s = self._cluster._time()[0] - message.age_s - message.delay_s

@@ -12,6 +12,8 @@ import pytest
 import gostore as gs
 from gostore import algorithms as library
 from gostore.algorithms import causal_broadcast, fifo_broadcast, total_order_broadcast
+from gostore.algorithms.plumtree import FIRST_PEERS_MAX
+from gostore.protocol.assumptions import AssumptionWarning
 
 
 class RescansAll(library.GHS):
@@ -185,3 +187,22 @@ def test_a_restarted_node_of_kademlia_does_not_reuse_the_number_of_a_lookup():
         cluster.sleep_sync(1)
         first, second = cluster.delivered("n1")
     assert first != second
+
+
+@pytest.mark.parametrize("name", ["Paxos", "TwoPhaseCommit", "ABD", "Dynamo", "EPaxos", "PBFT", "HotStuff"])
+def test_a_network_on_which_the_timeouts_cannot_work_is_warned_about(name):
+    with (
+        pytest.warns(AssumptionWarning, match="delays of at most"),
+        gs.simulate(getattr(library, name), 4, latency=9),
+    ):
+        pass
+
+
+def test_plumtree_without_a_graph_copies_its_peers_only_for_a_broadcast():
+    with gs.simulate(library.Plumtree, FIRST_PEERS_MAX + 2) as cluster:
+        nodes = cluster.instances()
+        assert not any("eager" in vars(node) for node in nodes.values())
+        assert nodes["n2"].eager == set(nodes) - {"n2"}
+        cluster.ask_sync("n1", "broadcast", "a")
+        cluster.wait_settled_sync()
+        assert all(cluster.delivered(node) == [("n1", "a")] for node in nodes)

@@ -44,7 +44,7 @@ SEED = 0
 RUNS = 300
 CPU_FACTOR = 2
 CPU_MARGIN_S = 2
-"""A search of a mutant may take this multiple of the unchanged entry's CPU time, and so much more. It is then a miss."""
+"""A search of a mutant may take this multiple of the unchanged entry's CPU time, and so much more, or is a miss."""
 
 FAMILIES = {
     "graphs": (OnGraph, 85),
@@ -187,7 +187,8 @@ def percent_caught(outcomes: list[str]) -> float:
 def describe(name: str, outcomes: list[str]) -> str:
     exceptions = outcomes.count("exception")
     unfinished = f"; {timeouts} out of time" if (timeouts := outcomes.count("timeout")) else ""
-    return f"{name:28} {percent_caught(outcomes):3.0f} % of {len(outcomes)} caught, {exceptions} by an exception{unfinished}"
+    share = f"{percent_caught(outcomes):3.0f} % of {len(outcomes)}"
+    return f"{name:28} {share} caught, {exceptions} by an exception{unfinished}"
 
 
 def show_survivors(entry: type, outcomes: dict[EntryMutant, str]) -> None:

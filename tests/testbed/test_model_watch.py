@@ -167,6 +167,12 @@ def test_a_bound_and_a_tolerance_follow_the_parameters():
         gs.simulate(assuming(timely_delay_s=("period_s", 1)), 1).start_sync()
 
 
+@pytest.mark.parametrize(("regions", "expected"), [("london", []), (None, ["delays of at most 0.05 s"])])
+def test_the_used_regions_of_a_latency_table_are_compared_with_the_bound_on_delays(regions, expected):
+    with warned(), gs.simulate(algorithms.Bully, 3, latency=algorithms.FIVE_REGIONS, regions=regions) as cluster:
+        assert cluster.broken_assumptions == expected
+
+
 def test_each_group_is_compared_with_its_own_model():
     roles = {"a": gs.role(algorithms.Raft, 3), "b": gs.role(algorithms.PBFT, 4), "client": Ping}
     with warned() as texts, gs.simulate(roles) as cluster:

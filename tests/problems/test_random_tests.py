@@ -1,0 +1,82 @@
+"""The random tests of a problem require termination, and have the crashes without which a property says nothing."""
+
+import networkx as nx
+import pytest
+
+import gostore as gs
+from gostore.algorithms.bellman_ford import Distance
+from gostore.problems.scenarios import specification_for
+
+library = gs.algorithms
+
+
+class AnswersEveryDistance(library.BellmanFord):
+    def on_message(self, sender, message):
+        super().on_message(sender, message)
+        self.me.send(sender, type(message)(self.distance))
+
+
+@gs.solves("shortest paths", terminates=False)
+class GoesOnDeliberately(AnswersEveryDistance):
+    pass
+
+
+class RepeatsPeriodically(library.BellmanFord):
+    def on_start(self):
+        super().on_start()
+        self.me.timer("repeat", 1)
+
+    def on_timer(self, name):
+        self.me.timer("repeat", 1)
+        for peer in self.me.peers if self.is_root else ():
+            self.me.send(peer, Distance(0))
+
+
+class AdoptsEqualPaths(library.BellmanFord):
+    def is_improvement(self, distance):
+        return distance <= self.distance
+
+
+@gs.solves("broadcast")
+@gs.assumes(channels="reliable")
+class NeverRelays:
+    def on_request(self, request):
+        for peer in self.me.peers:
+            self.me.send(peer, request.args[0])
+        self.me.deliver((self.me.name, request.args[0]))
+        request.reply()
+
+    def on_message(self, sender, message):
+        self.me.deliver((sender, message))
+
+
+@pytest.mark.parametrize(
+    ("cls", "witness"),
+    [
+        (AnswersEveryDistance, "never stop sending"),
+        (AdoptsEqualPaths, "no improvement"),
+        (NeverRelays, "agreement_on_deliveries"),
+    ],
+)
+def test_a_search_finds_the_bug(cls, witness):
+    assert witness in gs.find_bugs(cls, seed=0, runs=1_000, jobs=1).summary
+
+
+@pytest.mark.parametrize("cls", [GoesOnDeliberately, RepeatsPeriodically])
+def test_deliberate_and_periodic_messages_are_no_bug(cls):
+    assert gs.explore(specification_for(cls, 2, 0))
+    assert gs.run(cls, 2, latency=0.1)
+
+
+def test_a_run_whose_messages_never_cease_is_inconclusive():
+    run = gs.run(AnswersEveryDistance, nx.path_graph(2), latency=0.1)
+    assert not run
+    assert "still send messages" in run.verdict.reason
+
+
+def test_a_class_that_assumes_no_faults_gets_no_crash():
+    @gs.assumes(faults="none")
+    class Modest(NeverRelays):
+        pass
+
+    assert [specification_for(cls, 3, 0).crashes for cls in (NeverRelays, Modest)] == [1, 0]
