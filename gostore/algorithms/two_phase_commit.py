@@ -85,7 +85,6 @@ class TwoPhaseCommit(AtomicCommit):
         elif not self.vote:
             self.abort_alone()
         else:
-            self.me.explain("is uncertain: it may not decide alone, and asks the coordinator")
             self.when_uncertain()
 
     def abort_alone(self) -> None:
@@ -96,6 +95,7 @@ class TwoPhaseCommit(AtomicCommit):
 
     def when_uncertain(self) -> None:
         """The coordinator may have decided either way, so a participant can only ask again."""
+        self.me.explain("is uncertain: it may not decide alone, and asks the coordinator")
         self.commit()
 
     def on_message(self, sender: str, message: Inquiry | Prepare | Vote | Decision) -> None:
