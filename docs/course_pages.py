@@ -21,7 +21,11 @@ GoStore teaches distributed systems with clusters that really run. A *notebook* 
 it and run it again. In a *lab*, you implement an algorithm yourself, and an autograder tests it under faults.
 
 Choose a short path to begin, or follow the whole course below. The numbers of the notebooks and labs are only names; \
-this page gives their order. A notebook's time does not include its exercises."""
+this page gives their order. A notebook's time does not include its exercises.
+
+Every algorithm of [the library](../docs/protocols/algorithms.md) also has a [demonstration]\
+(../docs/protocols/explanations.md), which plays it step by step and gives the reason for each step. To watch one, run \
+`gs.demo(gs.algorithms.Paxos)` in a notebook, after `import gostore as gs`."""
 
 
 def course_files() -> dict[Path, str]:

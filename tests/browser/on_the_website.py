@@ -52,6 +52,11 @@ TOPICS = {
     "notebook 14": "failure detector; failure detectors",
     "notebook 21": "sequential consistency; causal consistency; eventual consistency; CAP",
     "notebook 22": "clock synchronization; NTP",
+    "notebook 32": "logical clocks; Lamport clocks; happened before; global snapshots",
+    "notebook 33": "FIFO broadcast; causal broadcast; total-order broadcast",
+    "notebook 34": "Paxos; consensus",
+    "notebook 35": "Raft",
+    "notebook 36": "atomic commitment; two-phase commit",
 }
 """The terms of a syllabus that each lab and notebook teaches."""
 
