@@ -19,6 +19,7 @@ from gostore.cli.common import (
     say,
     seed_option,
 )
+from gostore.cli.lab_exam import lab_exam
 from gostore.cli.lab_grade import lab_grade, labs_option, secret_option, seeds_option
 from gostore.cli.lab_total import lab_total
 from gostore.core.errors import BadRequest, NotFound, NotSupported
@@ -32,6 +33,7 @@ def lab() -> None:
 
 
 lab.add_command(lab_grade)
+lab.add_command(lab_exam)
 lab.add_command(lab_total)
 
 

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
         simplest,
     )
     from gostore.lab.errors import GraderError
+    from gostore.lab.exam.practice import Practice, practice
     from gostore.lab.grading.grader import grade
     from gostore.lab.labs import Lab, find_labs, labs_folder, load_lab
     from gostore.lab.proof import prove
@@ -51,6 +52,7 @@ __all__ = [
     "Inconclusive",
     "Lab",
     "OpenLab",
+    "Practice",
     "Wrong",
     "asked",
     "bars",
@@ -61,6 +63,7 @@ __all__ = [
     "last_fault",
     "last_message",
     "load_lab",
+    "practice",
     "prove",
     "read_submission",
     "request_events",
@@ -88,6 +91,7 @@ __getattr__, __dir__ = lazy(
     )
     | dict.fromkeys(("GradedCheck", "Grade"), "gostore.lab.results")
     | dict.fromkeys(("Lab", "find_labs", "labs_folder", "load_lab"), "gostore.lab.labs")
+    | dict.fromkeys(("Practice", "practice"), "gostore.lab.exam.practice")
     | {
         "GraderError": "gostore.lab.errors",
         "OpenLab": "gostore.lab.ui.notebook_interface",

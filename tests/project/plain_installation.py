@@ -24,6 +24,7 @@ FILES = {
     "election.py": "import gostore as gs\n\nElection = gs.algorithms.ChangRoberts\n",
     "roster.csv": "id\nada\n",
     "exam.csv": "roster_id,points,points_max\nada,3,4\n",
+    "secret.txt": "0123456789abcdef",
     "ring.txt": "1 2\n2 3\n",
     "tree/a.txt": "text",
     "history.log": "{:process 0, :type :invoke, :f :write, :value 1}\n{:process 0, :type :ok, :f :write, :value 1}\n",
@@ -50,6 +51,8 @@ glossary quorum
 lab list
 lab grade 03 --reference --seeds 1 --csv grades.csv --feedback pages
 lab grade 21 --reference --seeds 1
+lab exam create Midterm --roster roster.csv --secret secret.txt --to midterm
+lab exam mark midterm --paper midterm/private/paper-answers.csv --csv midterm.csv
 lab total exam.csv --roster roster.csv --csv term.csv
 lab handout 07 --to handouts
 lab export 03 --gradescope grader.zip

@@ -78,6 +78,7 @@ DISPLAYS = {
     "Player": "gs.play(Bank, 2, ask={'n1': ['pay']})",
     "Situations SituationTable": "found.coverage()",
     "Prediction": "gs.predict('$1 or $2?', ['$1', '$2'], lambda: 1)",
+    "Practice Feedback": "drawn = gs.lab.practice(kind='history', seed=1)\ndisplay(drawn, drawn.solution(1))",
     "Bars": "gs.lab.bars([('Ann', 'write', 1, 1, 9)])",
     "HistoryDiagram": "gs.check(skew).diagram()",
     "Mistake": "lesson.stale_read_diagram()",

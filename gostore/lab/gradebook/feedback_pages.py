@@ -68,7 +68,7 @@ class FeedbackFolder:
         folder.mkdir(parents=True, exist_ok=True)
         for student in students:
             if student.key not in self.pages:
-                self.pages[student.key] = folder / _unused_name(_stem_for(student), taken)
+                self.pages[student.key] = folder / unused_page_name(_stem_for(student), taken)
                 check_kind(self.pages[student.key], FEEDBACK_PAGE)
 
     def write(self, record: StudentRecord) -> None:
@@ -83,7 +83,7 @@ def _stem_for(student: Submitter) -> str:
     return " ".join(dict.fromkeys([student.full_name, student.roster_id]))
 
 
-def _unused_name(student: str, taken: set[str]) -> str:
+def unused_page_name(student: str, taken: set[str]) -> str:
     """Return a file name that is valid on every system and not in ``taken``, and add it there."""
     stem = re.sub(r"[^\w@.-]+", "_", unicodedata.normalize("NFC", student)).lstrip(".-")
     stem = stem.encode()[:NAME_BYTES_MAX].decode(errors="ignore") or "student"

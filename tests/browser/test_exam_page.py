@@ -1,0 +1,87 @@
+"""A student answers an exam's page from the file system with the network off, and the saved file is marked."""
+
+from functools import reduce
+from random import Random
+
+import pytest
+
+from gostore.explore.search_config import setup_for
+from gostore.lab.exam.executions import setup_of, state_graph
+from gostore.lab.exam.questions import AnswerType
+from gostore.lab.exam.sheets import read_exam
+from tests.browser.test_protocol_stage import AXE
+from tests.lab.exam.exams import create, mark, parts_of
+
+pytestmark = pytest.mark.slow
+
+VIOLATIONS = "return axe.run(document).then((result) => result.violations.map((violation) => violation.id))"
+STEP_BUTTONS = "[...document.querySelectorAll(`.game[data-label='${arguments[0]}'] .nodes button`)]"
+UNDO_ALL = """
+const undo = () => document.querySelector(`.game[data-label='${arguments[0]}'] > button`);
+while (!undo().disabled) undo().click();
+"""
+
+
+def open_page(chromium, tmp_path, *options):
+    exam = create(tmp_path, *options, roster="id,name\n1012,Zoë <b>Müller</b>\n")
+    offline = {"offline": True, "latency": 0, "downloadThroughput": 0, "uploadThroughput": 0}
+    chromium.execute_cdp_cmd("Network.emulateNetworkConditions", offline)
+    chromium.get(next((exam / "pages").iterdir()).as_uri())
+    return exam, parts_of(read_exam(exam).sheets[0])
+
+
+def click(chromium, element):
+    chromium.execute_script("arguments[0].scrollIntoView({block: 'center'})", element)
+    element.click()
+
+
+def game_button(chromium, label, text):
+    return chromium.find_element("xpath", f"//div[@data-label='{label}']//button[text()='{text}']")
+
+
+def test_a_page_is_answered_saved_and_marked(tools, chromium, tmp_path):
+    exam, parts = open_page(chromium, tmp_path)
+    inbox = tmp_path / "downloads"
+    chromium.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(inbox)})
+    assert "Zoë <b>Müller</b>" in chromium.find_element("css selector", ".student").text
+    for label, part in parts.items():
+        if part.answer_type is AnswerType.CHOICE:
+            click(chromium, chromium.find_element("css selector", f"input[name='{label}'][value='{part.key}']"))
+        elif part.scenario is None:
+            chromium.find_element("name", label).send_keys("0 0 0" if label == "1a" else part.key)
+        else:
+            first, *rest = part.key.split("; ")
+            for text in (first, "Undo the last step", first, *rest):
+                click(chromium, game_button(chromium, label, text))
+    chromium.refresh()  # The answers survive a reload.
+    assert chromium.find_element("id", "status").text == f"{len(parts)} of {len(parts)} parts are answered."
+    chromium.find_element("id", "save").click()
+    tools.wait_for("the saved file", lambda: [file for file in inbox.glob("*.json") if file.stat().st_size])
+    (student,) = mark(exam, *inbox.glob("*.json"))["students"]
+    assert (student["roster_id"], student["points_max"] - student["points"], student["remarks"]) == ("1012", 1, [])
+    assert tools.errors_of(chromium) == []
+    assert [url for url in tools.requests_of(chromium) if url.startswith(("http", "ws"))] == []
+    if AXE.exists():
+        chromium.execute_script(AXE.read_text("utf-8"))
+        assert chromium.execute_script(VIOLATIONS) == []
+
+
+def test_a_page_offers_exactly_the_steps_of_the_engine_also_after_a_violation(tools, chromium, tmp_path):
+    _, parts = open_page(chromium, tmp_path, "--kinds", "counterexample")
+    assert len(parts) == 5
+    rng = Random(1)
+    for label, part in parts.items():
+        setup = setup_of(part.scenario.puzzle, part.scenario.roles)
+        graph = state_graph(setup_for(setup.spec.replace(check=None, always=None)))
+        for beginning in (part.key.split("; "), [], [], []):
+            state = reduce(lambda one, step: graph.successors[one][step], part.scenario.prefix, graph.first)
+            while True:
+                offered = chromium.execute_script(f"return {STEP_BUTTONS}.map((one) => one.textContent)", label)
+                assert sorted(offered) == sorted(graph.successors[state])
+                if not offered:
+                    break
+                step = beginning.pop(0) if beginning else rng.choice(offered)
+                chromium.execute_script(f"{STEP_BUTTONS}[arguments[1]].click()", label, offered.index(step))
+                state = graph.successors[state][step]
+            chromium.execute_script(UNDO_ALL, label)
+    assert tools.errors_of(chromium) == []
