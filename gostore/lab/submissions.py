@@ -14,18 +14,20 @@ import os
 import re
 import sys
 import tokenize
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from importlib.util import find_spec
-from pathlib import Path, PurePath
+from pathlib import Path, PurePath, PurePosixPath
 from typing import Any, Final
 
 from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.policy_slots import PolicySource
-from gostore.lab.archives import archive_of, has_archive_suffix, is_archive, open_archive
+from gostore.lab.archives import Member, archive_of, has_archive_suffix, is_archive, open_archive
+from gostore.lab.helper_modules import ArchivedCells, with_helper_modules
 from gostore.lab.lms.canvas_names import is_download, parse_name
 from gostore.lab.sandbox.library_stand_ins import DISPLAY_HELPERS, DRAWING_LIBRARIES
 from gostore.usercode.capture.from_text import Cell, source_in_text
+from gostore.usercode.module_bundle import read
 from gostore.usercode.syntax_trees import parse
 
 SIZE_BYTES_MAX: Final = 32 << 20
@@ -76,7 +78,11 @@ def read_submission(path: Path) -> Submission:
     handed_in = archive_of(path)
     data = _read(handed_in)
     if is_archive(data):
-        path, data = _unpacked(data, handed_in, path.relative_to(handed_in))
+        return _unpacked(data, handed_in, path.relative_to(handed_in))
+    return _cells_in(data, path)
+
+
+def _cells_in(data: bytes, path: Path) -> list[Cell]:
     text = decoded(data)
     if "\0" in text or text.startswith("%PDF"):
         raise BadRequest(f"{path}: neither a notebook (.ipynb) nor a Python file (.py)")
@@ -100,8 +106,8 @@ def _read(path: Path) -> bytes:
     return data
 
 
-def _unpacked(data: bytes, path: Path, wanted: Path) -> tuple[Path, bytes]:
-    """Return the name and content of the file ``wanted`` in an archive, or else of its only notebook or Python file."""
+def _unpacked(data: bytes, path: Path, wanted: Path) -> ArchivedCells:
+    """Return the cells of the file ``wanted`` in an archive, or else of its only notebook or Python file."""
     with open_archive(data, path) as members:
         if _is_whole_class(members):
             raise BadRequest(f"{path}: this archive is a platform's download of several students. Unpack it first")
@@ -114,7 +120,15 @@ def _unpacked(data: bytes, path: Path, wanted: Path) -> tuple[Path, bytes]:
         (name,) = names
         if members[name].size_bytes > SIZE_BYTES_MAX:
             raise BadRequest(f"{path}: {name} is larger than {SIZE_BYTES_MAX >> 20} MiB")
-        return Path(name), members[name].read()
+        content = members[name].read()
+        others = _python_files({other: member for other, member in members.items() if other != name})
+    return ArchivedCells(_cells_in(content, Path(name)), name, others)
+
+
+def _python_files(members: Mapping[PurePosixPath, Member]) -> dict[PurePosixPath, str]:
+    """Return the texts of an archive's Python files. A file that exceeds the limit on code counts as missing."""
+    names = [name for name in members if name.suffix == ".py" and members[name].size_bytes <= CODE_BYTES_MAX]
+    return {name: decoded(members[name].read()) for name in names[:MEMBERS_MAX]}
 
 
 def _is_whole_class(names: Collection[PurePath]) -> bool:
@@ -236,8 +250,8 @@ def cells_of(submission: str | Path | Submission | PolicySource) -> Submission:
 def extract_class_source(submission: str | Path | Submission | PolicySource, class_name: str) -> PolicySource:
     """Extract the source of the class ``class_name`` and its dependencies from a submission.
 
-    Raises :class:`BadRequest` if the class is not defined, or imports a module that is not installed and not merely for
-    display.
+    Raises :class:`BadRequest` if the class is not defined, or imports a module that is not installed, not in the
+    submission's archive, and not merely for display.
     """
     if isinstance(submission, PolicySource):
         return submission
@@ -251,7 +265,10 @@ def extract_class_source(submission: str | Path | Submission | PolicySource, cla
             raise BadRequest(f"{error.message}{others}") from None
         source_in_text(cells, name)  # raises if this class has a syntax error
         source = source_in_text([*cells, Cell(cells[-1].number, f"{class_name} = {name}")], class_name)
-    _check_modules(source)
+    tree = _parsed(source)
+    if isinstance(cells, ArchivedCells):
+        source = with_helper_modules(source, cells)
+    _check_modules(source, tree)
     return source
 
 
@@ -261,21 +278,26 @@ def _spelled_otherwise(names: Sequence[str], class_name: str) -> str:
     return matches[0] if len(matches) == 1 and matches[0] != class_name else ""
 
 
-def _check_modules(source: PolicySource) -> None:
+def _parsed(source: PolicySource) -> ast.Module:
     try:
-        tree = parse(source.source)
+        return parse(source.source)
     except SyntaxError as error:
         raise BadRequest(f"{source.place(error.lineno or 0) or source.name}: {error.msg}") from None
+
+
+def _check_modules(source: PolicySource, tree: ast.Module) -> None:
+    bundled = {module.name for module in read(source.source)}
     for node in tree.body:
         modules = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
         if isinstance(node, ast.ImportFrom):
             modules = ["." * node.level + (node.module or "")]
         for module in modules:
             top = module.partition(".")[0]
-            if top in DRAWING_LIBRARIES or top in DISPLAY_HELPERS:
+            if top in DRAWING_LIBRARIES or top in DISPLAY_HELPERS or top in bundled:
                 continue
             if not top or (top not in sys.modules and find_spec(top) is None):
                 raise BadRequest(
                     f"{source.place(node.lineno)}: the class uses the module {module}, which the grader does not have. "
-                    "If it is a file of your own, copy what you use of it into the submitted file"
+                    "If it is a file of your own, copy what you use of it into the submitted file, or hand in both "
+                    "files in a zip archive and import it by its name, without a leading dot"
                 )

@@ -17,6 +17,7 @@ from gostore import algorithms
 from gostore.core.errors import BadRequest
 from gostore.system.package_root import PACKAGE_ROOT
 from gostore.usercode.imported_code import imported_code
+from gostore.usercode.module_bundle import read
 from gostore.usercode.protocol_code import LIBRARY
 from gostore.usercode.syntax_trees import parse
 
@@ -72,7 +73,8 @@ def close_library() -> None:
 
 def copied_entries(source: str) -> list[str]:
     """Return the entries of the library of which ``source`` contains most functions, perhaps under other names."""
-    own = set(_shapes_in(source))
+    helpers = [module.text for module in read(source) if not module.name.startswith("gostore.")]
+    own = {shape for text in (source, *helpers) for shape in _shapes_in(text)}
     copied = []
     for module, entry in entries_by_module().items():
         shapes = _shapes_of_module(module)

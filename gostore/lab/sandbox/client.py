@@ -72,7 +72,9 @@ ANSWERS_BYTES_MAX: Final = 512 << 20
 
 FLOOD: Final = f"the nodes performed more than {ACTIONS_MAX:,} actions in one run, such as sending a message"
 
-ALONE: Final = "a submission is one file, so copy into it what it uses of your own modules"
+ALONE: Final = (
+    "a submission is one file, so copy into it what it uses of your own modules, or hand in a zip archive with them"
+)
 
 LAST_WORDS_MAX: Final = 1_000
 """The number of trailing characters of stderr that are reported when a sandbox process fails to start."""
