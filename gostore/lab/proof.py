@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final
 
 from gostore.core.errors import BadRequest
@@ -149,12 +150,13 @@ def _try(
             f"mistake {mistake.name!r}: the lab has no check {mistake.check!r}; it has {', '.join(checks)}"
         )
     source = mistake.applied_to(reference_for_mistakes(lab))
-    named = grade(lab, source, seed=seed, only=[mistake.check], trusted=True).checks[0]
+    grade_bug = partial(grade, lab, source, seed=seed, trusted=True, allows_library=True)
+    named = grade_bug(only=[mistake.check]).checks[0]
     suggestion = ""
     if searches_of(named) and named.outcome != VIOLATED and not (named.message and named.hint == mistake.hint):
         say(f"trying wider search bounds for: {mistake.name}")
         suggestion = find_wider_bounds(lab, intended, source, reference, seed)
-    failed = [named] if named.message else grade(lab, source, seed=seed, trusted=True).checks
+    failed = [named] if named.message else grade_bug().checks
     by = next((check for check in failed if check.message), None)
     if by is None:
         return MistakeResult(mistake.name, False, "", None, "", "", named.reason, suggestion), named

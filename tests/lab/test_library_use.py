@@ -13,7 +13,7 @@ from click.testing import CliRunner
 import gostore as gs
 from gostore.cli import main
 from gostore.core.errors import BadRequest
-from gostore.lab import grade, load_lab
+from gostore.lab import grade, load_lab, prove
 from gostore.lab.labs import find_labs
 from gostore.lab.library.course_needs import blocked_materials
 from gostore.lab.library.library_use import FOLDER, copied_entries, refuse_library_use
@@ -143,3 +143,14 @@ def test_a_lab_that_allows_an_omitted_entry_is_named(lock_lab):
 def test_a_blank_file_needs_no_entry(tmp_path):
     (tmp_path / "__init__.py").write_text("\n", encoding="utf-8")
     assert blocked_materials([tmp_path / "__init__.py"], [], ["paxos"]) == {}
+
+
+def test_may_use_binds_the_solutions_but_not_the_planted_bugs(five):
+    uses_entry = "import gostore as gs\nclass Five:\n    def say(self):\n        return gs.algorithms.Echo and {}\n"
+    (five.folder / "reference.py").write_text("class Five:\n    def say(self):\n        return 5\n")
+    (five.folder / "second.py").write_text(uses_entry.format(5))
+    mistake = f"Mistake('four', 'says_five', 'say five', source={uses_entry.format(4)!r})"
+    (five.folder / "wrong.py").write_text(f"from gostore.lab.proof import Mistake\nMISTAKES = [{mistake}]\n")
+    proof = prove(five)
+    assert [mistake.caught for mistake in proof.mistakes] == [True]
+    assert proof.solutions == {"reference": True, "second": False}

@@ -81,6 +81,7 @@ def grade(
     vary: bool = False,
     told: Callable[[GradedCheck], None] | None = None,
     jobs: int = 1,
+    allows_library: bool = False,
 ) -> Grade:
     """Run a lab's checks on a submission with ``seeds`` seeds, starting at ``seed``, and return the grade.
 
@@ -101,6 +102,7 @@ def grade(
             seconds more.
         jobs: The number of processes that run the checks of a protocol class, or 0 to use the free CPUs. It does not
             affect the grade.
+        allows_library: If true, the class may use any entry of ``gs.algorithms``, as a planted bug may.
 
     Raises:
         GraderError: The grader itself has failed.
@@ -123,7 +125,7 @@ def grade(
         if isinstance(source, Program):
             subject: Subject = ProgramSubject(source)
         else:
-            code = submitted_code(lab, source)
+            code = extract_class_source(source, lab.class_name) if allows_library else submitted_code(lab, source)
             if lab.kind == "protocol" and not trusted:
                 copied = copied_entries(code.source)
             subject = subject_of(code, protocol=lab.kind == "protocol", trusted=trusted)
