@@ -174,12 +174,18 @@ def lab_handout(name: str, target: Path, folder: str | None) -> None:
 @click.option("--labs", "folder", help="A folder of your own labs, which are added to those of GoStore.")
 @click.option(
     "--without-answers", "exercises", metavar="LAB", multiple=True,
-    help="Leave out the entries of gs.algorithms that solve this lab, or with 'all' any lab; may be repeated.",
+    help="Leave out the entries of gs.algorithms and the buggy classes that reveal this lab, or with 'all' any lab; "
+    "may be repeated.",
+)  # fmt: skip
+@click.option(
+    "--break-it", "played", metavar="LAB", multiple=True,
+    help="Keep the buggy classes of this lab's Break it exercise despite --without-answers; may be repeated.",
 )  # fmt: skip
 @command
-def lab_wheel(target: Path, folder: str | None, exercises: tuple[str, ...]) -> None:
-    """Build a wheel of GoStore for students, without solutions, planted bugs and hidden checks."""
+def lab_wheel(target: Path, folder: str | None, exercises: tuple[str, ...], played: tuple[str, ...]) -> None:
+    """Build a wheel of GoStore for students, without solutions, sample schedules and hidden checks."""
     from gostore import materials
+    from gostore.lab.grading.student_game import pack_games
     from gostore.lab.handout import omitted_files
     from gostore.lab.labs import find_labs, labs_folder
     from gostore.lab.library.course_needs import blocked_materials
@@ -193,15 +199,17 @@ def lab_wheel(target: Path, folder: str | None, exercises: tuple[str, ...]) -> N
     chosen = labs.values() if "all" in exercises else [_own_or_installed(folder, name) for name in exercises]
     omitted = omitted_modules(answer for entry in chosen for answer in entry.solved_by)
     notebooks = sorted(materials.folder("notebooks").glob("*.ipynb"))
-    blocked = blocked_materials(notebooks, labs.values(), omitted) if omitted else {}
-    written = write_student_wheel(labs.values(), target, omitted)
+    kept = {_own_or_installed(folder, name).current_name for name in played}
+    games = pack_games(labs.values(), concealed={entry.current_name for entry in chosen} - kept)
+    blocked = blocked_materials(notebooks, labs.values(), omitted, games.unplayable) if exercises else {}
+    written = write_student_wheel(labs.values(), target, omitted, games.files)
     if exercises:
         say(
             f"Left out of gs.algorithms: {', '.join(omitted_entries(omitted)) or 'nothing; no entry solves these labs'}"
         )
     for material, entries in blocked.items():
         say(f"With this wheel, {material} lacks {', '.join(entries)}, so a part of it cannot run")
-    for note in (note for entry in own for note in omitted_files(entry)):
+    for note in (*games.notes, *(note for entry in own for note in omitted_files(entry))):
         say(note)
     click.echo(f"{written}: {len(labs)} labs without solutions")
     say(f'Students install it with: pip install "{written.name}[notebook]"')

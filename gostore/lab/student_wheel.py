@@ -12,7 +12,7 @@ import hashlib
 import io
 import re
 import zipfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from importlib.metadata import Distribution, PackageNotFoundError, distribution
 from pathlib import Path
 from typing import Final
@@ -39,10 +39,13 @@ Entry = tuple[str, bytes]
 """The name and the content of a file in the wheel."""
 
 
-def write_student_wheel(labs: Iterable[Lab], directory: Path, omitted: Iterable[str] = ()) -> Path:
+def write_student_wheel(
+    labs: Iterable[Lab], directory: Path, omitted: Iterable[str] = (), games: Mapping[str, Mapping[str, bytes]] = {}
+) -> Path:
     """Write the wheel into ``directory``, and return its path. It holds the public files of ``labs``.
 
-    ``omitted`` names the modules of ``gs.algorithms`` that are replaced by a notice.
+    ``omitted`` names the modules of ``gs.algorithms`` that are replaced by a notice. ``games`` has the files of the
+    "Break it" exercises, by the name of the lab.
 
     Raises :class:`BadRequest` if the file exists or students could not load a lab, and ``NotFound`` if GoStore is not
     installed as a package.
@@ -54,7 +57,7 @@ def write_student_wheel(labs: Iterable[Lab], directory: Path, omitted: Iterable[
     verify_public_files(labs := list(labs))
     startup = (PACKAGE_ROOT / "system" / "ipython_startup.ipy").read_bytes()
     package = dict(_package()) | replaced_files(list(omitted))
-    entries = [*package.items(), *_pytest_plugins(installed), *_materials(labs)]
+    entries = [*package.items(), *_pytest_plugins(installed), *_materials(labs, games)]
     _, listing = _record("", [*entries, ("", startup), *_metadata(installed, "")])
     # The letter keeps pip from reading the hash as a number, and dropping its leading zeros.
     digest = f"h{hashlib.sha256(listing).hexdigest()[:HASH_DIGITS]}"
@@ -91,14 +94,14 @@ def _pytest_plugins(installed: Distribution) -> Iterator[Entry]:
         yield name, Path(str(installed.locate_file(name))).read_bytes()
 
 
-def _materials(labs: Iterable[Lab]) -> Iterator[Entry]:
+def _materials(labs: Iterable[Lab], games: Mapping[str, Mapping[str, bytes]]) -> Iterator[Entry]:
     """Yield the notebooks, the manual and the labs. A lab's files are chosen by name, so that no draft slips in."""
     notebooks = materials.folder("notebooks")
     for file in sorted([*notebooks.glob("*.*"), *notebooks.glob("images/*"), *materials.manual_files()]):
         if file.is_file():
             yield f"gostore/_materials/{file.relative_to(notebooks.parent).as_posix()}", file.read_bytes()
     for lab in labs:
-        for name, content in public_files(lab).items():
+        for name, content in {**public_files(lab), **games.get(lab.name, {})}.items():
             yield f"gostore/_materials/labs/{lab.name}/{name}", content
 
 

@@ -93,7 +93,7 @@ def test_the_wheel_for_students_installs_and_grades_without_solutions(tmp_path):
         assert "gostore_nbval.py" in archive.namelist(), "pytest does not start if a plugin is missing"
         in_labs = {Path(name).name for name in archive.namelist() if "_materials/labs/" in name}
     assert {name for name in in_labs if not name.endswith(".ipynb")} == {
-        "README.md", "diagram.svg", "lab.toml", "checks.py",
+        "README.md", "diagram.svg", "lab.toml", "checks.py", "break_it_judge.py", "break_it_classes.json",
     }  # fmt: skip
     assert "exists" in run("wheel", "--to", tmp_path, "--labs", own.parent).output
 

@@ -41,6 +41,11 @@ SEED: Final = 1
 CONTEXT: Final = 1
 """The number of context lines shown before and after an injected bug."""
 
+NOT_COMPARED: Final = (
+    "This installation has no solutions. Your instructor's grader also requires that correct solutions pass under "
+    "this schedule, so stay within the lab's system model."
+)
+
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Finding:
@@ -112,10 +117,18 @@ class Game:
 
     def source(self, number: int) -> MultilineText:
         """Return the full source of buggy class ``number``, counted from 1. Raises ``NotFound`` if there is none."""
+        return self._text(self.planted_bug(number).applied_to(reference_for_mistakes(self.lab)))
+
+    def planted_bug(self, number: int) -> Mistake:
+        """Return the bug of class ``number``, counted from 1. Raises ``NotFound`` if there is no such class."""
         if not 1 <= number <= len(self.planted):
             raise NotFound(f"class {number} does not exist; lab {self.lab.name} has classes 1 to {len(self.planted)}")
         mistake, _ = self.planted[number - 1]
-        return self._text(mistake.applied_to(reference_for_mistakes(self.lab)))
+        return mistake
+
+    def solutions(self) -> list[Submission]:
+        """Return the correct solutions, all of which must pass under a schedule that exposes a bug."""
+        return list(solutions_of(self.lab).values())
 
     @staticmethod
     def _text(text: str) -> MultilineText:
@@ -135,13 +148,15 @@ class Game:
         if wrong is None:
             text = f"This schedule does not expose the bug of class {number}. Property to violate: {self.promise}"
             return Finding(False, text, cluster)
-        for solution in solutions_of(self.lab).values():
+        solutions = self.solutions()
+        for solution in solutions:
             fault, correct = self._play(solution, steps)
             if fault is not None:
                 text = f"The schedule is outside the lab's fault model: a correct solution fails too. {fault.text}"
                 return Finding(False, text, correct, fault.time_s, fault.about)
         when = f" at {wrong.time_s:.3f} s" if wrong.time_s is not None else ""
-        return Finding(True, f"Bug exposed{when}: {wrong.text}", cluster, wrong.time_s, wrong.about)
+        caveat = "" if solutions else f"\n{NOT_COMPARED}"
+        return Finding(True, f"Bug exposed{when}: {wrong.text}{caveat}", cluster, wrong.time_s, wrong.about)
 
     def _play(self, source: str | Submission, steps: Sequence[PlannedStep | Step]) -> tuple[Wrong | None, Any]:
         subject = ProtocolSubject(extract_class_source(source, self.lab.class_name))

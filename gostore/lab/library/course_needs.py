@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
@@ -19,24 +20,52 @@ from gostore.usercode.syntax_trees import parse
 _MAGIC_LINE: Final = re.compile(r"^(\s*)[%!].*$", re.MULTILINE)
 
 
-def blocked_materials(notebooks: Iterable[Path], labs: Iterable[Lab], omitted: Collection[str]) -> dict[str, list[str]]:
-    """Map the name of each notebook and lab that needs one of the ``omitted`` modules to the entries that it lacks.
+def blocked_materials(
+    notebooks: Iterable[Path], labs: Iterable[Lab], omitted: Collection[str], unplayable: Collection[Lab] = ()
+) -> dict[str, list[str]]:
+    """Map the name of each notebook and lab that cannot run completely to what it lacks.
 
-    A lab needs what its public files import, and the entries that it allows its students to use.
+    It may lack entries of the ``omitted`` modules, and the buggy classes of the labs whose "Break it" exercise is
+    ``unplayable``. A lab needs what its public files import, and the entries that it allows its students to use.
     """
-    needs = {file.name: _modules_of([file]) for file in notebooks}
+    code = {file.name: _code_of([file]) for file in notebooks}
+    allowed = {}
     for lab in labs:
-        files = [lab.folder / name for name in public_files(lab) if name.endswith((".py", ".ipynb"))]
-        needs[lab.name] = _modules_of(files) | {algorithms.MODULES[entry] for entry in lab.may_use}
+        code[lab.name] = _code_of(lab.folder / name for name in public_files(lab) if name.endswith((".py", ".ipynb")))
+        allowed[lab.name] = {algorithms.MODULES[entry] for entry in lab.may_use}
     entries = entries_by_module()
-    lacking = {name: sorted(modules.intersection(omitted)) for name, modules in needs.items()}
-    return {name: [entries.get(module, module) for module in modules] for name, modules in lacking.items() if modules}
+    blocked = {}
+    for name, texts in code.items():
+        modules = _modules_of(texts).union(allowed.get(name, ()))
+        lacking = [entries.get(module, module) for module in sorted(modules.intersection(omitted))]
+        played = set(_games_in(texts))
+        numbers = [lab.number for lab in unplayable if name == lab.name or lab.number in played]
+        lacking += [f'the classes of "Break it" for lab {number}' for number in numbers]
+        if lacking:
+            blocked[name] = lacking
+    return blocked
 
 
-def _modules_of(files: Iterable[Path]) -> set[str]:
-    """Return the modules of the library that these notebooks or Python files name."""
-    used = [name for file in files for name in modules_used_by("", "\n".join(_code_in(file)), is_package=False)]
-    return {name.removeprefix(f"{LIBRARY}.") for name in used if name.startswith(f"{LIBRARY}.")}
+def _code_of(files: Iterable[Path]) -> list[str]:
+    return ["\n".join(_code_in(file)) for file in files]
+
+
+def _modules_of(texts: Iterable[str]) -> set[str]:
+    """Return the modules of the library that these texts name.
+
+    The module of an entry's mistakes or demonstration counts as the entry's, whose name it has.
+    """
+    used = [name for text in texts for name in modules_used_by("", text, is_package=False)]
+    return {name.rpartition(".")[2] for name in used if name.startswith(f"{LIBRARY}.")}
+
+
+def _games_in(texts: Iterable[str]) -> Iterator[str]:
+    """Yield the number of each lab for which these texts call ``lab("07").break_it``."""
+    for text in texts:
+        for node in ast.walk(parse(text)):
+            match node:
+                case ast.Attribute(ast.Call(args=[ast.Constant(str(number)), *_]), "break_it"):
+                    yield number
 
 
 def _code_in(file: Path) -> Iterator[str]:

@@ -169,9 +169,9 @@ class OpenLab:
         Raises:
             GraderError: The grader itself has failed.
         """
+        from gostore.lab.grading.student_game import has_game
         from gostore.lab.ui.grade_table import NotebookGrade
 
-        has_game = (self.lab.folder / "break_it.py").is_file()
         source = self._source(cls)
         line = StatusLine()
         try:
@@ -180,7 +180,8 @@ class OpenLab:
             line.clear()
         remarks = [*result.remarks]
         wanted = self.lab.class_name
-        if modules := ", ".join(Path(module.file).name for module in read(source.source) if module.file):
+        modules = ", ".join(Path(module.file).name for module in read(source.source) if module.file)
+        if modules and file_named(cls) is None:  # the modules of a file come from its archive
             remarks.append(f"{modules} will be missing when your class is graded: {ALONE}")
         if source.name != wanted:
             remarks.append(f"this class is named {source.name}; the one that you hand in must be named {wanted}")
@@ -195,7 +196,7 @@ class OpenLab:
             show=lambda check: self.show(cls, check.name, check.seed),
             play=lambda check: self.play(cls, check.name, check.seed),
             call=lambda check: self._call(_as_written(cls, source), check.name, check.seed),
-            more=f'Now expose planted bugs: gs.lab("{self.lab.number}").break_it()' if has_game else "",
+            more=f'Now expose planted bugs: gs.lab("{self.lab.number}").break_it()' if has_game(self.lab) else "",
         )
 
     def watch(self, cls: type) -> GradeWatcher:
@@ -301,9 +302,9 @@ class OpenLab:
             Whether the schedule exposed the bug. Without ``schedule``, the result is the relevant part of the class's
             source, and without ``node`` the instructions.
         """
-        from gostore.lab.grading.break_it import game_of
+        from gostore.lab.grading.student_game import open_game
 
-        game = game_of(self.lab)
+        game = open_game(self.lab)
         if node is None:
             return game.rules()
         return game.excerpt(node) if schedule is None else game.run(node, schedule)
