@@ -27,6 +27,7 @@ from gostore.protocol.values import pack
 if TYPE_CHECKING:
     from gostore.check.result import CheckResult
     from gostore.faults.generators import FaultModel
+    from gostore.lab.class_under_test import ProtocolSubject
     from gostore.testbed.protocol_cluster import ProtocolCluster
 
 T = TypeVar("T")
@@ -276,7 +277,7 @@ def without_feedback() -> Iterator[None]:
         _needs_feedback.reset(token)
 
 
-def simplest(run: Callable[[], T], *simpler: Callable[[], object]) -> T:
+def simplest(run: Callable[[], T], *simpler: Callable[[], object], shrinking: ProtocolSubject | None = None) -> T:
     """Return the result of ``run()``. If it fails, report the first of the ``simpler`` runs that also fails instead.
 
     A simpler failure gives a better hint. The simpler runs never affect the grade.
@@ -284,6 +285,8 @@ def simplest(run: Callable[[], T], *simpler: Callable[[], object]) -> T:
     Args:
         run: A function without arguments that runs the scenario of the check.
         *simpler: Such functions for simpler scenarios, the simplest first.
+        shrinking: The student's class, if ``run`` uses its method ``at_most``. Before a failure is drawn, ``run`` is
+            then repeated with smaller numbers, and the smallest run with the same failure is shown.
     """
     try:
         return run()
@@ -293,6 +296,8 @@ def simplest(run: Callable[[], T], *simpler: Callable[[], object]) -> T:
         for other in simpler:
             with suppress(Inconclusive):
                 other()
+        if shrinking is not None and shrinking.minimizes and (smallest := shrinking.sizes.shrink(run)):
+            raise smallest from None
         run()  # repeat it, because the last run is the one that is shown
         raise
 

@@ -23,7 +23,9 @@ from gostore.lab.fault_gate import FaultGate
 from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
 from gostore.lab.sandbox.node_proxy import NODE_START_S_MAX, source_for_nodes
+from gostore.lab.script_sizes import ScriptSizes
 from gostore.protocol.roles import roles_in, with_protocol
+from gostore.protocol.saved_value import state_on
 from gostore.protocol.topology import NetworkxGraph, Topology, topology_in
 from gostore.system.browser import IN_TAB
 from gostore.system.cpu_affinity import pin_to_one_cpu
@@ -304,6 +306,7 @@ class ProtocolSubject(Subject):
         """The specification of the search that found a failure in the current check, and the counterexample's token."""
         self.widen: Callable[[Specification, int], tuple[Specification, int]] | None = None
         """Changes the specification and the state limit of every search, so that an author can try other bounds."""
+        self.sizes = ScriptSizes(self)
         self._runs: dict[tuple[Any, ...], _SharedRun] = {}
 
     def simulate(
@@ -419,6 +422,26 @@ class ProtocolSubject(Subject):
         """
         count = self.student(self.hash_seed).ask("held", node)
         return count if isinstance(count, int) else 0
+
+    def stored_bytes(self, node: str) -> int:
+        """Return the size of a node's whole durable state in the latest simulation: ``me.save`` and ``me.storage``.
+
+        Args:
+            node: The name of the node.
+        """
+        return len(state_on(self.clusters[-1].sim.nodes[node].disk) or b"")
+
+    def at_most(self, number: int, *, least: int = 0, step: int = 1) -> int:
+        """Return ``number``, or a smaller one while :func:`~gostore.lab.simplest` shrinks a failure for its diagram.
+
+        A correct class must pass the script with each of these numbers.
+
+        Args:
+            number: The number of requests, rounds or nodes with which the script is graded.
+            least: The smallest number that the script allows.
+            step: The distance between two allowed numbers.
+        """
+        return self.sizes.choose(range(number, min(least, number) - 1, -step)[::-1])
 
     def run(self, scenario: Callable[[ProtocolSubject, Draws], object], draws: Draws) -> Any:
         """Return ``scenario(subject, draws)``, cached so that checks with the same scenario and seed share one run.

@@ -152,6 +152,14 @@ class SavedValue:
         self._version = version
 
 
+def state_on(disk: Disk) -> bytes | None:
+    """Return the durable state of a running node, or None. Unlike :meth:`SavedValue.open`, it opens no file."""
+    if not disk.exists(FILE):
+        return None
+    records, _ = _complete_records(disk.read_bytes(FILE))
+    return state_after(None, *records)
+
+
 def record_of(data: bytes) -> list[bytes]:
     """Return the parts of the record for ``data``: its length and checksum, then ``data`` itself."""
     return [_RECORD.pack(len(data), crc32(data)), data]

@@ -21,12 +21,13 @@ from types import FrameType, ModuleType
 from typing import Any, Final, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
-from gostore.protocol.durable_state import readable_form
+from gostore.protocol.durable_state import has_entries, readable_form
 from gostore.protocol.layers import LayerMe
 from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer, Write
 from gostore.protocol.object_attributes import class_attributes, is_opaque, own_attributes
 from gostore.protocol.reasons import collecting_reasons, join_reasons, layer_of_reasons
 from gostore.protocol.stand_ins import StandIn
+from gostore.protocol.value_changes import changes_between, summarize_changes
 from gostore.protocol.value_classes import fields_of
 from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import short
@@ -45,7 +46,7 @@ DEPTH_MAX: Final = 40
 """Values that are nested more deeply are shown as an ellipsis."""
 CHARACTERS_MAX: Final = 2_000_000
 """The text of one attribute is cut after this many characters."""
-WRITTEN_BYTES_MAX: Final = 2_000
+WRITTEN_BYTES_MAX: Final = 4_000
 """A larger value is not quoted in the step that completes its save."""
 LINES_MAX: Final = 50_000
 """Tracing stops after a callback has executed this many lines, so that an endless loop stays cheap."""
@@ -63,7 +64,7 @@ class Observation(NamedTuple):
 
     ``changed`` maps an attribute to its new text, or to None if it was deleted. ``removed`` maps the path of each list
     that became shorter to the number of entries that it lost. ``lines`` are the executed lines of the source that was
-    sent to the node, and ``timer`` is the name of the timer that expired, the beginning of the value whose save has
+    sent to the node, and ``timer`` is the name of the timer that expired, the value or the change whose save has
     completed, or "". ``reason`` is what the callback has said with ``me.explain``, and ``reason_layer`` the layer
     that has said it.
     """
@@ -154,6 +155,8 @@ class CallbackObserver:
         """The text of each pending timer, by its name."""
         self._writing = b""
         """The data of the latest write, which the step that completes the write quotes."""
+        self._written = core.saved or b""
+        """The data of the write before it, with which a long value is compared."""
         for name in CALLBACKS:
             setattr(core, name, partial(self._call, name, getattr(core, name)))
 
@@ -166,8 +169,9 @@ class CallbackObserver:
         # The only argument of the event `timer` is the timer's name.
         expired = self._timers.pop(args[0], "") if name == "timer" else ""
         written = ""
-        if name == "written" and 0 < len(self._writing) <= WRITTEN_BYTES_MAX:
-            written = short(readable_form(self._writing))
+        if name == "written":
+            written = _describe_write(self._writing, self._written)
+            self._written = self._writing
         with collecting_reasons(self._core) as reasons:
             actions, lines = trace_lines(partial(callback, *args), self._filename)
         for action in actions:
@@ -184,6 +188,17 @@ class CallbackObserver:
             layer_of_reasons(reasons),
         )  # fmt: skip
         return actions
+
+
+def _describe_write(data: bytes, previous: bytes) -> str:
+    """Quote a write. If a saved value is too long for that, say how it differs from the ``previous`` one."""
+    if not 0 < len(data) <= WRITTEN_BYTES_MAX:
+        return ""
+    quoted = short(readable_form(data))
+    if not quoted.endswith("…") or not previous or has_entries(data) or has_entries(previous):
+        return quoted
+    changes = list(changes_between("saved", _repr(readable_form(previous)), _repr(readable_form(data))))
+    return f"a change: {summarize_changes(changes, len(quoted))}" if changes else "the same value again"
 
 
 def _suspended(core: Core) -> dict[str, Any]:

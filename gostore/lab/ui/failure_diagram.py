@@ -1,4 +1,4 @@
-"""Draws the run of a failed check, with its timers, the values that its nodes saved and the state that they lost.
+"""Draws the run of a failed check, with its timers, the changes of each step, and what its nodes saved and lost.
 
 A short run is drawn whole. Of a longer one, :mod:`gostore.lab.ui.repeated_steps` selects the events, and the diagram's
 note says what is left out. A run on a graph also shows that graph, and a synchronous run a table of its rounds.
@@ -19,24 +19,30 @@ from gostore.lab.checks import Wrong
 from gostore.lab.restart_losses import restart_losses
 from gostore.lab.ui.repeated_steps import select_events, sends_with
 from gostore.protocol.rounds import ROUND_TIMER
-from gostore.protocol.state_observer import TIMERS
+from gostore.protocol.state_observer import AWAITING, SAVED, TIMERS
+from gostore.protocol.value_changes import changes_between, summarize_changes
+from gostore.testbed.state_history import apply_splices
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.spacetime.model import EVENTS_MAX, SpaceTime, space_time
 from gostore.viz.spacetime.panels import Panel, graph_panel, rounds_panel
 from gostore.viz.spacetime.svg import width_for_labels
 from gostore.viz.spacetime.violation import events_of, facts_of
 
-SHORT_RUN_EVENTS_MAX: Final = 160
+SHORT_RUN_EVENTS_MAX: Final = EVENTS_MAX
 """A run with up to this many events is drawn with its repetitions, unless it is minimized."""
-WHOLE_ROWS_MAX: Final = 2 * EVENTS_MAX
+WHOLE_ROWS_MAX: Final = EVENTS_MAX
 """The number of events to which a longer run is reduced."""
 
 INACTIVE_STEPS_MAX: Final = 24
 MARKED_GAP: Final = 20
 """If at least this many successive steps are left out, a line in the diagram says so."""
 
-WIDTH_PX_MAX: Final = 1_200
+WIDTH_PX_MAX: Final = 1_320
 """The width up to which a diagram grows, so that the fields of its messages stay visible."""
+
+CHANGES_CHARACTERS_MAX: Final = 70
+"""The room for the changes of one step. The debugger has all of them."""
+UNSET: Final = "(unset)"
 
 _SELECTING: Final = frozenset({"since_s", "until_s", "nodes", "categories", "events_max"})
 
@@ -180,6 +186,7 @@ def _with_states(cluster: Any, diagram: SpaceTime) -> SpaceTime:
     run.history.advance(len(run.history.inputs))
     details = {change.input: change.timer for change in run.history.changes if change.input >= 0}
     losses = {(loss.node, loss.time_s): loss.text for loss in restart_losses(cluster)}
+    changes = _state_changes(diagram)
     rows = []
     for row in diagram.rows:
         event = row.event
@@ -192,5 +199,24 @@ def _with_states(cluster: Any, diagram: SpaceTime) -> SpaceTime:
             words = f"persists {value}"
         elif step.kind == "timer" and (name := details.pop(step.input, "")):
             words = f"{_timer_words(name)}: {words}"
+        if changed := changes.pop(step.input, ""):
+            words = f"{words} ⇒ {changed}"
         rows.append(replace(row, words=words))
     return replace(diagram, rows=tuple(rows))
+
+
+def _state_changes(diagram: SpaceTime) -> dict[int, str]:
+    """Describe how each drawn step has changed the attributes of its node, by the index of its input."""
+    run = diagram.whole_run()
+    steps = (run.rows[run.row_of(row.event)] for row in diagram.rows)
+    drawn = {step.input for step in steps if step.input >= 0 and step.kind != "node_started"}
+    states: dict[str, dict[str, str]] = {}
+    descriptions = {}
+    for step in run.history.changes:
+        state = states.setdefault(step.node, {})
+        before = {name: state.get(name, UNSET) for name, *_ in step.splices if name not in (SAVED, TIMERS, AWAITING)}
+        apply_splices(state, step.splices)
+        if step.input in drawn:
+            changes = [one for name in before for one in changes_between(name, before[name], state.get(name, UNSET))]
+            descriptions[step.input] = summarize_changes(changes, CHANGES_CHARACTERS_MAX)
+    return descriptions

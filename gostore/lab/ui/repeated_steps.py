@@ -146,8 +146,8 @@ def _most_telling(run: Run, steps: Sequence[Row], events: Sequence[Event], rows_
 def _ranks(run: Run, steps: Sequence[Row]) -> dict[Row, int]:
     """Return for each step how many earlier ones were of its kind, on any node. The lowest ranks are drawn first.
 
-    A step's kind is its input, the lines that it runs, the attributes that it changes, and whether it is a late
-    message that changes some. A rare step therefore stays however late it comes.
+    A step's kind is its input, the lines that it runs, the attributes that it changes, whether it shortens a list, and
+    whether it is a late message that changes some. A rare step therefore stays however late it comes.
     """
     changes = {change.input: change for change in run.history.changes}
     changing = _changing_inputs(run)
@@ -159,7 +159,8 @@ def _ranks(run: Run, steps: Sequence[Row]) -> dict[Row, int]:
         path = () if change is None else (frozenset(change.lines), frozenset(name for name, *_ in change.splices))
         effects = frozenset((event.kind, event.data.get("function") or event.data.get("name")) for event in step.events)
         is_late_change = step.input in changing and any(id(event) in late for event in step.events)
-        kind = step.kind, path, effects, is_late_change
+        shortens_list = change is not None and bool(change.removed)
+        kind = step.kind, path, effects, shortens_list, is_late_change
         ranks[step] = counts[kind] // LATE_WEIGHT if is_late_change else counts[kind]
         if step.kind == "node_started":
             ranks[step] = 0
