@@ -23,6 +23,8 @@ from gostore.lab.adversary import (
 )
 
 NODES = 5
+THREE_OR_FIVE = None
+"""Stands for five nodes, of which the diagram of a failure may need only three."""
 IMPATIENT_S = 0.4
 WITHIN_S = 8.0
 PATIENT_S = 2 * WITHIN_S
@@ -48,6 +50,10 @@ BEYOND = "A message carries only some of the missing entries. Does the follower 
 OLD_BATCH = "A majority has a batch of old entries, but no entry of the leader's own term. Is that batch committed?"
 EARLY_RESTART = "A node restarted during an election, and then got a reply. Does it have all attributes from the start?"
 LATE_VOTE = "A vote arrives late. Does it belong to the present term and round of the election?"
+DUPLICATED_VOTE = "Two of five nodes got each other's messages twice. Do you count votes, or voters?"
+OLD_MATCH = "This node leads for the second time. Does it still use the old matchIndex?"
+STALE_ACK = "A node leads for the second time, and gets an acknowledgement from its first term. Does it count it?"
+FORGETS = "Every node was restarted. Had a majority saved the committed entries, and do the nodes restore them?"
 LONG = 130
 """More entries than a solution is likely to send in one message."""
 UNUSUAL = ("noop", "no-op", "NOOP", "None", "grüße ✓", "long " * 60 + "a", "long " * 60 + "b")
@@ -156,7 +162,8 @@ def judge(cluster, client, hint="", answers=True):
 
 def play(log, rng, script, hint="", answers=True, nodes=NODES):
     """Run a directed schedule. If it fails, and a run without faults fails too, report that simpler failure."""
-    return simplest(lambda: once(log, rng, script, hint, nodes, answers), lambda: once(log, rng, calm, CALM))
+    scripted = partial(once, log, rng, script, hint, nodes, answers)
+    return simplest(scripted, partial(once, log, rng, calm, CALM), shrinking=log)
 
 
 async def calm(cluster, client, nodes):
@@ -168,7 +175,7 @@ async def calm(cluster, client, nodes):
 
 
 def once(log, rng, script, hint="", nodes=NODES, answers=True, **options):
-    with log.simulate(nodes, rng, **options) as cluster:
+    with log.simulate(nodes or log.at_most(NODES, least=3, step=2), rng, **options) as cluster:
         client = Client(cluster, hint)
 
         async def everything():
@@ -222,7 +229,7 @@ async def shorten_two_logs(cluster, client, nodes):
     old = await client.append("first", nodes)
     friend, *others = [node for node in nodes if node != old]
     await cluster.faults.partition([old, friend], others)
-    await asyncio.gather(*(client.try_once(old, f"lost {number}") for number in range(12)))
+    await asyncio.gather(*(client.try_once(old, f"tail {number}") for number in range(12)))
     new = await client.append("kept", others)
     behind = [node for node in others if node != new]
     await cluster.faults.heal()
@@ -343,7 +350,7 @@ def any_majority_makes_progress(log, rng):
     """
 
     async def script(cluster, client, nodes):
-        for number in range(3):
+        for number in range(log.at_most(3, least=1)):
             leader = await client.append(f"a{number}", nodes, hint=CALM)
         off = [node for node in nodes if node != leader][:1]
         for node in [leader, *off]:
@@ -389,10 +396,12 @@ def any_majority_makes_progress(log, rng):
         """Twelve clients ask the leader at the same moment."""
         leader = await client.append("first", nodes, hint=CALM)
         order = [leader, *(node for node in nodes if node != leader)]
-        await asyncio.gather(*(client.append(f"s{number}", order, hint=client.hint) for number in range(12)))
+        numbers = range(log.at_most(12, least=2))
+        await asyncio.gather(*(client.append(f"s{number}", order, hint=client.hint) for number in numbers))
         await calm_end(cluster, client, nodes)
 
-    play(log, rng, simultaneous, "Twelve commands arrived at the same moment. Does each client get its own number?")
+    hint = "Several commands arrived at the same moment. Does each client get its own number?"
+    play(log, rng, simultaneous, hint, nodes=THREE_OR_FIVE)
 
     async def long_outage(cluster, client, nodes):
         """No majority exists for two minutes."""
@@ -423,10 +432,10 @@ def any_majority_makes_progress(log, rng):
         await cluster.faults.power_cut(candidate)
         await cluster.faults.restart(candidate)
         await cluster.faults.heal(slow)
-        await client.append("second", [candidate, *rest], hint=client.hint)
+        await client.append("second", [candidate, *rest], hint=EARLY_RESTART)
 
     for index in (0, 1):
-        play(log, rng, partial(restarted_candidate, index=index), EARLY_RESTART, nodes=3)
+        play(log, rng, partial(restarted_candidate, index=index), FORGETS, nodes=3)
 
 
 @check(
@@ -454,14 +463,14 @@ def committed_commands_are_never_lost(log, rng):
             hint="n1 can reach three other nodes, and has all committed entries. Can it be elected?",
         )
         await restart_around(cluster, "n5", ["n3", "n4"])
-        for _ in range(12):
+        for _ in range(log.at_most(12)):
             await cluster.sleep(0.5)
             await client.try_once("n5", "third")
         await calm_end(cluster, client, nodes)
 
     async def power(cluster, client, nodes):
         """All lose their power as soon as one command is answered."""
-        for number in range(6):
+        for number in range(log.at_most(6, least=1)):
             await client.append(f"c{number}", nodes)
             for node in nodes:
                 await cluster.faults.power_cut(node)
@@ -474,11 +483,11 @@ def committed_commands_are_never_lost(log, rng):
         old = await client.append("first", nodes)
         others = [node for node in nodes if node != old]
         await cluster.faults.partition([old], others)
-        await asyncio.gather(*(client.try_once(old, f"lost {number}") for number in range(8)))
+        await asyncio.gather(*(client.try_once(old, f"lost {number}") for number in range(log.at_most(8))))
         await client.append("kept", others)
         await cluster.sleep(0.5)
         await restart_around(cluster, old, others[:2])
-        for _ in range(6):
+        for _ in range(log.at_most(6)):
             await cluster.sleep(0.5)
             await client.try_once(old, "third")
         await calm_end(cluster, client, nodes)
@@ -490,7 +499,7 @@ def committed_commands_are_never_lost(log, rng):
         await cluster.sleep(0.3)
         slow = await cluster.faults.delay(1.0, source=leader, target=[one, two])
         begin = cluster.sim.now
-        for number in range(3):
+        for number in range(log.at_most(3)):
             await client.try_once(leader, f"overtaken {number}")
         await cluster.sleep(0.2)  # delayed messages also report these commands as decided
         await cluster.faults.heal(slow)
@@ -533,7 +542,7 @@ def committed_commands_are_never_lost(log, rng):
 
     async def crowded(cluster, client, nodes):
         await competing_candidates(cluster)
-        for number in range(24):
+        for number in range(log.at_most(24)):
             await asyncio.gather(*(client.try_once(node, f"{node} {number}", 0.2) for node in nodes[:2]))
             await cluster.sleep(0.05)
         await calm_end(cluster, client, nodes)
@@ -556,26 +565,44 @@ def committed_commands_are_never_lost(log, rng):
         await cluster.faults.heal()
         await client.try_once(candidate, "other")
 
+    async def duplicated_votes(cluster, client, nodes):
+        """Two nodes miss a command, and get each other's messages twice."""
+        leader = await client.append("first", nodes)
+        pair = [node for node in nodes if node != leader][:2]
+        others = [node for node in nodes if node not in pair]
+        await cluster.faults.partition(pair, others)
+        await cluster.faults.duplicate(1.0, source=pair, target=pair)
+        await client.append("kept", others)
+        await cluster.sleep(4.0)
+        for node in pair:
+            await client.try_once(node, "other")
+        await calm_end(cluster, client, nodes)
+
     for _ in range(12):
         play(log, rng, crowded, LATE_VOTE)
         rng.number += 1
-    play(log, rng, by_number, "The entry with this number is committed. Is it still the command of the waiting client?")
+    hint = "The entry with this number is committed. Is it still the command of the waiting client?"
+    play(log, rng, by_number, hint, nodes=THREE_OR_FIVE)
     play(
         log,
         rng,
         power,
         "The power fails right after an acknowledgement. Was the entry saved before it was acknowledged?",
+        nodes=THREE_OR_FIVE,
     )
     play(log, rng, stale, "The new leader lacks a committed entry. Do voters compare the candidate's log with theirs?")
-    play(log, rng, longer, "One log is longer, and the other ends in a later term. Which is more up to date?")
+    hint = "One log is longer, and the other ends in a later term. Which is more up to date?"
+    play(log, rng, longer, hint, nodes=THREE_OR_FIVE)
     play(log, rng, overtaken, "An old message of the leader arrives late. Does it remove newer entries from the log?")
-    play(log, rng, old_answers, "An acknowledgement arrives late. Does it say which entries it acknowledges?")
+    hint = "An acknowledgement arrives late. Does it say which entries it acknowledges?"
+    play(log, rng, old_answers, hint, nodes=THREE_OR_FIVE)
     hint = "A node voted, restarted, and then followed the old leader again. Did it save the new term?"
     for messages in (1, 2, 3):
-        play(log, rng, partial(restarted_voter, messages=messages), hint)
+        play(log, rng, partial(restarted_voter, messages=messages), hint, nodes=THREE_OR_FIVE)
     for has_pre_vote in (False, True) * 2:  # twice, since a random timeout can spoil the schedule
         play(log, rng, partial(old_vote, has_pre_vote=has_pre_vote), LATE_VOTE, nodes=3)
         rng.number += 1
+    play(log, rng, duplicated_votes, DUPLICATED_VOTE)
 
 
 @check(
@@ -595,13 +622,13 @@ def uncommitted_entries_are_replaced(log, rng):
         leader = await client.append("first", nodes)
         friend, *others = [node for node in nodes if node != leader]
         cut = await cluster.faults.partition([leader, friend], others)
-        await asyncio.gather(*(client.try_once(leader, f"lost {number}") for number in range(10)))
+        await asyncio.gather(*(client.try_once(leader, f"lost {number}") for number in range(log.at_most(10))))
         none_is_delivered(cluster, "This node has the entry. Does it know that the entry is committed?")
-        for number in range(4):
+        for number in range(log.at_most(4)):
             await client.append(f"kept {number}", others)
         await cluster.faults.heal(cut)
         await cluster.sleep(2.0)
-        for number in range(3):
+        for number in range(log.at_most(3)):
             await client.append(f"later {number}", nodes)
         await calm_end(cluster, client, nodes)
 
@@ -644,7 +671,7 @@ def uncommitted_entries_are_replaced(log, rng):
         """The old leader's uncommitted entries follow a long common prefix, which a third leader sends it in parts."""
         old = await client.append("first", nodes)
         others = [node for node in nodes if node != old]
-        await asyncio.gather(*(client.try_once(old, f"c{number}", WITHIN_S) for number in range(LONG)))
+        await asyncio.gather(*(client.try_once(old, f"c{number}", WITHIN_S) for number in range(log.at_most(LONG))))
         await cluster.sleep(0.5)
         await cluster.faults.partition([old], others)
         await asyncio.gather(*(client.try_once(old, f"lost {number}") for number in range(2)))
@@ -661,7 +688,34 @@ def uncommitted_entries_are_replaced(log, rng):
         await client.append("again", [old, *behind])
         await cluster.faults.partition([old, behind[0]], [behind[1]])
         await client.try_once(old, "lost again")
-        none_is_delivered(cluster, "This node leads for the second time. Does it still use the old matchIndex?")
+        none_is_delivered(cluster, OLD_MATCH)
+
+    async def old_acknowledgements(cluster, client, nodes, are_late):
+        """A leader's tail is replaced, and it leads again. Its friend has acknowledged that tail, or does so now."""
+        old = await client.append("first", nodes)
+        friend, *others = [node for node in nodes if node != old]
+        await arrived(cluster, friend, "first")
+        cut = await cluster.faults.partition([old, friend], others)
+        if are_late:
+            await cluster.faults.pause(friend)
+        await asyncio.gather(*(client.try_once(old, f"tail {number}") for number in range(log.at_most(12))))
+        await cluster.faults.partition([old, *others], [friend], one_way=True)
+        silence = await cluster.faults.partition([friend], [old, *others], one_way=True)
+        new = await client.append("kept", others)
+        await cluster.faults.heal(cut)
+        await arrived(cluster, old, "kept")
+        voter, witness = [node for node in others if node != new]
+        await cluster.faults.power_cut(new)
+        await cluster.faults.partition([voter], [witness])
+        await client.append("again", [old], within_s=60.0, hint=DEPOSED)
+        await cluster.faults.power_cut(witness)
+        await cluster.faults.heal(silence)
+        asking = asyncio.create_task(client.try_once(old, "lost again"))
+        await cluster.sleep(0.05)
+        if are_late:
+            await cluster.faults.resume(friend)
+        await asking
+        none_is_delivered(cluster, client.hint)
 
     async def restarts(cluster, client, nodes):
         old, friend, new, _ = await shorten_two_logs(cluster, client, nodes)
@@ -675,6 +729,8 @@ def uncommitted_entries_are_replaced(log, rng):
 
     play(log, rng, leads_again, answers=False)
     play(log, rng, restarts, "A node deletes entries, and restarts. Are they gone from its disk?", answers=False)
+    play(log, rng, partial(old_acknowledgements, are_late=False), OLD_MATCH, answers=False)
+    play(log, rng, partial(old_acknowledgements, are_late=True), STALE_ACK, answers=False)
 
 
 @check(
@@ -723,7 +779,7 @@ def figure_8(log, rng):
         rival, voter = [node for node in nodes if node != old]
         await cluster.sleep(0.5)
         await cluster.faults.partition([old], [rival, voter])
-        await asyncio.gather(*(client.try_once(old, f"old {number}") for number in range(LONG)))
+        await asyncio.gather(*(client.try_once(old, f"old {number}") for number in range(log.at_most(LONG))))
         await elect_and_cut_off(cluster, rival, voter, messages)
         await client.try_once(rival, "other")
         for node in nodes:
@@ -761,7 +817,7 @@ def a_repeated_command_counts_once(log, rng):
 
     async def script(cluster, client, nodes):
         leader = await client.append("first", nodes)
-        for number in range(4):
+        for number in range(log.at_most(4)):
             await asyncio.gather(*(client.try_once(leader, f"again {number}") for _ in range(3)))
         others = [node for node in nodes if node != leader]
         slow = await cluster.faults.delay(0.3, source=leader)
@@ -777,7 +833,7 @@ def a_repeated_command_counts_once(log, rng):
 
     async def much_later(cluster, client, nodes):
         """A decided command is repeated at once, after 70 others, after a restart of all nodes, and at a successor."""
-        for command in ("first", "first", *(f"c{number}" for number in range(70)), "first"):
+        for command in ("first", "first", *(f"c{number}" for number in range(log.at_most(70))), "first"):
             leader = await client.append(command, nodes, hint=client.hint)
             nodes.sort(key=lambda node, leader=leader: node != leader)
         for node in nodes:
@@ -806,7 +862,7 @@ def a_repeated_command_counts_once(log, rng):
             await client.append(f"lost {number}", [old], within_s=60.0, hint=client.hint)
         await calm_end(cluster, client, nodes)
 
-    play(log, rng, script)
+    play(log, rng, script, nodes=THREE_OR_FIVE)
     play(log, rng, much_later, "This command was committed long ago. Where do you look up its number?", nodes=3)
     play(log, rng, at_a_deposed_leader, "The entry of this command was replaced. Does a table still refer to it?")
 

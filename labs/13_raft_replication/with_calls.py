@@ -1,4 +1,7 @@
-"""A solution of lab 13 with calls: an election is two quorum calls, and a timer calls each follower."""
+"""A solution of lab 13 with calls: an election is two quorum calls, and a timer calls each follower.
+
+Unlike the reference, it keeps each entry under its index in ``me.storage``, and sends the entries in batches.
+"""
 
 from contextlib import suppress
 from dataclasses import dataclass
@@ -8,6 +11,7 @@ HEARTBEAT_S = 0.15
 LEADER_SILENT_S = 0.45
 VOTE_TIMEOUT_S = 4.0
 CALL_TIMEOUT_S = 1.0
+BATCH = 25  # entries in one message
 
 
 @dataclass(frozen=True)
@@ -42,13 +46,23 @@ class AppendReply:
 class Log:
     def __init__(self, me):
         self.me, self.peers = me, me.peers
-        self.current_term, self.voted_for, self.log = me.saved or (0, None, [(0, None)])
+        self.current_term, self.voted_for = me.saved or (0, None)
+        self.log = [(0, None), *(me.storage[index] for index in sorted(me.storage))]
         self.is_leader = self.has_live_leader = False
         self.commit_index, self.indexes = 0, {}
         self.next_index, self.match_index, self.waiting = {}, {}, []
 
     def save(self):
-        self.me.save((self.current_term, self.voted_for, self.log))
+        self.me.save((self.current_term, self.voted_for))
+
+    def add_entry(self, entry):
+        self.me.storage[len(self.log)] = entry
+        self.log.append(entry)
+
+    def delete_from(self, index):
+        while self.last_index() >= index:
+            del self.me.storage[self.last_index()]
+            self.log.pop()
 
     def term_at(self, index):
         return self.log[index][0]
@@ -137,15 +151,15 @@ class Log:
     # Log replication (section 5.3)
 
     def append(self, command):
-        self.log.append((self.current_term, command))
-        self.save()
+        self.add_entry((self.current_term, command))
         for peer in self.peers:
             self.me.timer(peer, 0)
 
     async def replicate(self, peer):
         self.me.timer(peer, HEARTBEAT_S)
         term = self.current_term
-        reply = await self.me.call(peer, self.message_after(self.next_index[peer] - 1), CALL_TIMEOUT_S)
+        message = self.message_after(self.next_index[peer] - 1)
+        reply = await self.me.call(peer, message, CALL_TIMEOUT_S)
         self.update_term(reply.term)
         if self.current_term != term:
             return
@@ -154,20 +168,24 @@ class Log:
             self.me.timer(peer, 0)
             return
         self.match_index[peer] = self.next_index[peer] - 1
+        if len(message.entries) == BATCH:
+            self.me.timer(peer, 0)
         index = sorted([self.last_index(), *self.match_index.values()])[len(self.peers) // 2]
         if index > self.commit_index and self.term_at(index) == term:
             self.apply(index)
 
     def message_after(self, index):
-        return AppendEntries(self.current_term, index, self.term_at(index), self.log[index + 1 :], self.commit_index)
+        entries = self.log[index + 1 : index + 1 + BATCH]
+        return AppendEntries(self.current_term, index, self.term_at(index), entries, self.commit_index)
 
     def on_append_entries(self, message):
         index, entries = message.prev_log_index, message.entries
         if index >= len(self.log) or self.log[index][0] != message.prev_log_term:
             return AppendReply(self.current_term, False, self.commit_index)
-        if self.log[index + 1 : index + 1 + len(entries)] != entries:
-            self.log[index + 1 :] = entries
-            self.save()
+        for place, entry in enumerate(entries, index + 1):
+            if place > self.last_index() or self.term_at(place) != entry[0]:
+                self.delete_from(place)
+                self.add_entry(entry)
         self.apply(min(message.leader_commit, index + len(entries)))
         return AppendReply(self.current_term, True, index + len(entries))
 

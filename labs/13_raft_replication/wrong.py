@@ -252,6 +252,19 @@ MISTAKES = [
         origin="Ongaro and Ousterhout (2014), figure 8",
     ),
     Mistake(
+        "counts a duplicated vote",
+        "committed_commands_are_never_lost",
+        "Two of five nodes got each other's messages twice. Do you count votes, or voters?",
+        ("self.votes.add(voter)", "self.votes.add(len(self.votes))"),
+    ),
+    Mistake(
+        "counts an acknowledgement of an earlier term",
+        "uncommitted_entries_are_replaced",
+        "A node leads for the second time, and gets an acknowledgement from its first term. Does it count it?",
+        ("< self.current_term:  #", "< self.current_term and type(message) is not AppendAccepted:  #"),
+        origin=GUIDE,
+    ),
+    Mistake(
         "ignores the term of a vote",
         "committed_commands_are_never_lost",
         "A vote arrives late. Does it belong to the present term and round of the election?",

@@ -9,6 +9,7 @@ reads every message as if it were about that text, and sends to the nodes of its
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 
 import gostore as gs
 from gostore.check import Operation
@@ -167,18 +168,37 @@ def play(say, rng, said, faces=(), hint="", jitter_s=0.0, slow=(), twice=0.0, of
 
 
 WAITS = "All nodes are honest. Which message are they still waiting for?"
-SILENT = "n4 is down. Does a node wait for messages from all four?"
+SILENT = "n4 is down, so a quorum needs all three others. Does a node count itself, and are three nodes enough?"
 MIXED_UP = "Several nodes broadcast at once. Do you keep the messages of each speaker apart?"
 ANY_NODE = "Any of the four nodes may be the faulty one. Does your class rely on a particular node?"
+FORGED = "n4 used another name. Do you take names from `sender`, and echo only what the speaker itself has sent?"
+TOO_EARLY = "One node has delivered. Have enough honest nodes sent 'ready' for all others to deliver too?"
+AMPLIFY = "n2 and n3 are ready, and n1 has received nothing from n4. When may n1 become ready too?"
+ONE_VOICE = "Only n4 has supported this text. How many nodes must support a text before an honest node does?"
+
+
+class TwoTexts(Wrong):
+    """Two honest nodes have delivered different texts of one speaker."""
 
 
 def lied(say, rng, *args, **options):
-    """Run ``play`` with a liar. If it fails, and a run without the liar fails too, report that simpler failure."""
-    simplest(
-        lambda: play(say, rng, *args, **options),
-        lambda: play(say, rng, {"n1": YES}, hint=WAITS),
-        lambda: play(say, rng, {"n1": YES, "n3": NO}, hint=SILENT, off=True),
-    )
+    """Run ``play`` with a liar. If it fails, and a run with a simpler liar or none fails too, report that failure.
+
+    An attack that uses several tricks cannot tell which rule is broken. Each simpler liar tests only one rule.
+    """
+    run = partial(play, say, rng)
+    try:
+        run(*args, **options)
+    except Wrong as wrong:
+        simpler = [partial(run, {"n1": YES}, hint=WAITS), partial(run, {"n1": YES, "n3": NO}, hint=SILENT, off=True)]
+        if not isinstance(wrong, TwoTexts):
+            simpler += [
+                partial(run, {LIAR: NO}, [Face(NO, ["n2", "n3"], ["n2"])], hint=TOO_EARLY),
+                partial(run, {LIAR: NO}, [Face(NO, ["n2", "n3"], ["n2", "n3"])], hint=AMPLIFY),
+                partial(run, {"n1": YES}, [Face(NO, HONEST, HONEST)], hint=ONE_VOICE, slow=[(HONEST, HONEST[1:])]),
+            ]
+        simplest(partial(run, *args, **options), *simpler)
+        raise
 
 
 RULE_HINTS = {
@@ -201,7 +221,8 @@ def judge(cluster, said, honest, hint):
     for fact in violation.about:  # a request's events let the picture show what became of it
         about += request_events(cluster, fact) if isinstance(fact, Operation) else [fact]
     time_s = 0.1 if violation.rule == "validity" else None
-    raise Wrong(violation.text, hint=RULE_HINTS.get(violation.rule, hint), time_s=time_s, about=about)
+    kind = TwoTexts if violation.rule == "consistency" else Wrong
+    raise kind(violation.text, hint=RULE_HINTS.get(violation.rule, hint), time_s=time_s, about=about)
 
 
 def honest_nodes_agree(delivered):
@@ -317,20 +338,19 @@ def quorums_are_large_enough(say, rng):
 @check(
     points=2,
     title="If one honest node delivers, all do",
-    hint="One node has delivered. Have enough honest nodes sent 'ready' for all others to deliver too?",
+    hint=TOO_EARLY,
     once=True,
 )
 def if_one_delivers_all_do(say, rng):
     """Directed: n4 says nothing to n1, the same to n2 and n3, and then supports n2 alone, or both."""
     lied(say, rng, {LIAR: NO}, [Face(NO, ["n2", "n3"], ["n2"])])
-    lied(say, rng, {LIAR: NO}, [Face(NO, ["n2", "n3"], ["n2", "n3"])],
-         hint="n2 and n3 are ready, and n1 has received nothing from n4. When may n1 become ready too?")  # fmt: skip
+    lied(say, rng, {LIAR: NO}, [Face(NO, ["n2", "n3"], ["n2", "n3"])], hint=AMPLIFY)
 
 
 @check(
     points=2,
     title="No node can impersonate another",
-    hint="A name inside a message can be forged. Do you use `sender` instead?",
+    hint=FORGED,
     once=True,
     starter_passes=True,
 )

@@ -69,7 +69,7 @@ MISTAKES = [
     Mistake(
         "believes the name in the message",
         "nobody_speaks_for_another",
-        "A name inside a message can be forged. Do you use `sender` instead?",
+        "n4 used another name. Do you take names from `sender`, and echo only what the speaker itself has sent?",
         (
             "class Initial(NamedTuple):\n    text: str\n",
             "class Initial(NamedTuple):\n    text: str\n    speaker: str\n",
@@ -80,7 +80,7 @@ MISTAKES = [
     Mistake(
         "believes the names of those who vote",
         "nobody_speaks_for_another",
-        "A name inside a message can be forged. Do you use `sender` instead?",
+        "n4 used another name. Do you take names from `sender`, and echo only what the speaker itself has sent?",
         ("speaker: str\n    text: str\n", "speaker: str\n    text: str\n    voter: str\n"),
         (", text))", ", text, self.me.name))"),
         ("senders.add(sender)", "senders.add(message.voter)"),
@@ -113,7 +113,7 @@ MISTAKES = [
     Mistake(
         "waits for everybody",
         "an_honest_text_arrives",
-        "n4 is down. Does a node wait for messages from all four?",
+        "n4 is down, so a quorum needs all three others. Does a node count itself, and are three nodes enough?",
         (DELIVER, "readies == self.n"),
     ),
     Mistake(

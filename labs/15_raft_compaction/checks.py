@@ -25,6 +25,8 @@ from gostore.lab.adversary import (
 )
 
 NODES = 5
+THREE_OR_FIVE = None
+"""Stands for five nodes, of which the diagram of a failure may need only three."""
 IMPATIENT_S = 0.25
 WITHIN_S = 8.0
 PATIENT_S = 2 * WITHIN_S
@@ -42,8 +44,14 @@ SIZE_MAX = 3_000
 """Bytes of a message or a saved value, with ten clients and ten keys."""
 HELD_MAX = 1_000
 """Values that a node holds."""
+DISK_MAX = 10_000
+"""Bytes of all that a node keeps on its disk, with me.save and in me.storage."""
 GROWTH_MAX = 50
 """Values or bytes by which a state may grow in a hundred requests before a much longer run tests its limits."""
+LONG_RUN_MAX = 4_000
+"""Requests of the run that goes on while the state on disk grows."""
+COMPACTED_WITHIN = 130
+"""Requests after which a node has compacted its log, if it has one that meets these limits."""
 LARGE = 10**12
 """A total that takes nine bytes, so that it shows who keeps old ones."""
 
@@ -58,6 +66,16 @@ BEYOND = "A message carries only some of the missing entries. Does the follower 
 OLD_BATCH = "A majority has a batch of old entries, but no entry of the leader's own term. Is that batch committed?"
 STALE_ACK = "A node leads for the second time, and gets an acknowledgement from its first term. Does it count it?"
 HELD = "The count includes the variables of coroutines that are suspended in an await."
+GROWS = "The state grows with each request. What must a node still keep of old requests?"
+ON_DISK = "The state on disk grows. Do you delete compacted entries and old snapshots from me.storage too?"
+TWICE = "Every node was restarted. Does it apply entries again that its saved state already includes?"
+NOT_SAVED = "Every node was restarted after compacting its log. Was the snapshot saved?"
+NOT_INSTALLED = "A node caught up from a snapshot, and restarted. Had it saved that snapshot, with its index and term?"
+NO_SESSIONS = "The new leader caught up from a snapshot. Did that contain the client sessions?"
+MOVED_ON = "A node that caught up counts requests twice. Is a snapshot a copy of the state at exactly its index?"
+STALE_SNAPSHOT = "An old snapshot arrives late. Does it replace a newer state, or remove newer entries from the log?"
+JUST_COMPACTED = "The voters have just compacted their logs. Do their last index and last term include the snapshot?"
+DUPLICATED_VOTE = "Two of five nodes got each other's messages twice. Do you count votes, or voters?"
 REPLACED = "The entry of this request was replaced. Does a table or a waiting client still refer to it?"
 
 SYSTEM_MODEL = replace(TROUBLE, max_down=NODES, pauses=True, clock_skew=True)
@@ -66,14 +84,16 @@ STATED_LIMITS = [
     f"{WITHIN_S:g} seconds after a node can reach the others",
     f"larger than {SIZE_MAX:,} bytes",
     f"more than {HELD_MAX:,} values",
+    f"at most {DISK_MAX:,} bytes",
 ]
 
 
 class Clients:
     """Each has one request under way, and repeats it until it has an answer. Together they know what must come out."""
 
-    def __init__(self, cluster, hint=""):
+    def __init__(self, cluster, hint="", at_most=lambda number: number):
         self.cluster, self.hint = cluster, hint
+        self.at_most = at_most  # it lowers a number of requests for the diagram of a failure
         self.nodes = list(cluster.nodes)
         self.latest = {}  # client -> its latest request
         self.begun = {}  # request -> when it was made
@@ -138,7 +158,8 @@ class Clients:
             for _ in range(times):
                 await self.add(client, None, key, amount)
 
-        await asyncio.gather(*(one(client, key, count // len(CLIENTS)) for client, key in zip(CLIENTS, KEYS)))
+        times = self.at_most(count // len(CLIENTS))
+        await asyncio.gather(*(one(client, key, times) for client, key in zip(CLIENTS, KEYS)))
 
     def sums(self):
         """What the totals have to be when every request has been answered."""
@@ -166,6 +187,18 @@ class Clients:
                 if self.cluster.sim.now > begin + WITHIN_S:
                     raise self.apart(node, found, sums, more or self.hint, less or self.hint)
                 await self.cluster.sleep(0.1)
+
+    async def never_fall(self, node, duration_s):
+        """Watch a node's totals, to which the requests only add."""
+        seen, answer = {}, None
+        for _ in range(round(duration_s / 0.05)):
+            found = await self.totals(node) or {}
+            for key, total in seen.items():
+                if found.get(key, 0) < total:
+                    raise Wrong(f"{node} showed {total} for {key!r}, and later only {found.get(key, 0)}",
+                                hint=self.hint, about=[answer, self.cluster.history.latest])  # fmt: skip
+            seen, answer = found, self.cluster.history.latest
+            await self.cluster.sleep(0.05)
 
     def apart(self, node, found, sums, more, less):
         """Why these are not the totals."""
@@ -227,7 +260,8 @@ def named(request):
 
 def play(store, rng, script, hint="", **hints):
     """Run a directed schedule. If it fails, and a run without faults fails too, report that simpler failure."""
-    return simplest(lambda: once(store, rng, script, hint, **hints), lambda: once(store, rng, calm, CALM))
+    scripted = partial(once, store, rng, script, hint, **hints)
+    return simplest(scripted, partial(once, store, rng, calm, CALM), shrinking=store)
 
 
 async def calm(cluster, clients, nodes):
@@ -243,8 +277,8 @@ async def calm(cluster, clients, nodes):
 
 
 def once(store, rng, script, hint="", *, more="", less="", nodes=NODES, **options):
-    with store.simulate(nodes, rng, **options) as cluster:
-        clients = Clients(cluster, hint)
+    with store.simulate(nodes or store.at_most(NODES, least=3, step=2), rng, **options) as cluster:
+        clients = Clients(cluster, hint, store.at_most)
 
         async def everything():
             await script(cluster, clients, list(cluster.nodes))
@@ -367,9 +401,17 @@ def a_repeated_request_counts_once(store, rng):
 
     async def at_once(cluster, clients, nodes):
         leader = await clients.add("ann", nodes)
-        for _ in range(3):
+        for _ in range(store.at_most(3, least=1)):
             request = clients.request("ann")
             await asyncio.gather(*(clients.try_once(leader, request) for _ in range(3)))
+
+    async def behind_another(cluster, clients, nodes):
+        leader = await clients.add("ann", nodes)
+        await cluster.faults.delay(0.05, target=leader)
+        earlier = asyncio.create_task(clients.try_once(leader, clients.request("bob")))
+        await cluster.sleep(0.01)
+        request = clients.request("ann")
+        await asyncio.gather(earlier, clients.try_once(leader, request), clients.try_once(leader, request))
 
     async def after_others(cluster, clients, nodes):
         leader = await clients.add("ann", nodes)
@@ -401,18 +443,16 @@ def a_repeated_request_counts_once(store, rng):
             await clients.exactly(client, key, amount)
             await clients.repeat(clients.latest[client], clients.nodes)
 
-    play(store, rng, at_once, "The client missed the reply and retries. Do you recognize the retry?")
-    play(
-        store, rng, after_others, "A retry must get the first reply. What was the total when this request was applied?"
-    )
-    play(store, rng, after_newer_ones, "A copy of request 2 arrives after request 3. Is it a new request?")
-    play(
-        store,
-        rng,
-        after_the_cut,
-        "Every node was restarted. Does the snapshot contain Ann's latest request and its reply?",
-    )
-    play(store, rng, varied, NEW_TOTAL)
+    for script, hint in (
+        (at_once, "The client missed the reply and retries. Do you recognize the retry?"),
+        (after_others, "A retry must get the first reply. What was the total when this request was applied?"),
+        (after_newer_ones, "A copy of request 2 arrives after request 3. Is it a new request?"),
+        (behind_another, "A request and its retry wait together for an earlier one. Are both of them applied?"),
+        (varied, NEW_TOTAL),
+    ):
+        play(store, rng, script, hint, nodes=THREE_OR_FIVE)
+    hint = "Every node was restarted. Does the snapshot contain Ann's latest request and its reply?"
+    play(store, rng, after_the_cut, hint, more=TWICE, less=NOT_SAVED, nodes=THREE_OR_FIVE)
 
 
 @check(
@@ -425,7 +465,7 @@ def answered_requests_are_durable(store, rng):
     """Directed: all nodes lose their power, again and again; first with a short log, then with one that was cut."""
 
     async def power(cluster, clients, nodes):
-        for _ in range(5):
+        for _ in range(store.at_most(5, least=1)):
             await clients.add("ann", nodes)
             await all_restart(cluster, nodes)
 
@@ -444,11 +484,10 @@ def answered_requests_are_durable(store, rng):
         await restart_around(cluster, clients.nodes[0], others[:2])
         await clients.repeat(clients.request("ann"), clients.nodes[:1], within_s=60.0)
 
-    twice = "Every node was restarted. Does it apply entries again that its saved state already includes?"
-    lost = "Every node was restarted after compacting its log. Was the snapshot saved?"
-    play(store, rng, power, "The power fails right after the reply. Had a majority saved the entry?", more=twice)
-    play(store, rng, barely, "The power fails right after the reply. Had the leader saved the entry, too?", more=twice)
-    play(store, rng, long, lost, more=twice)
+    hint = "The power fails right after the reply. Had a majority saved the entry?"
+    play(store, rng, power, hint, more=TWICE, nodes=THREE_OR_FIVE)
+    play(store, rng, barely, "The power fails right after the reply. Had the leader saved the entry, too?", more=TWICE)
+    play(store, rng, long, NOT_SAVED, more=TWICE, nodes=THREE_OR_FIVE)
 
 
 @check(
@@ -481,15 +520,35 @@ def lagging_node_catches_up(store, rng):
         await cluster.sleep(0.4)
         await cluster.faults.heal(slow)
         await clients.many(20)
-        seen, answer = {}, None
-        for _ in range(50):
-            found = await clients.totals(late) or {}
-            for key, total in seen.items():
-                if found.get(key, 0) < total:
-                    raise Wrong(f"{late} showed {total} for {key!r}, and later only {found.get(key, 0)}",
-                                hint=clients.hint, about=[answer, cluster.history.latest])  # fmt: skip
-            seen, answer = found, cluster.history.latest
-            await cluster.sleep(0.05)
+        await clients.never_fall(late, 2.5)
+
+    async def acknowledged(cluster, clients, nodes, is_on_request):
+        """A copy of its snapshot reaches a node after two requests that only it and the leader have.
+
+        If ``is_on_request`` is true, the first message to the node is prompt, so that it can ask for a snapshot.
+        """
+        leader = await clients.add("ann", nodes)
+        late, other = [node for node in nodes if node != leader]
+        await cluster.faults.power_cut(late)
+        await clients.many(100)
+        await cluster.sleep(0.2)
+        await cluster.faults.restart(late)
+        if is_on_request:
+            with suppress(Timeout):
+                await cluster.events.wait_for("send", node=late, timeout_s=1.0)
+        slow = await cluster.faults.delay(2.0, source=leader, target=late)
+        arrival_s = cluster.sim.now + 2.0
+        await cluster.sleep(0.3)
+        await cluster.faults.heal(slow)
+        await clients.shown([late])
+        await cluster.faults.partition([other], [leader, late])
+        for _ in range(2):
+            await clients.add("ann", [leader, late])
+        await cluster.sleep(max(arrival_s - 0.01 - cluster.sim.now, 0.0))
+        await cluster.faults.power_cut(leader)
+        await clients.never_fall(late, 0.4)
+        await cluster.faults.heal()
+        await clients.add("bob", [late, other])
 
     async def falling(cluster, clients, nodes):
         """The totals fall while a node is cut off."""
@@ -500,14 +559,13 @@ def lagging_node_catches_up(store, rng):
         await cluster.faults.isolate(late)
         await clients.many(70, -3)
 
-    play(store, rng, off, "A follower needs entries that the leader has discarded. What does the leader send?")
-    play(store, rng, overtaken, "An old snapshot arrives late. Does it replace a newer state?")
-    play(
-        store,
-        rng,
-        falling,
-        "The totals decreased while a follower was cut off. Does a snapshot replace the follower's whole state?",
-    )
+    hint = "A follower needs entries that the leader has discarded. What does the leader send?"
+    play(store, rng, off, hint, more=MOVED_ON, nodes=THREE_OR_FIVE)
+    play(store, rng, overtaken, STALE_SNAPSHOT, more=MOVED_ON, nodes=THREE_OR_FIVE)
+    for is_on_request in (False, True):
+        play(store, rng, partial(acknowledged, is_on_request=is_on_request), STALE_SNAPSHOT, more=MOVED_ON, nodes=3)
+    hint = "The totals decreased while a follower was cut off. Does a snapshot replace the follower's whole state?"
+    play(store, rng, falling, hint, nodes=THREE_OR_FIVE)
 
 
 @check(
@@ -519,9 +577,13 @@ def lagging_node_catches_up(store, rng):
 def state_stays_small(store, rng):
     """Directed: 200 requests while all nodes work, and 120 while one is off.
 
-    If the nodes' state still grows in the second hundred, another run has as many requests as a node may hold values.
+    If the nodes' state still grows in the second hundred, or one write does not show all of it, another run has as
+    many requests as a node may hold values. That run goes on while the state on disk grows.
     """
-    growth = []
+    suspicions = []
+
+    def size(event):
+        return event.data["bytes"]
 
     async def all_work(cluster, clients, nodes):
         peaks = []
@@ -530,19 +592,28 @@ def state_stays_small(store, rng):
             for _ in range(9):
                 await clients.many(10, LARGE)
                 held = max(held, *map(store.held, nodes))
-            peaks.append((held, max(map(size, cluster.events.of_kind("saved")), default=0)))
-        growth.extend(second - first for first, second in zip(*peaks))
+            written = max(map(size, cluster.events.of_kind("saved")), default=0)
+            peaks.append((held, written))
+        suspicions.extend(second - first > GROWTH_MAX for first, second in zip(*peaks))
+        suspicions.append(max(map(store.stored_bytes, nodes)) > written + GROWTH_MAX)
 
     async def for_long(cluster, clients, nodes):
-        await clients.many(HELD_MAX, LARGE)
+        earlier = 0
+        for _ in range(LONG_RUN_MAX // 500):
+            peak = 0
+            for _ in range(5):
+                await clients.many(100, LARGE)
+                peak = max(peak, *map(store.stored_bytes, nodes))
+                if peak > DISK_MAX:
+                    return
+            if len(clients.begun) > HELD_MAX and peak - earlier <= 5 * GROWTH_MAX:
+                return
+            earlier = max(earlier, peak)
 
     async def one_is_off(cluster, clients, nodes):
         leader = await clients.add(CLIENTS[0], nodes, KEYS[0], LARGE)
         await cluster.faults.power_cut(next(node for node in nodes if node != leader))
         await clients.many(120, LARGE)
-
-    def size(event):
-        return event.data["bytes"]
 
     def measured(script, hint, **options):
         async def small(cluster, clients, nodes):
@@ -553,18 +624,23 @@ def state_stays_small(store, rng):
                 does = f"sent {largest.data['to']}" if largest.kind == "send" else "saved"
                 raise Wrong(f"{after} {largest.node} {does} {size(largest)} bytes at once; the limit is {SIZE_MAX}",
                             hint=hint, about=[largest])  # fmt: skip
+            stored, fullest = max((store.stored_bytes(node), node) for node in nodes)
             await cluster.sleep(2.0)  # calls that the requests have caused time out
             for node in nodes:
                 if cluster.process_state(node).alive and (held := store.held(node)) > HELD_MAX:
                     raise Wrong(f"{after} {node} holds {held} values; the limit is {HELD_MAX}. {HELD}",
                                 hint=hint, about=cluster.events.recent(1, node=node))  # fmt: skip
+            if stored > DISK_MAX:
+                raise Wrong(f"{after} {fullest} keeps {stored} bytes on its disk; the limit is {DISK_MAX}",
+                            hint=ON_DISK, about=cluster.events.recent(1, node=fullest, kinds=["saved"]))  # fmt: skip
 
-        play(store, rng, small, hint, **options)
+        # A cost is not shrunk, because it needs the whole run.
+        simplest(partial(once, store, rng, small, hint, **options), partial(once, store, rng, calm, CALM))
 
-    measured(all_work, "The state grows with each request. What must a node still keep of old requests?")
-    measured(one_is_off, "One node is down, perhaps for a year. Does compaction wait for it?")
-    if max(growth) > GROWTH_MAX:
-        measured(for_long, "The state grows with each request. What must a node still keep of old requests?", nodes=3)
+    measured(all_work, GROWS)
+    measured(one_is_off, "One node is down, perhaps for a year. Does compaction wait for it?", more=MOVED_ON)
+    if any(suspicions):
+        measured(for_long, GROWS, nodes=3)
 
 
 @check(
@@ -606,7 +682,47 @@ def new_leader_continues(store, rng):
         await clients.shown([late])
         await cluster.faults.power_cut(leader)
         await restart_around(cluster, late, others[:2])
-        await clients.repeat(request, [late], within_s=60.0)  # the others try in vain, and each time it has to wait
+        # The others try in vain, and each time it has to wait.
+        await clients.repeat(request, [late], NOT_INSTALLED, within_s=60.0)
+
+    async def until_compaction(clients, node):
+        """Make requests until a node's durable state shrinks. Return how many, or None if it keeps no long log."""
+        for count in range(1, COMPACTED_WITHIN + 1):
+            before = store.stored_bytes(node)
+            await clients.add("bob", None, "y", LARGE)
+            await clients.shown([node])
+            if store.stored_bytes(node) < before - GROWTH_MAX:
+                return count
+        return None
+
+    async def just_compacted(cluster, clients, nodes):
+        """Only a node that has missed the last requests can reach a majority. Its log is long, and theirs short."""
+        leader = await clients.add("ann", nodes)
+        late, *others = [node for node in nodes if node != leader]
+        if await until_compaction(clients, others[0]) is None:
+            return
+        for _ in range(5):
+            await clients.add("bob", None, "y", LARGE)
+        await clients.shown([late])
+        await cluster.faults.power_cut(late)
+        await until_compaction(clients, others[0])
+        await clients.shown(others)
+        await cluster.faults.power_cut(leader)
+        await restart_around(cluster, late, others[:2])
+        await cluster.sleep(4.0)
+
+    async def duplicated_votes(cluster, clients, nodes):
+        """Two nodes miss a request, and get each other's messages twice."""
+        leader = await clients.add("ann", nodes)
+        pair = [node for node in nodes if node != leader][:2]
+        others = [node for node in nodes if node not in pair]
+        await cluster.faults.partition(pair, others)
+        await cluster.faults.duplicate(1.0, source=pair, target=pair)
+        await clients.add("ann", others)
+        await cluster.sleep(4.0)
+        request = clients.request("bob")
+        for node in pair:
+            await clients.try_once(node, request)
 
     def lengths(count):
         async def script(cluster, clients, nodes):
@@ -621,7 +737,7 @@ def new_leader_continues(store, rng):
             await restart_around(cluster, late, others[:2])
             for _ in range(12):
                 await cluster.sleep(0.5)
-                await clients.try_once(late, clients.latest["ann"])
+                await clients.try_once(late, clients.latest["ann"], hint=NO_SESSIONS)
 
         return script
 
@@ -672,7 +788,7 @@ def new_leader_continues(store, rng):
 
         async def client(node):
             request = clients.request(node)
-            for _ in range(24):
+            for _ in range(store.at_most(24)):
                 if await clients.try_once(node, request) is not None:
                     request = clients.request(node)
                 await cluster.sleep(0.05)
@@ -834,7 +950,8 @@ def new_leader_continues(store, rng):
             lengths(count),
             "Only one of two logs was compacted. Do you compare their last indexes, or their lengths?",
         )
-    play(store, rng, snapshot, "The new leader caught up from a snapshot. Did that contain the client sessions?")
+    play(store, rng, snapshot, NO_SESSIONS)
+    play(store, rng, just_compacted, JUST_COMPACTED)
     play(store, rng, replaced, "A follower has uncommitted entries of an old leader. Do you detect and replace them?")
     for _ in range(12):
         play(store, rng, crowded, "A vote arrives late. Does it belong to the present term and round of the election?")
@@ -844,11 +961,12 @@ def new_leader_continues(store, rng):
     play(store, rng, retry_at_a_deposed_leader, REPLACED)
     hint = "A node voted, restarted, and then followed the old leader again. Did it save the new term?"
     for messages in (1, 2, 3):
-        play(store, rng, partial(restarted_voter, messages=messages), hint)
+        play(store, rng, partial(restarted_voter, messages=messages), hint, nodes=THREE_OR_FIVE)
     play(store, rng, long_prefix, BEYOND, nodes=3)
     for messages in (1, 2):  # without and with a pre-vote
         play(store, rng, partial(old_batch, messages=messages), OLD_BATCH, nodes=3)
     play(store, rng, stale_acknowledgement, STALE_ACK)
+    play(store, rng, duplicated_votes, DUPLICATED_VOTE)
 
 
 class Adds(Target):

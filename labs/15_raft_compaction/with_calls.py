@@ -1,6 +1,11 @@
-"""A solution of lab 15 with calls: that of lab 13, with a state machine and snapshots."""
+"""A solution of lab 15 with calls: that of lab 13, with the snapshots of section 7 of the Raft paper.
+
+Unlike the reference, it saves its state machine only in a snapshot, which replaces all applied entries. Its log may
+therefore be empty, and after a restart it applies the entries behind the snapshot again.
+"""
 
 from contextlib import suppress
+from copy import deepcopy
 from dataclasses import dataclass
 
 ELECTION_TIMEOUT_S = 0.5  # the least one; the greatest is twice as long
@@ -8,7 +13,7 @@ HEARTBEAT_S = 0.15
 LEADER_SILENT_S = 0.45
 VOTE_TIMEOUT_S = 4.0
 CALL_TIMEOUT_S = 1.0
-KEPT = 15  # applied entries that stay in the log, for followers that lack a few
+SNAPSHOT_INTERVAL = 25  # applied entries
 
 
 @dataclass(frozen=True)
@@ -53,20 +58,34 @@ class Raft:
 
     def __init__(self, me, peers, state):
         self.me, self.peers = me, peers
-        # log[0] has the index `first_index`, and is kept only for its term. `state` includes all committed entries.
-        saved = me.saved or (0, None, 0, [(0, None)], 0, state)
-        self.current_term, self.voted_for, self.first_index, self.log, self.commit_index, self.state = saved
+        self.current_term, self.voted_for = me.saved or (0, None)
+        # The storage has the snapshot, and each later entry under its index.
+        self.snapshot_index, self.snapshot_term, self.snapshot = me.storage.get("snapshot", (0, 0, state))
+        self.log = [me.storage[index] for index in sorted(key for key in me.storage if key != "snapshot")]
+        self.commit_index, self.state = self.snapshot_index, deepcopy(self.snapshot)
         self.is_leader = self.has_live_leader = False
         self.next_index, self.match_index, self.waiting = {}, {}, []
 
     def save(self):
-        self.me.save((self.current_term, self.voted_for, self.first_index, self.log, self.commit_index, self.state))
+        self.me.save((self.current_term, self.voted_for))
+
+    def add_entry(self, entry):
+        self.log.append(entry)
+        self.me.storage[self.last_index()] = entry
+
+    def delete_from(self, index):
+        while self.log and self.last_index() >= index:
+            del self.me.storage[self.last_index()]
+            self.log.pop()
+
+    def entries_after(self, index):
+        return self.log[index - self.snapshot_index :]
 
     def term_at(self, index):
-        return self.log[index - self.first_index][0]
+        return self.snapshot_term if index == self.snapshot_index else self.log[index - self.snapshot_index - 1][0]
 
     def last_index(self):
-        return self.first_index + len(self.log) - 1
+        return self.snapshot_index + len(self.log)
 
     def last_log(self):
         return self.term_at(self.last_index()), self.last_index()
@@ -79,7 +98,7 @@ class Raft:
             self.propose((request.kind, *request.args))
 
     def propose(self, command):
-        uncommitted = self.log[self.commit_index - self.first_index + 1 :]
+        uncommitted = self.entries_after(self.commit_index)
         if self.is_leader and all(other != command for _, other in uncommitted):
             self.append(command)
 
@@ -153,8 +172,7 @@ class Raft:
     # Log replication (section 5.3)
 
     def append(self, command):
-        self.log.append((self.current_term, command))
-        self.save()
+        self.add_entry((self.current_term, command))
         for peer in self.peers:
             self.me.timer(peer, 0)
 
@@ -175,40 +193,53 @@ class Raft:
             self.apply(index)
 
     def message_after(self, index):
-        if index < self.first_index:
-            return InstallSnapshot(self.current_term, self.commit_index, self.term_at(self.commit_index), self.state)
-        entries = self.log[index - self.first_index + 1 :]
+        if index < self.snapshot_index:
+            return InstallSnapshot(self.current_term, self.snapshot_index, self.snapshot_term, self.snapshot)
+        entries = self.entries_after(index)
         return AppendEntries(self.current_term, index, self.term_at(index), entries, self.commit_index)
 
-    def on_append_entries(self, message):
-        offset, entries = message.prev_log_index - self.first_index, message.entries
-        if not 0 <= offset < len(self.log) or self.log[offset][0] != message.prev_log_term:
-            return AppendReply(self.current_term, False, self.commit_index)
-        if self.log[offset + 1 : offset + 1 + len(entries)] != entries:
-            self.log[offset + 1 :] = entries
-            self.save()
-        self.apply(min(message.leader_commit, message.prev_log_index + len(entries)))
-        return AppendReply(self.current_term, True, message.prev_log_index + len(entries))
+    def has_entry(self, index, term):
+        return self.snapshot_index <= index <= self.last_index() and self.term_at(index) == term
 
-    def on_install_snapshot(self, snapshot):
-        if snapshot.last_included_index > self.commit_index:
-            offset = snapshot.last_included_index - self.first_index
-            matches = offset < len(self.log) and self.log[offset][0] == snapshot.last_included_term
-            self.log = self.log[offset:] if matches else [(snapshot.last_included_term, None)]
-            self.first_index = self.commit_index = snapshot.last_included_index
-            self.state = snapshot.state
-            self.save()
-        return AppendReply(self.current_term, True, snapshot.last_included_index)
+    def on_append_entries(self, message):
+        index, entries = message.prev_log_index, message.entries
+        if not self.has_entry(index, message.prev_log_term):
+            return AppendReply(self.current_term, False, self.commit_index)
+        for place, entry in enumerate(entries, index + 1):
+            if not self.has_entry(place, entry[0]):
+                self.delete_from(place)
+                self.add_entry(entry)
+        self.apply(min(message.leader_commit, index + len(entries)))
+        return AppendReply(self.current_term, True, index + len(entries))
 
     def apply(self, commit_index):
         while self.commit_index < commit_index:
+            _, command = self.log[self.commit_index - self.snapshot_index]
             self.commit_index += 1
-            if (command := self.log[self.commit_index - self.first_index][1]) is not None:
+            if command is not None:
                 self.execute(*command)
         self.waiting = [request for request in self.waiting if not self.try_reply(request)]
-        if self.commit_index - self.first_index > 2 * KEPT:
-            del self.log[: self.commit_index - KEPT - self.first_index]
-            self.first_index = self.commit_index - KEPT
+        if self.commit_index - self.snapshot_index >= SNAPSHOT_INTERVAL:
+            self.take_snapshot(self.commit_index, self.term_at(self.commit_index))
+
+    # Log compaction (section 7)
+
+    def take_snapshot(self, index, term):
+        """Replace the entries up to ``index`` by the state. The changes of one callback reach the disk together."""
+        for place in range(self.snapshot_index + 1, min(index, self.last_index()) + 1):
+            del self.me.storage[place]
+        self.log = self.entries_after(index)
+        self.snapshot_index, self.snapshot_term, self.snapshot = index, term, deepcopy(self.state)
+        self.me.storage["snapshot"] = index, term, self.snapshot
+
+    def on_install_snapshot(self, message):
+        index, term = message.last_included_index, message.last_included_term
+        if index > self.commit_index:  # otherwise the snapshot is stale
+            if not self.has_entry(index, term):  # otherwise later entries stay: they may have been acknowledged
+                self.delete_from(index)
+            self.commit_index, self.state = index, message.state
+            self.take_snapshot(index, term)
+        return AppendReply(self.current_term, True, index)
 
 
 class Store(Raft):

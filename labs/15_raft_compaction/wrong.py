@@ -94,7 +94,7 @@ MISTAKES = [
     Mistake(
         "an old snapshot takes back what came after it",
         "lagging_node_catches_up",
-        "An old snapshot arrives late. Does it replace a newer state?",
+        "An old snapshot arrives late. Does it replace a newer state, or remove newer entries from the log?",
         ("if index > self.last_applied:", "if True:"),
         ("max(self.commit_index, index)", "index"),
         ("if index <= self.last_index()", "if self.first_index <= index <= self.last_index()"),
@@ -216,6 +216,15 @@ MISTAKES = [
         (
             "            self.last_applied += 1\n",
             "            self.last_applied += 1\n            self.applied.append(self.last_applied)\n",
+        ),
+    ),
+    Mistake(
+        "compacts the log only in memory",
+        "state_stays_small",
+        "The state on disk grows. Do you delete compacted entries and old snapshots from me.storage too?",
+        (
+            "self.execute(*command)\n",
+            "self.execute(*command)\n                self.me.storage[self.last_applied] = command\n",
         ),
     ),
     Mistake(

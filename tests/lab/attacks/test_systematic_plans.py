@@ -21,7 +21,7 @@ BUGS = {
     "counts a duplicated vote": ("self.votes.add(voter)", "self.votes.add(len(self.votes))"),
 }
 BUGS_WITH_CALLS = {
-    "the vote is not saved": ("save((self.current_term, self.voted_for,", "save((self.current_term, None,"),
+    "the vote is not saved": ("save((self.current_term, self.voted_for", "save((self.current_term, None"),
     "leads without checking the term after an await": (" and self.current_term == term:", ":"),
     "a heartbeat clears the vote": (" = sender, True", ", self.voted_for = sender, True, None"),
 }
