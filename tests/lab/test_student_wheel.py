@@ -28,11 +28,14 @@ import json, pathlib, sys
 from IPython.core.interactiveshell import InteractiveShell
 import gostore as gs
 from gostore.lab import read_submission
+from gostore.system.cell_notices import CellNotice
 assert pathlib.Path.cwd() in pathlib.Path(gs.__file__).resolve().parents
 shell = InteractiveShell.instance()
 for name in sys.argv[1:]:
     for cell in read_submission(pathlib.Path("gostore/_materials/notebooks", name)):
-        shell.run_cell(cell.text).raise_error()
+        result = shell.run_cell(cell.text)
+        if not isinstance(result.error_in_exec, CellNotice):
+            result.raise_error()
 """
 
 
