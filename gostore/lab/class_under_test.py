@@ -17,13 +17,13 @@ from gostore.core.errors import GoStoreError
 from gostore.core.plural import plural
 from gostore.core.policy_slots import PolicySource
 from gostore.faults.generators import FaultModel
+from gostore.lab.attacks.script_sizes import ScriptSizes
 from gostore.lab.check_coverage import CheckEvidence
 from gostore.lab.checks import UNANSWERED, Draws, Inconclusive, Wrong
 from gostore.lab.fault_gate import FaultGate
 from gostore.lab.sandbox import client as remote
 from gostore.lab.sandbox.client import RemoteObject, RemoteProgram, SandboxProcess
 from gostore.lab.sandbox.node_proxy import NODE_START_S_MAX, source_for_nodes
-from gostore.lab.script_sizes import ScriptSizes
 from gostore.protocol.roles import roles_in, with_protocol
 from gostore.protocol.saved_value import state_on
 from gostore.protocol.topology import NetworkxGraph, Topology, topology_in

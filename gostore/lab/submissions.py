@@ -23,8 +23,8 @@ from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.archives import Member, archive_of, has_archive_suffix, is_archive, open_archive
-from gostore.lab.helper_modules import ArchivedCells, with_helper_modules
 from gostore.lab.lms.canvas_names import is_download, parse_name
+from gostore.lab.sandbox.helper_modules import ArchivedCells, with_helper_modules
 from gostore.lab.sandbox.library_stand_ins import DISPLAY_HELPERS, DRAWING_LIBRARIES
 from gostore.usercode.capture.from_text import Cell, source_in_text
 from gostore.usercode.module_bundle import read

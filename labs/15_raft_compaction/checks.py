@@ -68,6 +68,7 @@ STALE_ACK = "A node leads for the second time, and gets an acknowledgement from 
 HELD = "The count includes the variables of coroutines that are suspended in an await."
 GROWS = "The state grows with each request. What must a node still keep of old requests?"
 ON_DISK = "The state on disk grows. Do you delete compacted entries and old snapshots from me.storage too?"
+DEPOSED = "A leader learns of a later term. Does it become a follower that votes and times out again?"
 TWICE = "Every node was restarted. Does it apply entries again that its saved state already includes?"
 NOT_SAVED = "Every node was restarted after compacting its log. Was the snapshot saved?"
 NOT_INSTALLED = "A node caught up from a snapshot, and restarted. Had it saved that snapshot, with its index and term?"
@@ -933,13 +934,36 @@ def new_leader_continues(store, rng):
             await cluster.faults.restart(node)
         await clients.repeat(competing, [rival, witness, follower])
 
+    async def old_acknowledgements(cluster, clients, nodes):
+        """A leader's tail is replaced, and it leads again. Only now does a paused follower acknowledge that tail."""
+        old = await clients.add("ann", nodes)
+        friend, *others = [node for node in nodes if node != old]
+        await clients.shown([friend])
+        cut = await cluster.faults.partition([old, friend], others)
+        await cluster.faults.pause(friend)
+        await asyncio.gather(*(clients.try_once(old, clients.request(client, "z")) for client in CLIENTS))
+        await cluster.faults.partition([old, *others], [friend], one_way=True)
+        new = await clients.add("ann", others, "kept")
+        await cluster.faults.heal(cut)
+        for _ in range(int(WITHIN_S / 0.1)):  # it cannot be elected before it has caught up
+            if "kept" in (await clients.totals(old) or {}):
+                break
+            await cluster.sleep(0.1)
+        voter, witness = [node for node in others if node != new]
+        await cluster.faults.power_cut(new)
+        await cluster.faults.partition([voter], [witness])
+        await clients.repeat(clients.request("ann"), [old], DEPOSED, within_s=60.0)
+        await cluster.faults.power_cut(witness)
+        request = clients.request("ann")
+        asking = asyncio.create_task(clients.try_once(old, request))
+        await cluster.sleep(0.05)
+        await cluster.faults.resume(friend)
+        if await asking is not None:
+            raise Wrong(f"{old} answered {named(request)}, which only two of five nodes have", hint=clients.hint,
+                        about=[last_fault(cluster, "resume"), clients.answers[request]])  # fmt: skip
+
     play(store, rng, alone, "The leader was in a minority for a while. Which of its entries are committed?")
-    play(
-        store,
-        rng,
-        deposed,
-        "A leader learns of a later term. Does it become a follower that votes and times out again?",
-    )
+    play(store, rng, deposed, DEPOSED)
     play(store, rng, before, "The old leader knew Ann's latest request. Do the followers record it, too?")
     play(store, rng, in_between, "The entry is already in the new leader's log, from an old term. What commits it?")
     play(store, rng, overtaken, TRUNCATED)
@@ -966,6 +990,7 @@ def new_leader_continues(store, rng):
     for messages in (1, 2):  # without and with a pre-vote
         play(store, rng, partial(old_batch, messages=messages), OLD_BATCH, nodes=3)
     play(store, rng, stale_acknowledgement, STALE_ACK)
+    play(store, rng, old_acknowledgements, STALE_ACK)
     play(store, rng, duplicated_votes, DUPLICATED_VOTE)
 
 

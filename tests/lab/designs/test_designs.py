@@ -6,10 +6,10 @@ from contextlib import closing
 import pytest
 
 from gostore.lab import load_lab
+from gostore.lab.attacks.script_sizes import ScriptSizes
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.grading.grader import run_check
 from gostore.lab.mutants import caught_by
-from gostore.lab.script_sizes import ScriptSizes
 from gostore.lab.submissions import extract_class_source
 from tests.lab.designs.broken_rules import RULES
 from tests.lab.designs.planted_rules import LABS, all_planted, planted

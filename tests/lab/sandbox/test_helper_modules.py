@@ -14,7 +14,7 @@ from gostore.lab.submissions import extract_class_source
 
 pytestmark = pytest.mark.processes
 
-LABS = Path(__file__).parents[2] / "labs"
+LABS = Path(__file__).parents[3] / "labs"
 MAIN = "{}\n\nclass Five:\n    def say(self):\n        return {}\n"
 
 
