@@ -69,8 +69,8 @@ class System:
     has_timers: bool = False
     has_stepped: bool = False
     """Whether any execution has taken a move after the starts of its nodes."""
-    reads_clock: bool = False
-    """Whether a node has read its clock."""
+    clock_reads: int = 0
+    """How often a node has read its clock."""
     durations_s: set[float] = field(default_factory=set)
     """The rough durations of the timers so far, if time is measured."""
 
@@ -287,7 +287,6 @@ class Execution:
     def _crash(self, move: Move) -> Move | None:
         if move.node in self.down or not self.may_crash(move.node):
             return None
-        self._before_step(move)
         self.steps.append((StepKind.CRASH, move.node, None, 0))
         self._stop(move.node)
         return move
@@ -332,14 +331,13 @@ class Execution:
 
     # effects
 
-    def _before_step(self, move: Move) -> None:
-        """Is called before the callback or the crash of ``move``, once that is known to happen."""
+    def _run_callback(self, move: Move, kind: str, what: Any) -> Effects:
+        return self._nodes.handle(move.node, kind, what, self.timers[move.node].clock_s, move.seed, move.cut)
 
     def _handle(self, move: Move, kind: str, what: Any, in_token: Any) -> Move:
         """Run the callback of ``move`` for the event ``kind``, and return the move as it has happened."""
         node = move.node
-        self._before_step(move)
-        effects = self._nodes.handle(node, kind, what, self.timers[node].clock_s, move.seed, move.cut)
+        effects = self._run_callback(move, kind, what)
         self.steps.append((move.kind, node, in_token, -effects.cut, *effects.draws))
         self._perform(node, effects)
         return move._replace(cut=0) if move.cut and not effects.cut else move

@@ -104,7 +104,7 @@ class FaultSampler(Sampler):
 
     def _track_clock(self) -> None:
         """Let the model know that a live node has read its clock, so that it records what this leaves out."""
-        self._system.reads_clock = True
+        self._system.clock_reads += 1
         if not self.config.parts.clock:
             self.config.parts.clock = True
             self.build_model()

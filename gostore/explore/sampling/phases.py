@@ -16,7 +16,8 @@ win an election and replicate to nobody, or have different quorums in two rounds
 from __future__ import annotations
 
 import math
-from collections.abc import Hashable, Sequence
+from collections import Counter
+from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from random import Random
@@ -142,16 +143,24 @@ class _Plan(NamedTuple):
 
 
 class Phases:
-    """Draws the phases of one execution with so many ``nodes``. ``outputs`` has the kinds of output of all runs."""
+    """Draws the phases of one execution with so many ``nodes``. ``outputs`` counts the kinds of output of all runs.
 
-    def __init__(self, nodes: int, mixture: Mixture, rng: Random, outputs: dict[Hashable, None]) -> None:
+    The first rivals are mostly among the nodes that ``have_clients``, because an actor without requests changes little.
+    """
+
+    def __init__(
+        self, nodes: int, have_clients: Collection[int], mixture: Mixture, rng: Random, outputs: Counter[Hashable]
+    ) -> None:
         self._count = nodes
         self._nodes = range(nodes)
         self._mixture = mixture
         self._rng = rng
         self._outputs = outputs
         self._plan: _Plan | None = None
-        self.cast = Cast(tuple(rng.sample(self._nodes, nodes)), self._label())
+        order = rng.sample(self._nodes, nodes)
+        if rng.random() < 0.7:
+            order.sort(key=lambda node: node not in have_clients)
+        self.cast = Cast(tuple(order), self._label())
 
     def next(self, active: int) -> Phase:
         """Draw the next phase. ``active`` is the node that has taken the latest step."""
@@ -170,8 +179,9 @@ class Phases:
         return RESULT if rng.random() < 0.4 or not self._outputs else rng.choice(list(self._outputs))
 
     def _label(self) -> Hashable:
-        labels = [output for output in self._outputs if isinstance(output, str)]
-        return self._rng.choice(labels) if labels else None
+        """Draw a label to divert. A frequent one is more likely, because it carries most of the protocol's work."""
+        counts = {output: count for output, count in self._outputs.items() if isinstance(output, str)}
+        return self._rng.choices(list(counts), list(counts.values()))[0] if counts else None
 
     def _timely_phase(self) -> Phase:
         pick = self._rng.choice

@@ -8,6 +8,7 @@ fuzzer does with its inputs. A checkpoint holds moves and no state, so continuin
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Hashable
 from random import Random
 from typing import Final
@@ -61,7 +62,7 @@ class RandomSearch:
         self._latest_discovery = 0
         """The number of the latest execution that has reached a new situation."""
         self._steps = dict.fromkeys(SHARES, 0)
-        self._outputs: dict[Hashable, None] = {}
+        self._outputs: Counter[Hashable] = Counter()
         self._coverage = Coverage()
 
     @property

@@ -10,6 +10,7 @@ losses and old messages come at these moments, when work is half done.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Hashable, Sequence
 from operator import itemgetter
 from random import Random
@@ -46,9 +47,9 @@ TIMED_STRETCHES: Final = (1, 1, 3)
 
 
 class Scheduler:
-    """Continues ``execution`` with the faults of ``mixture``. ``outputs`` collects the kinds of output of all runs."""
+    """Continues ``execution`` with the faults of ``mixture``. ``outputs`` counts the kinds of output of all runs."""
 
-    def __init__(self, execution: Execution, mixture: Mixture, rng: Random, outputs: dict[Hashable, None]) -> None:
+    def __init__(self, execution: Execution, mixture: Mixture, rng: Random, outputs: Counter[Hashable]) -> None:
         self._execution = execution
         self._channels = execution.channels
         self._mixture = mixture
@@ -56,7 +57,8 @@ class Scheduler:
         self._outputs = outputs
         self._count = execution.system.rules.count
         self._nodes = range(self._count)
-        self.phases = Phases(self._count, mixture, rng, outputs)
+        have_clients = {request.node for requests in execution.system.rules.clients.asks for request in requests}
+        self.phases = Phases(self._count, have_clients, mixture, rng, outputs)
         self._is_timed = execution.system.rules.timing is not None
         durations_s = sorted(execution.system.durations_s)
         self._pauses = Conditions.drawn(rng, self._count, durations_s, isolates=False) if self._is_timed else None
@@ -124,8 +126,8 @@ class Scheduler:
         execution = self._execution
         if execution.ending is not None or not execution.take(move):
             return False
-        if not self._outputs.keys() >= execution.outputs:
-            self._outputs.update(dict.fromkeys(sorted(execution.outputs, key=repr)))
+        for output in sorted(execution.outputs, key=repr):  # The order of a set would depend on the process.
+            self._outputs[output] += 1
         return True
 
     def _pause(self, probability: float) -> None:

@@ -8,6 +8,7 @@ The shrinker therefore also removes pairs of moves, and tries other endings for 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
 from itertools import combinations, takewhile
 from operator import is_
@@ -95,7 +96,7 @@ class _Shrinker:
         """Continue beginnings of ``moves`` at random, and return the shortest execution that can be made of those."""
         system = self._system
         rng = Random(0)
-        outputs: dict[Hashable, None] = {}
+        outputs: Counter[Hashable] = Counter()
         end = system.steps + min(POLISHING_STEPS, 20 * len(moves) ** 2)
         while system.steps < end and len(moves) > self._first + 1:
             execution = system.run(moves[: rng.randrange(self._first, len(moves))])

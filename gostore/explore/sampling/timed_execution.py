@@ -7,11 +7,12 @@ still try any move, but it no longer chooses which timer is next.
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from random import Random
-from typing import Final
+from typing import Any, Final
 
 from gostore.explore.model.step import StepKind
 from gostore.explore.sampling.channels import Packet
@@ -67,7 +68,7 @@ class TimedExecution(Execution):
         self._max_delay_s = timing.max_delay_s or math.inf
         self._sent_s: dict[Packet, float] = {}
         self._has_waited = False
-        """Whether time has passed since the latest callback."""
+        """Whether time has passed since a callback has last read a clock."""
         if timing.max_delay_s is not None:
             system.durations_s.add(timing.max_delay_s)
         super().__init__(system, starts)
@@ -91,9 +92,9 @@ class TimedExecution(Execution):
         return self._sent_s[in_flight[0]] + DELAY_SHARE * self._max_delay_s if in_flight else math.inf
 
     def _tick_s(self) -> float:
-        """Return the time of the next callback that is no timer. Two callbacks never get the same reading."""
+        """Return the time of the next callback that is no timer, if it reads its clock. No two get the same reading."""
         now_s = self._clocks.now_s
-        return quantized(now_s) + QUANTUM_S if self.system.reads_clock and not self._has_waited else now_s
+        return now_s if self._has_waited else quantized(now_s) + QUANTUM_S
 
     def forced_before(self, move: Move) -> Move | None:
         if move.kind in (StepKind.LOSE, StepKind.WAIT):
@@ -158,20 +159,41 @@ class TimedExecution(Execution):
             self._check_nodes()  # A property may read the clocks.
         return self._expire(move) if self.ending is None else move
 
-    def _before_step(self, move: Move) -> None:
-        is_part_of_crash = move.kind is StepKind.RESTART and self._rules.restarts_at_once
-        if move.kind is not StepKind.TIMER and not is_part_of_crash and self._tick_s() > self._clocks.now_s:
-            self._clocks.advance(self._tick_s())
-            self._show_time()
-        self._has_waited &= move.kind is StepKind.CRASH
+    def _run_callback(self, move: Move, kind: str, what: Any) -> Effects:
+        """Run a callback at the next tick. Unless it reads its clock, the tick is no step, and no time passes."""
+        node = move.node
+        reads = self.system.clock_reads
+        follows_crash = move.kind is StepKind.RESTART and self._rules.restarts_at_once
+        crash = self.steps[-1:] if follows_crash and self.steps and self.steps[-1][0] is StepKind.CRASH else []
+        tick_s = self._tick_s()
+        # The model takes a crash during a save and the restart at one time.
+        if move.kind is StepKind.TIMER or tick_s == self._clocks.now_s or (follows_crash and not crash):
+            effects = super()._run_callback(move, kind, what)
+        else:
+            later = copy.copy(self._clocks)
+            later.values_s = later.values_s[:]
+            later.advance(tick_s)
+            effects = self._nodes.handle(node, kind, what, later.values_s[node], move.seed, move.cut)
+            if self.system.clock_reads > reads:
+                del self.steps[len(self.steps) - len(crash) :]  # The crash and its restart become one step.
+                self._clocks.advance(tick_s)
+                self._show_time()
+                self.steps += crash
+            else:
+                self._set_clocks()
+        self._has_waited &= self.system.clock_reads == reads
+        return effects
+
+    def _set_clocks(self) -> None:
+        for timers, value_s in zip(self.timers, self._clocks.values_s, strict=True):
+            timers.clock_s = value_s
+        assert isinstance(self._nodes, LiveNodes)
+        self._nodes.set_clocks(self._clocks.values_s)
 
     def _show_time(self) -> None:
         """Set the nodes' clocks, and add the step in which they have advanced."""
         clocks = self._clocks
-        for timers, value_s in zip(self.timers, clocks.values_s, strict=True):
-            timers.clock_s = value_s
-        assert isinstance(self._nodes, LiveNodes)
-        self._nodes.set_clocks(clocks.values_s)
+        self._set_clocks()
         if self.steps and self.steps[-1][0] is StepKind.WAIT:
             self.steps.pop()
             self.system.steps += 1  # The wait counts as a step, although the execution does not get longer.

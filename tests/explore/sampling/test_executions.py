@@ -60,16 +60,17 @@ class Watching(Busy):
 
 
 class Stamping(Busy):
-    """Keeps the readings of its clock."""
+    """Keeps the readings of its clock, which must have advanced when a message arrives."""
 
     read_s = 0.0
 
     def on_message(self, sender, hops):
-        self.read_s += self.me.now()
+        assert self.me.now() > self.read_s
+        self.read_s = self.me.now()
         super().on_message(sender, hops)
 
     def on_timer(self, name):
-        self.read_s += self.me.now()
+        self.read_s = self.me.now()
         super().on_timer(name)
 
 
@@ -112,16 +113,20 @@ def as_listed(model, step):
     return step
 
 
-def compare_with_model(config, nodes_of, executions):
+def compare_with_model(config, executions, *, is_live):
     spec = config.spec
     counts_copies = spec.is_timed or config.sees_losses
     doubles = 100 if counts_copies and spec.channels == "lossy" else 0
     budget = Budget(spec.timer_budget if spec.timers_by_node else 30, spec.crash_budget, doubles)
     rules = config.rules(Network.of(config.channels), budget, EXACT if spec.is_timed else BRANCHING)
     model = rules.again(Network.GROWING, budget) if rules.network.is_lossy and not counts_copies else rules
-    system = (TimedSystem if spec.is_timed else System)(rules, nodes_of(rules), config.names, config.invariants)
+
+    def count_read():
+        system.clock_reads += 1
+
+    nodes = LiveNodes(config, rules.nodes, count_read) if is_live else ModelNodes(rules)
+    system = (TimedSystem if spec.is_timed else System)(rules, nodes, config.names, config.invariants)
     system.reads_messages = bool(spec.message_functions)
-    system.reads_clock = config.parts.clock
     search = RandomSearch(system, Random(1), lambda: None)
     kinds = set()
     for number in range(executions):
@@ -144,8 +149,8 @@ def compare_with_model(config, nodes_of, executions):
             if execution.steps_in_bounds is not None and step.kind == StepKind.TIMER and not state.left.timers:
                 break  # A healing execution goes on beyond the budget, but no counterexample has those steps.
             listed_in = state
-            if spec.is_timed and model.restarts_at_once and step.kind == StepKind.RESTART:
-                listed_in = state._replace(time=state.time._replace(has_waited=True))  # It belongs to its crash.
+            if spec.is_timed:
+                listed_in = state._replace(time=state.time._replace(has_waited=True))  # Stamping tests the readings.
             assert is_enabled(model, listed_in, as_listed(model, step), run.steps[:index]), step
             state = model.after(state, step)
         kinds |= {step.kind for step in run.steps}
@@ -156,13 +161,13 @@ def compare_with_model(config, nodes_of, executions):
 @pytest.mark.parametrize("name", [*SPECIFICATIONS, *(pytest.param(name, marks=pytest.mark.slow) for name in SLOW)])
 def test_the_model_takes_the_steps_of_live_cores_and_reaches_the_same_state(name):
     config = setup_for((SPECIFICATIONS | SLOW)[name]())
-    config.settled(lambda: compare_with_model(config, lambda rules: LiveNodes(config, rules.nodes, lambda: None), 12))
+    config.settled(lambda: compare_with_model(config, 12, is_live=True))
 
 
 @pytest.mark.parametrize("name", ["lossy", "fifo", "synchronous", "oracle"])
 def test_nodes_in_the_model_take_only_enabled_steps(name):
     config = setup_for(SPECIFICATIONS[name]())
-    config.settled(lambda: compare_with_model(config, ModelNodes, 12))
+    config.settled(lambda: compare_with_model(config, 12, is_live=False))
 
 
 STARTS = 0
