@@ -31,6 +31,8 @@ class SearchOptions:
     seed: int | str | None = None
     reductions: bool = True
     simulations: int = 0
+    diagnoses: bool = True
+    """Whether a search that a limit has stopped looks for the cause, which takes a long random execution."""
 
     def validate(self, spec: Specification) -> None:
         """Raise :class:`ConfigError` unless these options are valid, and can be combined with ``spec``."""

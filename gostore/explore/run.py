@@ -96,7 +96,10 @@ class _Run:
             try:
                 with self.interrupts.allowed():
                     config = replace(
-                        setup_for(spec, options.start), reductions=options.reductions, simulations=options.simulations
+                        setup_for(spec, options.start),
+                        reductions=options.reductions,
+                        simulations=options.simulations,
+                        diagnoses=options.diagnoses,
                     )
                     if spec.crashes == TOLERATED:  # The groups of the layers are known only now.
                         spec = self.spec = spec.replace(crashes=config.spec.crashes)

@@ -422,7 +422,7 @@ class _SearchSession:
         # is cut off, no remark is shown.
         if stopped == INTERRUPTED or self.config.peek is not None or rules.is_symbolic or not self.is_first_level:
             return findings
-        return self._with_diagnosis(findings, rules)
+        return self._with_diagnosis(findings, rules) if self.config.diagnoses else findings
 
     def _with_diagnosis(self, findings: Findings, rules: Rules) -> Findings:
         """Add remarks on the attributes that may have made the search too large. This discards the searches."""

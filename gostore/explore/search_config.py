@@ -78,6 +78,8 @@ class Setup:
     reductions: bool = True
     simulations: int = 0
     """The number of simulations that give a second opinion."""
+    diagnoses: bool = True
+    """Whether a search that a limit has stopped looks for the cause."""
     seeks_witness: bool = False
     """Whether the invariant is the negation of a predicate of ``sometimes``."""
     classes: ClassTable = field(init=False, compare=False)

@@ -93,7 +93,8 @@ class BugSearch:
         if clock_error_of(spec) is not None:
             # Only start the nodes. A search would have equal clocks, and could take minutes for one state.
             max_states = 1
-        return search(spec, SearchOptions(None), limit_s=limit_s, max_states=max_states, interrupts=self._interrupts)
+        options = SearchOptions(None, diagnoses=False)
+        return search(spec, options, limit_s=limit_s, max_states=max_states, interrupts=self._interrupts)
 
     def _sample(self, reports: list[Report]) -> None:
         """Add the reports of the batches to ``reports``, up to the first violation."""

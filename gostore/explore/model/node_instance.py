@@ -6,6 +6,7 @@ import contextlib
 import random
 import types
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
+from operator import getitem, is_
 from typing import Any, Final
 
 from gostore.core.errors import PolicyError
@@ -52,6 +53,28 @@ class _WholeState(tuple[Any, dict[tuple[str, str], Any], LayerStack | None]):
     """A protocol object, the values of the variables that the search tracks, and the node's layers."""
 
     __slots__ = ()
+
+
+class _Snapshot:
+    """The values of the ``fixed`` variables and the sizes of ``namespaces``, in a form that is quick to compare.
+
+    A class has hundreds of both, and a search compares them after each callback. ``map`` keeps these loops in C.
+    """
+
+    def __init__(self, fixed: list[tuple[Mapping[str, Any], str, Any, str]], namespaces: list[Mapping[str, Any]]):
+        self._holders = [variable[0] for variable in fixed]
+        self._names = [variable[1] for variable in fixed]
+        self._values = [variable[2] for variable in fixed]
+        self._namespaces = namespaces
+        self._sizes = list(map(len, namespaces))
+
+    def is_current(self) -> bool:
+        """Return whether all values and sizes are unchanged."""
+        try:
+            has_same_values = all(map(is_, map(getitem, self._holders, self._names), self._values))
+        except KeyError:
+            return False
+        return has_same_values and list(map(len, self._namespaces)) == self._sizes
 
 
 class NodeInstance:
@@ -127,10 +150,10 @@ class NodeInstance:
                 self._fixed.append((namespace.values, name, value, namespace.label))
                 if has_set(value):
                     self.constant_sets.append((namespace, name, value))
-        self._sizes = [
-            (namespace.values, set(namespace.values), namespace.label) for namespace in reachable.namespaces.values()
-        ]
-        """For each namespace: its variables, the names that it has now, and its label."""
+        growing = [namespace for namespace in reachable.namespaces.values() if namespace.can_grow]
+        self._sizes = [(namespace.values, set(namespace.values), namespace.label) for namespace in growing]
+        """For each namespace that can grow: its variables, the names that it has now, and its label."""
+        self._snapshot = _Snapshot(self._fixed, [namespace.values for namespace in growing])
         self.constant_values = tuple(
             (label, name, key_of(value)) for _, name, value, label in self._fixed if is_plain(value)
         )
@@ -174,6 +197,14 @@ class NodeInstance:
 
         It may have assigned, deleted or added a variable, or imported another of the user's modules.
         """
+        if not self._snapshot.is_current():
+            self._find_changed_variable()
+        if len(self._loaded) != self._loaded_count:
+            first_new_module = list(self._loaded)[self._loaded_count]
+            raise HiddenStateFound((IMPORT, first_new_module))
+
+    def _find_changed_variable(self) -> None:
+        """Raise :class:`HiddenStateFound` for the first variable that has changed, unless it is tracked."""
         # Has a constant been assigned or deleted?
         for values, name, value, label in self._fixed:
             if values.get(name, Unset) is not value:
@@ -184,9 +215,6 @@ class NodeInstance:
                 for name in sorted(values.keys() - known_names):
                     if not is_special(name) and (label, name) not in self._changing:
                         raise HiddenStateFound((label, name))
-        if len(self._loaded) != self._loaded_count:
-            first_new_module = list(self._loaded)[self._loaded_count]
-            raise HiddenStateFound((IMPORT, first_new_module))
 
     @property
     def calls(self) -> tuple[tuple[str, int], ...]:

@@ -58,8 +58,12 @@ class _Attributes(Mapping[str, Any]):
         return (name for name in self._names if name in self)
 
     def __len__(self) -> int:
-        # Only a cell can lack its attribute. Each start of a live node asks every function for this length.
-        return sum(1 for _ in self) if type(self._holder) is types.CellType else len(self._names)
+        return sum(1 for _ in self)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether all attributes exist. Only a cell can lack its attribute."""
+        return len(self) == len(self._names)
 
 
 class Namespace(NamedTuple):
@@ -73,6 +77,11 @@ class Namespace(NamedTuple):
     holder: Any
     values: Mapping[str, Any]
     is_shared: bool = False
+
+    @property
+    def can_grow(self) -> bool:
+        """Whether a callback can add a variable."""
+        return not (type(self.values) is _Attributes and self.values.is_complete)
 
     def assign(self, name: str, value: Any) -> None:
         """Set a variable, or delete it if ``value`` is :class:`Unset`."""
@@ -89,6 +98,8 @@ class Namespace(NamedTuple):
 
 def is_immutable(value: Any) -> bool:
     """Return whether a value cannot change in place, so that only an assignment to its variable changes the state."""
+    if type(value) is types.FunctionType:  # the most frequent value of a variable
+        return True
     if isinstance(value, tuple | frozenset):
         return all(map(is_immutable, value))
     if isinstance(value, types.MethodType | types.BuiltinMethodType):
@@ -121,6 +132,8 @@ class ReachableVariables:
         self._main = cls.__module__
         """The name of the module that defines the protocol class."""
         self._changing = changing
+        self._changing_names = {name for _, name in changing}
+        self._is_protocol_code = functools.cache(is_protocol_code)
         self._labels: Counter[str] = Counter()
         """How often each name has been used as a label."""
         self._listed: set[tuple[int, str]] = set()
@@ -147,7 +160,7 @@ class ReachableVariables:
 
     def _is_users(self, module: Any) -> bool:
         """Return whether ``module`` is the name of a module with the protocol's code."""
-        return isinstance(module, str) and (module == self._main or is_protocol_code(module))
+        return isinstance(module, str) and (module == self._main or self._is_protocol_code(module))
 
     def _label(self, name: str) -> str:
         """Return a new label for a definition. A repeated ``name`` gets a number, as in ``name#2``."""
@@ -162,7 +175,8 @@ class ReachableVariables:
                 continue
             self._listed.add((id(namespace.holder), name))
             is_changing = (namespace.label, name) in self._changing
-            if namespace.is_shared and is_constant_table(namespace.values, name):
+            is_table = isinstance(namespace.values.get(name), list | set | dict)
+            if namespace.is_shared and is_table and is_constant_table(namespace.values, name):
                 continue  # A shared enum reads it.
             if name in namespace.values or is_changing:
                 is_definition = not is_changing  # The value of a changing variable is copied with the state.
@@ -185,7 +199,7 @@ class ReachableVariables:
 
         ``is_definition`` is true if all states share the value, and false if it is copied with each state.
         """
-        if isinstance(value, _IMMUTABLE) or id(value) in self._visited:
+        if id(value) in self._visited or isinstance(value, _IMMUTABLE):
             return
         self._visited[id(value)] = value
         if isinstance(value, types.FunctionType):
@@ -240,7 +254,8 @@ class ReachableVariables:
         self._names |= names
         scope = function.__globals__
         # Code that calls `globals`, `eval` or `exec` may use every global.
-        self._add(self._globals(scope), names if _ANY_GLOBAL.isdisjoint(names) else list(scope))
+        used = names if _ANY_GLOBAL.isdisjoint(names) else scope
+        self._add(self._globals(scope), [name for name in used if name in scope or name in self._changing_names])
         cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
         cells.pop("__classdict__", None)  # Since Python 3.14, annotations refer to their class's attributes with it.
         if not is_definition:  # Its defaults and its closure are copied with it.
@@ -252,14 +267,19 @@ class ReachableVariables:
         label = self._label(function.__qualname__)
         self.definitions[label] = function
         self._add(Namespace(label, vars(function), vars(function)), list(vars(function)))
-        default_attributes = [part for part in ("__defaults__", "__kwdefaults__") if getattr(function, part)]
-        default_values = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
-        self._waiting += [(value, isinstance(value, DEFINITIONS)) for value in default_values]
-        if not is_immutable(default_values):
-            self._add(Namespace(f"{label}()", function, _Attributes(function, *default_attributes)), default_attributes)
+        if function.__defaults__ or function.__kwdefaults__:
+            self._visit_defaults(function, label)
         for name, cell in cells.items():
             if id(cell) not in self.namespaces:  # Several functions may share a cell.
                 self._add(Namespace(f"{label}.{name}", cell, _Attributes(cell, "cell_contents")), ["cell_contents"])
+
+    def _visit_defaults(self, function: types.FunctionType, label: str) -> None:
+        """Queue the default arguments of a definition, and list them as variables if one is mutable."""
+        attributes = [part for part in ("__defaults__", "__kwdefaults__") if getattr(function, part)]
+        values = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
+        self._waiting += [(value, isinstance(value, DEFINITIONS)) for value in values]
+        if not is_immutable(values):
+            self._add(Namespace(f"{label}()", function, _Attributes(function, *attributes)), attributes)
 
 
 def is_special(name: str) -> bool:
