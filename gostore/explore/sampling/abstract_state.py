@@ -8,27 +8,37 @@ types and values of attributes, never on their names. It guides the search, and 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Hashable, Mapping, Sequence, Sized, ValuesView
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence, Sized
 from dataclasses import is_dataclass
 from enum import Enum
-from itertools import combinations, product
-from operator import eq
+from functools import lru_cache
+from itertools import combinations, filterfalse, product, repeat
+from operator import eq, is_not, le
 from types import NoneType
 from typing import Any, Final
 
 from gostore.protocol.object_attributes import Handle, own_attributes
 
 DEPTH_MAX: Final = 3
-"""The depth to which layers are inspected."""
+"""The depth to which layers and records are inspected."""
 
-CACHED_TYPES_MAX: Final = 1_000
-"""The size of the cache of features by types. A node that is loaded again has new classes."""
+CACHED_MAX: Final = 4_000
+"""The size of the caches of ranks, and of features by types. A node that is loaded again has new classes."""
+
+IS_DOWN: Final = ("is down",)
+LATEST_WRITE: Final = ("latest write",)
+WAITING_CLIENTS: Final = ("waiting clients",)
+"""The names of the features that are no attributes: whether a node has crashed, how many nodes have last saved the same
+as it, and how many clients wait at it. The last two guide the search if a class keeps its state on disk or in calls."""
 
 _BUILT_IN: Final = frozenset({NoneType, bool, int, float, str, bytes, tuple, list, deque, set, frozenset, dict})
 """The most frequent types of attributes, none of which is a layer."""
 
-Column = Sequence[Hashable]
+Column = tuple[Hashable, ...]
 """One feature of each node."""
+
+Feature = Callable[[tuple[Any, ...]], Column]
+"""Summarizes the values that an attribute has at the nodes."""
 
 AbstractState = dict[Hashable, Column]
 """The features of the nodes, by name. Those that are most likely to decide safety come first."""
@@ -40,71 +50,89 @@ class Abstraction:
     def __init__(self) -> None:
         self._unrelated: set[tuple[str, str]] = set()
         """The names of an integer and a list, for each pair in which the integer has been no position in the list."""
-        self._features: dict[tuple[type, ...], Callable[[Sequence[Any]], Column]] = {}
+        self._features: dict[tuple[type, ...], Feature] = {}
         """Caches :func:`_feature_for`, by the types of an attribute at the nodes."""
 
     def state_of(self, objects: Mapping[str, Any]) -> AbstractState:
         """Return the abstract state of the nodes' ``objects``."""
-        columns: AbstractState = {}
+        scalars: AbstractState = {}
         of_lists: AbstractState = {}
         sizes: AbstractState = {}
-        integers: dict[str, list[int]] = {}
+        integers: dict[str, Sequence[int | None]] = {}
         lists: dict[str, list[list[Any]]] = {}
-        by_node = [_attributes(holder, DEPTH_MAX) for holder in objects.values()]
-        names = {name: None for attributes in by_node for name in attributes}
-        rows = (map(attributes.get, names) for attributes in by_node)
-        for name, values in zip(names, zip(*rows, strict=True), strict=True):
+        for name, values in _values_by_name(objects):
             types = tuple(map(type, values))
             feature = self._features.get(types) or self._learn(types)
             column = feature(values)
-            if feature is _length_ranks:
+            if feature is _size_ranks:
+                sizes[name] = column
+            elif feature is _ranks:
+                scalars[name] = column
+                integers[name] = values
+            elif feature is _length_ranks:
                 lists[name] = [value or [] for value in values]
-                last_records, diverged = _list_features(lists[name])
-                of_lists |= {(name, "diverged"): diverged, (name, "last"): last_records, name: column}
+                of_lists[name, "diverged"] = _diverged_counts(lists[name])
+                of_lists[name, "last"] = _last_record_ranks(lists[name])
+                of_lists[name] = column
             elif feature is _equal_counts:
-                columns[name] = list(zip(map(eq, objects, values), column, strict=True))  # with: is it its own name?
+                is_own_name = map(eq, objects, values)
+                scalars[name] = tuple(zip(is_own_name, column, strict=True))
             else:
-                (sizes if feature is _size_ranks else columns)[name] = column
-            if feature is _ranks:
-                integers[name] = [value or 0 for value in values]
+                scalars[name] = column
+        state = self._prefix_features(integers, lists)
+        state.update(of_lists)
         # A class sets its own attributes after those of its bases, which often only serve the clients.
-        own_first = dict(reversed(columns.items()))
-        return self._prefix_features(integers, lists) | of_lists | own_first | dict(reversed(sizes.items()))
+        state.update(reversed(scalars.items()))
+        state.update(reversed(sizes.items()))
+        return state
 
-    def _learn(self, types: tuple[type, ...]) -> Callable[[Sequence[Any]], Column]:
-        if len(self._features) >= CACHED_TYPES_MAX:
+    def _learn(self, types: tuple[type, ...]) -> Feature:
+        if len(self._features) >= CACHED_MAX:
             self._features.clear()
         self._features[types] = _feature_for(set(types) - {NoneType})
         return self._features[types]
 
-    def _prefix_features(self, integers: dict[str, list[int]], lists: dict[str, list[list[Any]]]) -> AbstractState:
+    def _prefix_features(
+        self, integers: dict[str, Sequence[int | None]], lists: dict[str, list[list[Any]]]
+    ) -> AbstractState:
         """For each integer that has always been a position in a list, count the nodes that agree up to there."""
         columns: AbstractState = {}
-        for pair in product(integers, lists):
-            if pair in self._unrelated:
-                continue
-            all_lists = lists[pair[1]]
-            rows = list(zip(integers[pair[0]], all_lists, strict=True))
-            if all(0 <= length <= len(own) for length, own in rows):
-                columns[pair] = [_count_agreeing(own, length, all_lists) for length, own in rows]
+        for pair in filterfalse(self._unrelated.__contains__, product(integers, lists)):
+            integer_name, list_name = pair
+            all_lists = lists[list_name]
+            positions = [position or 0 for position in integers[integer_name]]
+            if min(positions) >= 0 and all(map(le, positions, map(len, all_lists))):
+                columns[pair] = tuple(map(_count_agreeing, all_lists, positions, repeat(all_lists)))
             else:
                 self._unrelated.add(pair)
         return columns
 
 
+def _values_by_name(objects: Mapping[str, Any]) -> Iterator[tuple[str, tuple[Any, ...]]]:
+    """Return the name of each attribute with its values at the nodes. A node that lacks the attribute has None."""
+    by_node = [_attributes(holder, DEPTH_MAX) for holder in objects.values()]
+    names: dict[str, Any] = {}
+    for attributes in by_node:
+        names.update(attributes)
+    rows = [map(attributes.get, names) for attributes in by_node]
+    return zip(names, zip(*rows, strict=True), strict=True)
+
+
 def _attributes(holder: object, depth: int) -> dict[str, Any]:
     """Return the attributes of a protocol object and of its layers, which are the objects with their own ``me``."""
     attributes = dict(own_attributes(holder))
-    for name, value in [item for item in attributes.items() if type(item[1]) not in _BUILT_IN]:
+    others = [(name, value) for name, value in attributes.items() if type(value) not in _BUILT_IN]
+    for name, value in others:
         if isinstance(value, Handle):
             del attributes[name]
         elif depth and isinstance(getattr(value, "__dict__", {}).get("me"), Handle):
             del attributes[name]
-            attributes |= {f"{name}.{inner}": part for inner, part in _attributes(value, depth - 1).items()}
+            of_layer = _attributes(value, depth - 1)
+            attributes |= {f"{name}.{inner}": part for inner, part in of_layer.items()}
     return attributes
 
 
-def _feature_for(types: set[type]) -> Callable[[Sequence[Any]], Column]:
+def _feature_for(types: set[type]) -> Feature:
     """Return the function that summarizes an attribute whose values have these ``types``, or are None."""
     if all(issubclass(one, bool | Enum) for one in types):
         return _flags
@@ -122,45 +150,52 @@ def _feature_for(types: set[type]) -> Callable[[Sequence[Any]], Column]:
 
 
 def _flags(values: Sequence[bool | Enum | None]) -> Column:
-    return [value.name if isinstance(value, Enum) else value for value in values]
+    return tuple([value._name_ if isinstance(value, Enum) else value for value in values])
 
 
 def _presence(values: Sequence[object]) -> Column:
-    return [value is not None for value in values]
+    return tuple(map(is_not, values, repeat(None)))
 
 
-def _ranks(numbers: Sequence[Any]) -> Column:
-    if None not in numbers:
-        return list(map(sorted(numbers).index, numbers))
-    known = sorted(number for number in numbers if number is not None)
-    return [None if number is None else known.index(number) for number in numbers]
+@lru_cache(maxsize=CACHED_MAX)
+def _ranks(keys: tuple[Any, ...]) -> Column:
+    known = sorted(key for key in keys if key is not None)
+    return tuple(None if key is None else known.index(key) for key in keys)
 
 
 def _size_ranks(collections: Sequence[Sized | None]) -> Column:
-    return _ranks([None if one is None else len(one) for one in collections])
+    sizes = [None if one is None else len(one) for one in collections]
+    return _ranks(tuple(sizes))
 
 
 def _length_ranks(lists: Sequence[list[Any] | None]) -> Column:
-    return _ranks([len(one or ()) for one in lists])
+    lengths = [len(one or ()) for one in lists]
+    return _ranks(tuple(lengths))
 
 
 def _record_ranks(records: Sequence[object]) -> Column:
-    return _ranks(list(map(_order_of, records)))
+    keys = [_order_of(record, DEPTH_MAX) for record in records]
+    return _ranks(tuple(keys))
 
 
 def _equal_counts(strings: Sequence[str | None]) -> Column:
-    return [one and strings.count(one) for one in strings]
+    return tuple([one and strings.count(one) for one in strings])
 
 
-def _list_features(lists: Sequence[list[Any]]) -> tuple[Column, Column]:
-    """Return the ranks of the last records, and from how many others each list has diverged."""
-    last_records = [_order_of(one[-1])[:1] if one else None for one in lists]
-    diverged = [0] * len(lists)
+def _last_record_ranks(lists: Sequence[list[Any]]) -> Column:
+    """Rank the lists by the first field of their last records, such as a term."""
+    first_fields = [_order_of(one[-1], 0)[:1] if one else None for one in lists]
+    return _ranks(tuple(first_fields))
+
+
+def _diverged_counts(lists: Sequence[list[Any]]) -> Column:
+    """Return from how many others each list has diverged: neither is a prefix of the other."""
+    counts = [0] * len(lists)
     for (first, one), (second, other) in combinations(enumerate(lists), 2):
         if one and other and not _agree(one[: len(other)], other[: len(one)]):
-            diverged[first] += 1
-            diverged[second] += 1
-    return _ranks(last_records), diverged
+            counts[first] += 1
+            counts[second] += 1
+    return tuple(counts)
 
 
 def _count_agreeing(own: list[Any], length: int, lists: Sequence[list[Any]]) -> int:
@@ -178,12 +213,26 @@ def _agree(one: list[Any], other: list[Any]) -> bool:
         return len(one) == len(other)
 
 
-def _order_of(record: object) -> tuple[tuple[int, str], ...]:
-    """Return a sort key for the integers and strings with which a record begins, such as the two parts of a ballot."""
-    fields = own_attributes(record).values() if is_dataclass(record) else record
-    key = []
-    for value in fields if isinstance(fields, tuple | ValuesView) else (record,):
-        if type(value) not in (int, str):
+def _order_of(record: object, depth: int) -> tuple[tuple[int, str], ...]:
+    """Return a sort key for the integers and strings with which a record begins, such as the two parts of a ballot.
+
+    The key includes those of inner records down to ``depth``, such as the ballot of a vote.
+    """
+    key: list[tuple[int, str]] = []
+    for value in _fields_of(record):
+        if type(value) is int:
+            key.append((value, ""))
+        elif type(value) is str:
+            key.append((0, value))
+        elif depth and (isinstance(value, tuple) or is_dataclass(value)):
+            key += _order_of(value, depth - 1)
+        else:
             break
-        key.append((value, "") if type(value) is int else (0, value))
     return tuple(key)
+
+
+def _fields_of(record: object) -> Iterable[object]:
+    """Return the values in a tuple or a dataclass. Any other value is its own only field."""
+    if isinstance(record, tuple):
+        return record
+    return own_attributes(record).values() if is_dataclass(record) else (record,)

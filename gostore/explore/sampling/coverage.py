@@ -23,6 +23,9 @@ from gostore.explore.sampling.phases import Cast
 SITUATIONS_MAX: Final = 30_000
 """The number of situations of each size. The checkpoints of one take a few kilobytes."""
 
+CACHED_MAX: Final = 50_000
+"""The number of columns and pairs of columns whose situations are cached."""
+
 PAIRED_MAX: Final = 8
 JOINED_MAX: Final = 5
 """The numbers of features of which pairs are formed, and that are joined. These are the first in which nodes differ."""
@@ -56,12 +59,23 @@ class _Situation:
 
     cheapest: Checkpoint
     latest: Checkpoint
-    visits: int = 1
+    visits: int = 0
 
     @property
     def effort(self) -> int:
         """About how many steps were spent on this situation, so that a short checkpoint is continued more often."""
         return self.visits * len(self.cheapest.moves)
+
+
+@dataclass(slots=True, eq=False)
+class _Feature:
+    """One ``column`` of an abstract state, and its ``situation``. ``differs`` says that the nodes differ in it."""
+
+    name: Hashable
+    column: Column
+    weight: float
+    differs: bool
+    situation: _Situation
 
 
 class _Views:
@@ -73,19 +87,18 @@ class _Views:
         self._by_view: dict[Hashable, list[_Situation]] = {}
         self._weights: list[float] = []
 
-    def visit(self, view: Hashable, weight: float, values: Hashable, checkpoint: Checkpoint) -> None:
-        known = self._by_key.get((view, values))
-        if known is not None:
-            known.visits += 1
-            known.latest = checkpoint
-            if checkpoint.cost <= known.cheapest.cost:
-                known.cheapest = checkpoint
-        elif self.count < SITUATIONS_MAX:
+    def situation(self, view: Hashable, weight: float, values: Hashable, checkpoint: Checkpoint) -> _Situation:
+        """Return the situation with these ``values``. If it is new, ``checkpoint`` leads to it."""
+        if (known := self._by_key.get((view, values))) is not None:
+            return known
+        situation = _Situation(checkpoint, checkpoint)
+        if self.count < SITUATIONS_MAX:
             self.count += 1
             if view not in self._by_view:
                 self._weights.append(weight)
-            situation = self._by_key[view, values] = _Situation(checkpoint, checkpoint)
+            self._by_key[view, values] = situation
             self._by_view.setdefault(view, []).append(situation)
+        return situation
 
     def choose(self, rng: Random) -> _Situation:
         views = rng.choices(list(self._by_view.values()), self._weights, k=VIEWS_COMPARED)
@@ -100,24 +113,52 @@ class Coverage:
         self._singles = _Views()
         self._pairs = _Views()
         self._joined = _Views()
+        self._features: dict[tuple[Hashable, Column], _Feature] = {}
+        self._paired: dict[tuple[_Feature, _Feature], _Situation] = {}
+        """The situations of the columns and pairs of columns so far, which would take long to compute again."""
 
     def __len__(self) -> int:
         return self._singles.count + self._pairs.count
 
     def visit(self, state: AbstractState, checkpoint: Checkpoint) -> None:
         """Count the situations of the abstract ``state``, to which ``checkpoint`` leads."""
-        differing: list[tuple[Hashable, float, Column]] = []
-        for place, (name, column) in enumerate(state.items(), 1):
-            values = frozenset(column)
-            self._singles.visit(name, 1 / place, values, checkpoint)
-            if len(values) > 1:
-                differing.append((name, 1 / place, column))
-        for (one, weight, column), (other, other_weight, other_column) in combinations(differing[:PAIRED_MAX], 2):
-            values = frozenset(zip(column, other_column, strict=True))
-            self._pairs.visit((one, other), weight * other_weight, values, checkpoint)
+        if len(self._features) + len(self._paired) > CACHED_MAX:
+            self._features.clear()
+            self._paired.clear()
+        features = [
+            self._features.get(item) or self._new_feature(*item, 1 / place, checkpoint)
+            for place, item in enumerate(state.items(), 1)
+        ]
+        situations = [feature.situation for feature in features]
+        differing = [feature for feature in features if feature.differs]
+        pairs = combinations(differing[:PAIRED_MAX], 2)
+        situations += [self._paired.get(pair) or self._new_pair(*pair, checkpoint) for pair in pairs]
         if differing:
-            names, weights, columns = zip(*differing[:JOINED_MAX], strict=True)
-            self._joined.visit(names, sum(weights), frozenset(zip(*columns, strict=True)), checkpoint)
+            situations.append(self._joined_situation(differing[:JOINED_MAX], checkpoint))
+        cost = checkpoint.cost
+        for situation in situations:
+            situation.visits += 1
+            situation.latest = checkpoint
+            if cost <= situation.cheapest.cost:
+                situation.cheapest = checkpoint
+
+    def _new_feature(self, name: Hashable, column: Column, weight: float, checkpoint: Checkpoint) -> _Feature:
+        values = frozenset(column)
+        situation = self._singles.situation(name, weight, values, checkpoint)
+        feature = self._features[name, column] = _Feature(name, column, weight, len(values) > 1, situation)
+        return feature
+
+    def _new_pair(self, one: _Feature, other: _Feature, checkpoint: Checkpoint) -> _Situation:
+        values = frozenset(zip(one.column, other.column, strict=True))
+        situation = self._pairs.situation((one.name, other.name), one.weight * other.weight, values, checkpoint)
+        self._paired[one, other] = situation
+        return situation
+
+    def _joined_situation(self, features: list[_Feature], checkpoint: Checkpoint) -> _Situation:
+        names = tuple(feature.name for feature in features)
+        weight = sum(feature.weight for feature in features)
+        columns = [feature.column for feature in features]
+        return self._joined.situation(names, weight, frozenset(zip(*columns, strict=True)), checkpoint)
 
     def choose(self, rng: Random) -> Checkpoint | None:
         """Return a checkpoint of a rare situation, or None if there is none."""

@@ -177,6 +177,16 @@ class Execution:
         ready = [(clients.next_request(self.clients, one).node, one) for one in able]
         return [(node, client) for node, client in ready if node not in self.down] if self.down else ready
 
+    def waiting_clients(self) -> tuple[int, ...]:
+        """Return for each node the number of clients that have sent it a request, and have no reply yet."""
+        clients = self._rules.clients
+        counts = [0] * self._rules.count
+        for requests, progress in zip(clients.asks, clients.states[self.clients].at, strict=True):
+            index, is_waiting = divmod(progress, 2)
+            if is_waiting:
+                counts[requests[index].node] += 1
+        return tuple(counts)
+
     def expiries(self, nodes: Iterable[int]) -> list[tuple[float, int, Hashable]]:
         """Return (due time, node, name) for each timer of ``nodes`` that can expire next within the budget."""
         timers = self._next_timers(nodes)

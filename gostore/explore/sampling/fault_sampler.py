@@ -28,6 +28,7 @@ from gostore.explore.sampling.scheduler import SEED_BITS
 from gostore.explore.sampling.shrinking import shrink
 from gostore.explore.sampling.timed_execution import TimedSystem
 from gostore.explore.search_config import PARTS_MAX, Setup
+from gostore.usercode.runtime.output_capture import ROUTING
 
 HEALING_SHARE: Final = 0.1
 PROGRESS_SHARE: Final = 0.25
@@ -119,14 +120,17 @@ class FaultSampler(Sampler):
 
     def _in_model(self, work: Callable[[], T]) -> T:
         """Return ``work()``. If the model must track further state, only the model starts again, not the executions."""
-        for _ in range(PARTS_MAX if self._is_live else 0):
+        if not self._is_live:  # The executions run in the model, so the whole session must start again.
+            return work()
+        for _ in range(PARTS_MAX):
             try:
                 return work()
             except AssumptionRevised:  # This changes the monitor, which the executions use too.
                 raise
             except HiddenStateFound as error:
-                if error.what[0] == RECORDS:
-                    self._detail = Detail[error.what[1]]
+                kind, name = error.what
+                if kind == RECORDS:
+                    self._detail = Detail[name]
                 else:
                     self.config.parts.add(error)
                 self.build_model()
@@ -146,16 +150,19 @@ class FaultSampler(Sampler):
 
     def doubts(self) -> list[Approximation]:
         texts = [describe_undecided(*item) for item in self._false_goals.items()]
-        return [*(Approximation(Cause.UNDECIDED, text) for text in texts), *super().doubts()]
+        own = [Approximation(Cause.UNDECIDED, text) for text in texts]
+        return own + super().doubts()
 
     def sample(self) -> Iterator[Found]:
         self._search = self._search or self._begin()
         system = self._system
         if self._is_live and len(system.rules.clients.states) > CLIENT_STATES_MAX:
             system.rules = self.new_rules()
-        execution = self._search.sample()
-        self.config.parts.log.has_crashed |= execution.crashes_left < system.rules.budget.crashes
-        healing = self._healed(execution)
+        with ROUTING:  # Otherwise, each callback replaces the standard streams again.
+            execution = self._search.sample()
+            if execution.crashes_left < system.rules.budget.crashes:
+                self.config.parts.log.has_crashed = True
+            healing = self._healed(execution)
         self.limits.states += system.steps - self._counted
         self._counted = system.steps
         found = None
@@ -176,7 +183,9 @@ class FaultSampler(Sampler):
         ending = execution.ending
         assert ending is not None
         moves = shrink(self._system, execution.moves, lambda one: one.ending == ending, tries_other_endings=True)
-        for steps in (self._system.run(moves).steps, self._system.run(execution.moves).steps):
+        shrunk_steps = self._system.run(moves).steps
+        original_steps = self._system.run(execution.moves).steps
+        for steps in (shrunk_steps, original_steps):
             if found := self._in_model(partial(model_checks.reproduce, self, steps, ending)):
                 return found
         self._mismatches += 1
@@ -206,7 +215,9 @@ class FaultSampler(Sampler):
     def _model_work(self) -> int:
         """Return the work of the model so far, in live steps."""
         states = sum(cycles.states for cycles in self.cycles.values())
-        return states + CALLBACK_COST * self.rules.nodes.callbacks * self._is_live
+        if not self._is_live:  # The callbacks are then those of the executions.
+            return states
+        return states + CALLBACK_COST * self.rules.nodes.callbacks
 
     def count_state(self) -> None:
         super().count_state()
@@ -220,7 +231,9 @@ class FaultSampler(Sampler):
 
     def _can_decide(self, healing: Healing) -> bool:
         """Return whether the model can tell that ``healing`` is stuck. With exact times, no state repeats."""
-        return self.rules.timing is None or (healing.is_idle and healing.execution.steps_in_bounds is None)
+        if self.rules.timing is None:
+            return True
+        return healing.is_idle and healing.execution.steps_in_bounds is None
 
     def _check_suspicion(self, healing: Healing, question: Callable[[], T]) -> T | None:
         """Return the model's answer about ``healing``, if there is time for it. An idle state takes little."""
@@ -233,7 +246,8 @@ class FaultSampler(Sampler):
             healed = self._heal(execution, healing.seed)
             return bool(is_missing(healed)) and self._can_decide(healed)
 
-        moves = shrink(self._system, healing.execution.moves[: healing.first_move], test, tries_other_endings=False)
+        before_healing = healing.execution.moves[: healing.first_move]
+        moves = shrink(self._system, before_healing, test, tries_other_endings=False)
         return self._heal(self._system.run(moves), healing.seed)
 
     def _missing_output(self, healing: Healing) -> Found | None:
@@ -247,29 +261,45 @@ class FaultSampler(Sampler):
 
         if not is_missing(healing) or not self._can_decide(healing):
             return None
-        if (found := self._check_suspicion(healing, partial(confirmed, healing, is_shortened=False))) is None:
+        found = self._check_suspicion(healing, lambda: confirmed(healing, is_shortened=False))
+        if found is None:
             return None
-        return confirmed(self._shrunk_healing(healing, is_missing), is_shortened=True) or found
+        shrunk = self._shrunk_healing(healing, is_missing)
+        return confirmed(shrunk, is_shortened=True) or found
 
     def _missed_goal(self, healing: Healing) -> Found | None:
         """Return a violation of a goal, if the model finds one from the beginning or the end of ``healing``."""
         missed = healing.missed_goals()
-        for goal in list(self.cycles) if self._can_decide(healing) else ():
-            moment = healing.last if goal in missed or self.rules.timing else healing.first
-            question = partial(self._in_model, partial(model_checks.misses_goal, self, moment, goal))
-            # One fair execution that reaches the goal says nothing about the others, so the model tries some of them.
-            if not (self._check_suspicion(healing, question) if goal in missed else self._spot_checks.ask(question)):
-                continue
-            moments = [moment]
-            if goal in missed:
-                shrunk = self._shrunk_healing(healing, lambda one: goal in one.missed_goals())  # noqa: B023
-                moments = [shrunk.first, shrunk.last, moment]
-            for moment in moments:
-                if found := self._in_model(partial(model_checks.missed_goal, self, moment, goal)):
-                    return found
-            text = "the model found an execution that keeps it false, but could not repeat that execution"
-            self.config.observed.approximations.add(Cause.NOT_REPRODUCED, describe_undecided(goal, text))
+        decidable = list(self.cycles) if self._can_decide(healing) else []
+        for goal in decidable:
+            if found := self._violation_of(goal, healing, is_missed=goal in missed):
+                return found
         self._note_false_goals(healing)
+        return None
+
+    def _violation_of(self, goal: Predicate, healing: Healing, *, is_missed: bool) -> Found | None:
+        """Ask the model whether ``goal`` can stay false after the faults of ``healing``, and return such a run."""
+        is_timed = self.rules.timing is not None
+        moment = healing.last if is_missed or is_timed else healing.first
+
+        def can_stay_false() -> bool:
+            return self._in_model(lambda: model_checks.misses_goal(self, moment, goal))
+
+        if is_missed:
+            is_violated = self._check_suspicion(healing, can_stay_false)
+        else:  # One fair execution that reaches the goal says nothing about the others, so the model tries some.
+            is_violated = self._spot_checks.ask(can_stay_false)
+        if not is_violated:
+            return None
+        moments = [moment]
+        if is_missed:
+            shrunk = self._shrunk_healing(healing, lambda one: goal in one.missed_goals())
+            moments = [shrunk.first, shrunk.last, moment]
+        for candidate in moments:
+            if found := self._in_model(partial(model_checks.missed_goal, self, candidate, goal)):
+                return found
+        text = "the model found an execution that keeps it false, but could not repeat that execution"
+        self.config.observed.approximations.add(Cause.NOT_REPRODUCED, describe_undecided(goal, text))
         return None
 
     def _note_false_goals(self, healing: Healing) -> None:

@@ -16,7 +16,7 @@ from gostore.explore.model.copying.state_copy import UncomparableValue, key_of
 from gostore.explore.model.copying.state_recipes import FrozenState
 from gostore.explore.model.node_instance import HiddenStateFound, NodeInstance
 from gostore.explore.model.transitions import CUTS_MAX, NodeTransitions
-from gostore.explore.sampling.abstract_state import Abstraction, AbstractState
+from gostore.explore.sampling.abstract_state import IS_DOWN, LATEST_WRITE, Abstraction, AbstractState
 from gostore.explore.sampling.nodes import CrashPoint, Effects, choose_cut
 from gostore.explore.sampling.seeded_draws import SeededDraws
 from gostore.explore.search_config import Setup
@@ -187,7 +187,13 @@ class LiveNodes:
         return objects if self._monitor is None else with_records(objects, self._names, self._records)
 
     def abstract_state(self) -> AbstractState:
-        return self._abstraction.state_of(self.objects())
+        # The last state of a crashed node counts too: it shows what that node knew and the others do not.
+        state = self._abstraction.state_of({live.name: live.core.app for live in self._nodes})
+        latest_writes = [live.writes[-1:] for live in self._nodes]
+        state[LATEST_WRITE] = tuple(map(latest_writes.count, latest_writes))
+        if len(self._running) == len(self._nodes):
+            return state
+        return {IS_DOWN: tuple(live not in self._running for live in self._nodes), **state}
 
 
 def _crash_points(batches: list[list[Action]]) -> list[CrashPoint]:

@@ -95,7 +95,7 @@ class ModelNodes:
 
     def abstract_state(self) -> AbstractState:
         if self._transitions.local_callbacks is None:  # The objects cannot be read.
-            return {node: [state] * len(self._states) for node, state in enumerate(self._states)}
+            return {node: (state,) * len(self._states) for node, state in enumerate(self._states)}
         views = zip(self._transitions.names, map(self._transitions.view, self._states), strict=True)
         return self._abstraction.state_of({name: view for name, view in views if view is not None})
 

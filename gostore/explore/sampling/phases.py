@@ -48,13 +48,15 @@ class Mixture:
     """The faults of one execution, as probabilities.
 
     Between two phases, a node may ``crash``, a message in flight may suffer a ``loss``, and an ``old`` one may arrive.
-    Within a phase, a ``crash`` may interrupt a callback's saves, and a message may ``overtake`` older ones. A phase may
-    ``divert`` the messages with one label. If time is measured, a ``pause`` may precede any move.
+    The last messages of a phase may get a ``delay`` instead of a loss. Within a phase, a ``crash`` may interrupt a
+    callback's saves, and a message may ``overtake`` older ones. A phase may ``divert`` the messages with one label. If
+    time is measured, a ``pause`` may precede any move.
     """
 
     style: Style
     crash: float
     loss: float
+    delay: float
     old: float
     overtake: float
     divert: float
@@ -70,6 +72,7 @@ class Mixture:
             style,
             crash=pick((0.0, 0.3, 0.5)),
             loss=pick((1.0, 1.0, 0.5, 0.0)),
+            delay=pick((0.0, 0.4, 0.9)),
             old=pick((0.0, 0.0, 0.3, 0.8)),
             overtake=pick((0.3, 1.0, 1.0) if style is Style.CHAOTIC else (0.0, 0.0, 0.3)),
             divert=pick((0.0, 0.4, 0.7)),
@@ -121,15 +124,20 @@ class Phase:
 class Cast(NamedTuple):
     """What the phases of an execution share: the ``order`` of the nodes, and the label that may be ``diverted``.
 
-    The order begins with the actor of a quorum phase and its rival. The actor reaches the last nodes.
+    The order begins with the actor of a quorum phase and its rival. The actor reaches the last nodes. The ``delayed``
+    packets are exempt from the losses between two phases.
     """
 
     order: tuple[int, ...]
     diverted: Hashable
+    delayed: tuple[Packet, ...] = ()
 
 
 class _Plan(NamedTuple):
-    """A quorum phase whose nodes are positions in the order of the cast. Diverted messages stay within ``reach``."""
+    """A quorum phase whose nodes are positions in the order of the cast.
+
+    Diverted messages stay within ``reach``, whose nodes can answer the actor with any message.
+    """
 
     group: Sequence[int]
     reach: Sequence[int]
@@ -205,6 +213,7 @@ class Phases:
         pick = rng.choice
         nodes = self._nodes
         length = 1 + rng.randrange(STEPS_PER_NODE * self._count // pick((1, 3, STEPS_PER_NODE)))
+        asked = nodes if rng.random() < 0.6 else rng.sample(nodes, rng.randint(1, self._count))
         return Phase(
             length=length,
             goal=self._goal(),
@@ -212,8 +221,8 @@ class Phases:
             cut_links=0,
             ticking=nodes if rng.random() < 0.7 else rng.sample(nodes, rng.randrange(self._count)),
             timeouts=length,
-            asked=nodes,
-            eager=pick(((), nodes)),
+            asked=asked,
+            eager=pick(((), asked)),
             request=pick((0.03, 0.3, 0.8)),
             timer=pick((0.0, 0.0, 0.03, 0.3)),
         )
@@ -228,11 +237,14 @@ class Phases:
             return [order[position] for position in positions]
 
         group = nodes_at(plan.group)
+        reach = nodes_at(plan.reach)
+        actor = order[0]
+        replies = sum(1 << sender * self._count + actor for sender in reach)
         return Phase(
             length=STEPS_PER_NODE * self._count,
             goal=plan.goal,
             times=plan.times,
-            cut_links=_links_outside(group, self._count),
+            cut_links=_links_outside(group, self._count) & ~replies,
             ticking=nodes_at(plan.ticking),
             timeouts=plan.timeouts,
             asked=group,
@@ -240,7 +252,7 @@ class Phases:
             request=plan.request,
             requests=plan.requests,
             diverted=self.cast.diverted,
-            diverted_cut_links=_links_outside(nodes_at(plan.reach), self._count),
+            diverted_cut_links=_links_outside(reach, self._count),
         )
 
     def _next_order(self) -> list[int]:
@@ -251,6 +263,8 @@ class Phases:
             rng.shuffle(order)
         elif rng.random() < 0.85:
             order[:2] = reversed(order[:2])
+        elif rng.random() < 0.5:  # The same actor goes on, and may now reach its former rival.
+            order[1:] = rng.sample(order[1:], len(order[1:]))
         if rng.random() < 0.4:
             order[2:] = rng.sample(order[2:], len(order[2:]))
         self.cast = self.cast._replace(order=tuple(order))

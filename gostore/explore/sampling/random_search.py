@@ -13,7 +13,7 @@ from collections.abc import Callable, Hashable
 from random import Random
 from typing import Final
 
-from gostore.explore.sampling.abstract_state import AbstractState
+from gostore.explore.sampling.abstract_state import WAITING_CLIENTS, AbstractState
 from gostore.explore.sampling.coverage import Checkpoint, Coverage
 from gostore.explore.sampling.execution import Execution, System
 from gostore.explore.sampling.phases import Cast, Mixture, Style
@@ -129,6 +129,7 @@ class RandomSearch:
         """Count the situations that ``execution`` has reached, and return its abstract state."""
         known = len(self._coverage)
         state = self._system.nodes.abstract_state()
+        state[WAITING_CLIENTS] = execution.waiting_clients()
         self._coverage.visit(state, Checkpoint.of(execution, cast))
         if len(self._coverage) > known:
             self._latest_discovery = self._executions

@@ -39,6 +39,9 @@ REWIND_SHARE: Final = 0.6
 DUPLICATED_SHARE: Final = 0.25
 """If the network counts its copies, a message is duplicated with this share of the probability of an old message."""
 
+STILL_DELAYED_SHARE: Final = 0.85
+"""The share of the delayed messages that are exempt from losses for one more phase."""
+
 RETRYING_SHARE: Final = 0.35
 """The share of phases in which clients may retry. A retry does the most harm long after the first attempt."""
 
@@ -68,6 +71,7 @@ class Scheduler:
         execution = self._execution
         if execution.system.rules.rounds is not None:  # Each round has its own.
             return
+        self._delay_latest()
         self._deliver_old()
         self._restart_some()
         if len(execution.moves) > self._count or self._rng.random() < 0.2:  # An early crash is mostly wasted.
@@ -126,8 +130,11 @@ class Scheduler:
         execution = self._execution
         if execution.ending is not None or not execution.take(move):
             return False
-        for output in sorted(execution.outputs, key=repr):  # The order of a set would depend on the process.
-            self._outputs[output] += 1
+        counts = self._outputs
+        if not counts.keys() >= execution.outputs:  # The order of a set would depend on the process.
+            counts.update(dict.fromkeys(sorted(execution.outputs, key=repr), 0))
+        for output in execution.outputs:
+            counts[output] += 1
         return True
 
     def _pause(self, probability: float) -> None:
@@ -198,15 +205,26 @@ class Scheduler:
             node = rng.choice(allowed)
         self._take(self._move(StepKind.CRASH, node))
 
+    def _delay_latest(self) -> None:
+        """Perhaps exempt the messages of the latest move from losses, so that they arrive in a later phase."""
+        random = self._rng.random
+        cast = self.phases.cast
+        delayed = [packet for packet in cast.delayed if random() < STILL_DELAYED_SHARE]
+        if random() < self._mixture.delay:
+            delayed += self._execution.sent
+        self.phases.cast = cast._replace(delayed=tuple(delayed))
+
+    def _is_lost(self, packet: Packet) -> bool:
+        return self._rng.random() < self._mixture.loss and packet not in self.phases.cast.delayed
+
     def _lose_some(self) -> None:
         """Lose some of the messages in flight that the channels may lose."""
         channels = self._channels
         down = self._execution.down
-        random = self._rng.random
         if channels.has_silent_losses:
-            channels.forget([packet for packet in channels.in_flight if random() >= self._mixture.loss])
+            channels.forget([packet for packet in channels.in_flight if not self._is_lost(packet)])
         elif channels.has_loss_steps:
-            self._lose([packet for packet in channels.in_flight if random() < self._mixture.loss])
+            self._lose(list(filter(self._is_lost, channels.in_flight)))
         elif down:
             # Every number of lost messages is equally likely, since a bug often needs just one to arrive.
             unsent = [packet for packet in channels.in_flight if packet.sender in down]
@@ -242,11 +260,17 @@ class Scheduler:
         for _ in range(OLD_MESSAGES_MAX):
             if not sent or rng.random() >= self._mixture.old:
                 return
-            if recent and rng.random() < 0.6:
-                packet = rng.choice(recent)
-            else:
-                packet = rng.choice(list(rng.choice(list(sent.values())).values()))
+            packet = rng.choice(recent) if recent and rng.random() < 0.6 else self._any_sent()
             self._take(move_of(StepKind.MESSAGE, packet, rng.getrandbits(SEED_BITS)))
+
+    def _any_sent(self) -> Packet:
+        """Draw a message that was sent at any time. It is often one to the node that has just acted."""
+        rng = self._rng
+        sent = self._channels.sent
+        active = self._execution.moves[-1].node
+        to_active = [(sender, to, label) for sender, to, label in sent if to == active]
+        channel = rng.choice(to_active if to_active and rng.random() < 0.5 else list(sent))
+        return rng.choice(list(sent[channel].values()))
 
     # synchronous rounds
 
