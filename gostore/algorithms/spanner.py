@@ -40,7 +40,7 @@ class TrueTime:
             await self.me.sleep(left_s + TICK_S)
 
 
-@gs.solves("transactional store")
+@gs.solves("transactional store", exactly_once=True)
 @gs.assumes(
     channels="lossy",
     topology="complete",

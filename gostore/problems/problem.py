@@ -121,6 +121,9 @@ class Problem:
     first_steps: int | None = None
     """The steps that the first runs of :func:`gostore.find_bugs` spend on one instance. Set a few hundred if faults
     depend more on the instance than on the order of events."""
+    exactly_once: bool = False
+    """Whether a request that its client retries must take effect only once. Some runs of :func:`gostore.find_bugs` then
+    have clients that retry."""
     patience_s: float = 60.0
     """The virtual time within which the goals must be reached, once faults and requests are over."""
     goals_last: bool = True

@@ -22,6 +22,21 @@ CLIENTS: Final = ("alice", "bob", "carol")
 LOCAL_CLIENTS_SHARE: Final = 0.7
 """The share of random tests in which each node has its own client."""
 
+CONCURRENT_CLIENTS_SHARE: Final = 0.6
+"""The share of those tests in which one node has several clients, so that its requests can overlap."""
+
+CONCURRENT_NODES_MAX: Final = 3
+"""The number of nodes with clients in such a test. The time to check a history is exponential in the clients."""
+
+
+def _with_busy_node(workload: Workload) -> Workload:
+    """Split the client of the node with the most updates into two writers and a reader."""
+    updates = {node: [one for one in planned if one[0] != "read"] for node, planned in workload.items()}
+    node = max(updates, key=lambda node: len(updates[node]))
+    reads = [one for one in workload[node] if one[0] == "read"]
+    clients = {**workload, node: updates[node][::2], f"{node}/2": updates[node][1::2], f"{node}/3": reads}
+    return {client: planned for client, planned in clients.items() if planned}
+
 
 def _key_and_value(operation: Operation) -> tuple[Hashable, Any]:
     """Return the key of a read or a write, or None, and the value that it returns or writes."""
@@ -103,7 +118,9 @@ class Register(Service):
         name_nodes = all(isinstance(request, tuple) and request[0] in spec.names for request in requests)
         if not (requests and name_nodes) or rng.random() >= LOCAL_CLIENTS_SHARE:
             return spec
-        return spec.replace(ask=by_node(rng.sample(requests, len(requests))))
+        workload = by_node(rng.sample(requests, len(requests)))
+        is_concurrent = len(workload) <= CONCURRENT_NODES_MAX and rng.random() < CONCURRENT_CLIENTS_SHARE
+        return spec.replace(ask=_with_busy_node(workload) if is_concurrent else workload)
 
     def final_requests(self, view: RunView) -> Workload:
         return {"reader": [(node, "read") for node in view.running[: len(CLIENTS) + 2]]}
@@ -122,6 +139,7 @@ class StateMachineReplication(Register):
     name = "state machine replication"
     sizes = (3, 5)
     kinds = ("write", "read", "cas")
+    exactly_once = True
     all_catch_up: bool = True
     """Whether every running node must deliver the whole log."""
     snapshots: bool = False

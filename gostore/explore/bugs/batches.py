@@ -102,8 +102,9 @@ def sample_batch(
         spec = instances.drawn(batch.number, number)
         config = setup_for(spec)
         tolerated = config.spec.crashes if spec.crashes == TOLERATED else None
+        own_steps = steps if instances.is_fixed else steps * instances.share_of(spec)
 
-        def is_done(session: RandomSession, runs: int = left, steps_max: float = fixed_steps or steps) -> bool:
+        def is_done(session: RandomSession, runs: int = left, steps_max: float = fixed_steps or own_steps) -> bool:
             on_run()
             has_had_its_share = session.steps >= steps_max or (session.is_stagnant and not instances.is_fixed)
             return session.executions >= runs or has_had_its_share
@@ -117,5 +118,5 @@ def sample_batch(
         left -= findings.seen["executions"]
         if not left or findings.violation or findings.stopped or instances.is_fixed:
             return
-        if findings.states >= steps:
+        if findings.states >= own_steps:
             steps *= GROWTH

@@ -5,10 +5,11 @@ from __future__ import annotations
 from random import Random
 from typing import Any, Final
 
+from gostore.check.deliveries import is_delivery_check
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.core.usage_hints import class_hint
-from gostore.problems.declaration import problem_of
+from gostore.problems.declaration import declared_problem, problem_of
 from gostore.problems.scenarios import sizes_of, specification_for
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.roles import Role, roles_in
@@ -18,6 +19,13 @@ FINAL_CRASHES_SHARE: Final = 0.25
 
 TAMPERING_EVERY: Final = 3
 """In one of so many instances, the Byzantine nodes alter and replay messages."""
+
+RETRYING_EVERY: Final = 3
+"""In one of so many instances, the clients may retry, if the problem promises that a request takes effect once."""
+
+LARGER_SHARE: Final = 0.6
+FEW_REQUESTS_SHARE: Final = 0.5
+"""The shares of the steps for an instance with more than the fewest nodes, and with under two requests per node."""
 
 
 class Instances:
@@ -64,7 +72,26 @@ class Instances:
         larger = sizes[1:] or sizes
         size = larger[(batch + number // 2) % len(larger)] if number % 2 else sizes[0]
         spec = _with_varied_crashes(_with_time(specification_for(self.subject, size, seed)), Random(seed))
-        return _with_tampering(spec) if (batch + number) % TAMPERING_EVERY == TAMPERING_EVERY - 1 else spec
+        if (batch + number) % TAMPERING_EVERY == TAMPERING_EVERY - 1:
+            spec = _with_tampering(spec)
+        if (batch + number) % RETRYING_EVERY == RETRYING_EVERY - 1 and declared_problem(self.subject).exactly_once:
+            spec = _with_retries(spec)
+        return spec
+
+    def share_of(self, spec: Specification) -> float:
+        """Return the share of the usual number of steps that the instance ``spec`` deserves.
+
+        Most bugs need only the fewest nodes, but several requests at each of them.
+        """
+        nodes = len(spec.names)
+        share = LARGER_SHARE if nodes > sizes_of(self.subject)[0] else 1.0
+        requests = sum(map(len, (spec.ask or {}).values()))
+        return share if requests >= 2 * nodes else share * FEW_REQUESTS_SHARE
+
+
+def _with_retries(spec: Specification) -> Specification:
+    """Let the clients retry, unless the check is one of deliveries, which cannot tell attempts from requests."""
+    return spec if is_delivery_check(spec.check) else spec.replace(retries=1)
 
 
 def _with_tampering(spec: Specification) -> Specification:

@@ -29,6 +29,7 @@ class Tried(NamedTuple):
     forgery: bool
     """Whether a Byzantine node could send what no correct node would."""
     losses: bool
+    retries: bool
     methods: dict[str, bool]
 
     @classmethod
@@ -41,12 +42,13 @@ class Tried(NamedTuple):
         methods = {name: name in log.ran for name in log.known}
         crashes = log.has_crashed or (is_complete and config.spec.crash_budget > 0)
         forgery = any(how not in ("twins", "silent") for how in config.spec.byzantine_nodes.values())
-        return cls(crashes, bool(config.byzantine), forgery, config.channels in ("lossy", "lossy-fifo"), methods)
+        losses = config.channels in ("lossy", "lossy-fifo")
+        return cls(crashes, bool(config.byzantine), forgery, losses, bool(config.spec.retries), methods)
 
     @classmethod
     def together(cls, parts: Iterable[Tried]) -> Tried:
         """Return what any of ``parts`` has tried."""
-        total = cls(False, False, False, False, {})
+        total = cls(False, False, False, False, False, {})
         for part in parts:
             methods = total.methods | {
                 name: ran or total.methods.get(name, False) for name, ran in part.methods.items()
@@ -56,6 +58,7 @@ class Tried(NamedTuple):
                 total.byzantine or part.byzantine,
                 total.forgery or part.forgery,
                 total.losses or part.losses,
+                total.retries or part.retries,
                 methods,
             )
         return total
@@ -90,7 +93,7 @@ def _faults(spec: Specification, tried: Tried) -> Iterator[str]:
 def _requests(spec: Specification, tried: Tried) -> Iterator[str]:
     if not any((spec.ask or {}).values()):
         return
-    if not spec.retries:
+    if not (spec.retries or tried.retries):
         yield "retried requests"
     checks_replies = spec.check is not None and not is_delivery_check(spec.check)
     if tried.crashes and checks_replies and spec.deadlock and not spec.goals:

@@ -4,6 +4,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import ConfigError
+from gostore.explore.bugs import batches
 from gostore.play import violation_search
 
 
@@ -155,3 +156,51 @@ def test_engines_without_such_clients_refuse_them():
         spec.replace(check="consensus")
     with pytest.raises(ConfigError, match="between 0 and 10"):
         spec.replace(retries=True)
+
+
+@gs.solves("state machine replication", kinds=("write", "read"))
+@gs.assumes(channels="fifo", topology="complete", faults="none")
+class OrdersEveryAttempt:
+    """The first node orders the commands. It is right unless a client retries."""
+
+    value = None
+
+    def on_start(self):
+        self.requests = {}
+
+    def on_request(self, request):
+        self.requests[request.id] = request
+        self.me.send("n1", ("order", (request.id, request.kind, request.args)))
+
+    def on_message(self, sender, message):
+        tag, command = message
+        if tag == "order":
+            for node in self.me.nodes():
+                self.me.send(node, ("commit", command))
+            return
+        request_id, kind, args = command
+        self.me.deliver(command)
+        if kind == "write":
+            self.value = args[0]
+        if request := self.requests.pop(request_id, None):
+            request.reply(self.value if kind == "read" else None)
+
+
+@gs.solves("state machine replication", kinds=("write", "read"), exactly_once=False)
+class AtLeastOnce(OrdersEveryAttempt):
+    pass
+
+
+def test_clients_retry_if_the_problem_promises_that_a_request_takes_effect_once(monkeypatch):
+    monkeypatch.setattr(batches, "INSTANCE_STEPS", 300)
+    found = gs.find_bugs(OrdersEveryAttempt, runs=200, seed=0, jobs=1)
+    assert any("(a retry)" in step for step in found.steps), found
+    assert gs.replay(found.token, found.spec).outcome == "violated"
+    clean = gs.find_bugs(AtLeastOnce, runs=60, seed=0, jobs=1)
+    assert (clean.violation, "retried requests" in clean.untried) == ("", True)
+
+
+def test_a_verdict_does_not_list_retries_as_untried_if_one_instance_has_had_them(monkeypatch):
+    monkeypatch.setattr(batches, "INSTANCE_STEPS", 100)
+    result = gs.find_bugs(gs.algorithms.Raft, runs=30, seed=0, jobs=1)
+    assert (result.violation, "retried requests" in result.untried) == ("", False)
