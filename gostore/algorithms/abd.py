@@ -120,10 +120,13 @@ class ABD(QuorumRegister):
     def on_call(self, sender: str, message: Query | Store) -> Version | None:
         stored: Version = self.me.storage.get(message.key, UNWRITTEN)
         if isinstance(message, Query):
+            self.me.explain("reports {} with the timestamp {}", stored.value, stored.tag.number)
             return stored
         if self.replaces(message.version, stored):
             self.me.storage[message.key] = message.version
             self.me.explain("stores {}, whose timestamp is higher than its own", message.version.value)
+        else:
+            self.me.explain("keeps its own version, which is at least as new")
         return None
 
     def replaces(self, version: Version, stored: Version) -> bool:

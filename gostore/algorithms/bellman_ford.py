@@ -63,6 +63,8 @@ class BellmanFord:
         if self.is_improvement(distance):
             self.me.explain("finds a shorter path, of length {} through {}", distance, sender)
             self.adopt(sender, distance)
+        else:
+            self.me.explain("ignores a path of length {}: it has one of {}", distance, self.distance)
 
     def is_improvement(self, distance: float) -> bool:
         return distance < self.distance

@@ -52,6 +52,8 @@ class BreadthFirstSearch:
         if self.accepts(message):
             self.me.explain("joins the tree at depth {}, below the first node that invites it", message.depth + 1)
             self.join(sender, message.depth + 1)
+        else:
+            self.me.explain("ignores a further invitation")
 
     def accepts(self, offer: Search) -> bool:
         return self.depth is None

@@ -101,6 +101,7 @@ class Bully:
     def on_message(self, sender: str, message: Election | Alive | Coordinator) -> None:
         match message:
             case Election():
+                self.me.explain("answers the lower node {}", sender)
                 self.me.send(sender, Coordinator() if self.leader == self.me.name else Alive())
             case Alive() if self.leader is None:
                 self.me.cancel("answers")

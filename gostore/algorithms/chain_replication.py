@@ -228,7 +228,7 @@ class ChainReplication(Chain):
         """Close the gaps that crashed nodes leave in the chain."""
         old_predecessor = self.predecessor
         self.chain = [node for node in self.chain if node not in crashed]
-        self.me.explain("removes the crashed nodes from the chain")
+        self.me.explain("removes the crashed nodes, which leaves the chain {}", self.chain)
         if self.predecessor not in (old_predecessor, None):
             self.send_in_chain(self.predecessor, Resume(len(self.log), self.commit_index))
         if self.successor is None:

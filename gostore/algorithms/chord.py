@@ -120,6 +120,8 @@ class Chord:
         self.predecessor: str | None = None
         self.successors: list[str] = []  # empty until the node has joined
         self.fingers: dict[int, str] = {}
+        self.routes: dict[int, list[str]] = {}
+        """The nodes that each running lookup has asked so far, by its identifier."""
         self.next_finger = IDENTIFIER_BITS - 1
         self.quiet_rounds = 0
         self.quiet_rounds_min = 0 if is_joined else 1 + len(me.peers).bit_length()
@@ -175,7 +177,13 @@ class Chord:
 
     async def find_route(self, identifier: int, first: str) -> list[str]:
         """Return the nodes from ``first`` to the owner of an identifier, or none if no route is left."""
-        path = [first]
+        self.routes[identifier] = path = [first]
+        route = await self.extend_route(identifier, path)
+        self.routes.pop(identifier, None)
+        return route
+
+    async def extend_route(self, identifier: int, path: list[str]) -> list[str]:
+        """Ask the last node of ``path`` for the next hop, until one names the owner."""
         silent: list[str] = []
         while path:  # Each hop is closer to the identifier, and each failed one is excluded, so this ends.
             hop = await self.call(path[-1], FindSuccessor(identifier, silent))
@@ -183,6 +191,7 @@ class Chord:
                 silent.append(path.pop())
             elif not hop.is_owner:
                 path.append(hop.node)
+                self.me.explain("asks {} next, which is closer to the key", hop.node)
             elif hop.node in path or await self.call(hop.node, GetPointers()):
                 return path if hop.node == path[-1] else [*path, hop.node]
             else:  # The keys of a crashed node belong to its successor, even before the ring is repaired.
@@ -202,6 +211,7 @@ class Chord:
     def on_call(self, sender: str, message: FindSuccessor | GetPointers) -> Hop | Pointers | None:
         if isinstance(message, FindSuccessor):
             return self.next_hop(message.identifier, message.silent)
+        self.me.explain("answers with its predecessor {} and its successors", self.predecessor)
         return Pointers(self.predecessor, self.successors)
 
     async def on_request(self, request: gs.Request) -> None:
@@ -277,6 +287,7 @@ class Chord:
 
     async def stabilize(self) -> None:
         """Follow the first successor that replies, or the closest node that has joined in between."""
+        self.me.explain("stabilizes: it asks its successor for that node's predecessor")
         for successor in list(self.successors):
             if pointers := await self.call(successor, GetPointers()):
                 break
@@ -287,6 +298,7 @@ class Chord:
             closer = await self.call(pointers.predecessor, GetPointers())
             if closer is None:
                 break
+            self.me.explain("takes {} as its successor, which is closer than {}", pointers.predecessor, successor)
             successor = pointers.predecessor
             pointers = closer
         self.successors = self.up_to_this_node([successor, *pointers.successors])[: self.successors_max]

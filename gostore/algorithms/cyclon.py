@@ -114,6 +114,7 @@ class Cyclon:
             self.merge(message.entries, replaceable=list(entries))
         else:
             self.silent = [node for node in self.silent if node != sender]
+            self.me.explain("takes the entries of {} in place of those that it has offered", sender)
             self.merge(message.entries, replaceable=self.offered)
             # The sender has answered, so its entry may return if there is room. In a small group, the views would
             # otherwise run empty.

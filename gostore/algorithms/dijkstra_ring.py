@@ -64,6 +64,7 @@ class DijkstraRing:
         self.me.timer("send", self.period_s)
 
     def on_timer(self, name: str) -> None:
+        self.me.explain("sends its value to its successor")
         self.me.send(self.successor, State(self.value))
         self.me.timer("send", self.period_s)
 

@@ -221,6 +221,7 @@ class Dynamo(QuorumRegister):
     async def values_and_context(self, key: str) -> list[Any]:
         """The paper's ``get``. The context consists of plain values, so that any client can keep it."""
         latest = await self.latest_versions(key)
+        self.me.explain("returns {}, and a context with their clocks", [version.value for version in latest])
         seen = merged(latest)
         context = {"key": key, "clock": seen.clock, "gaps": [list(gap) for gap in seen.gaps], "rank": seen.rank}
         return [[version.value for version in latest], context]
@@ -321,6 +322,7 @@ class Dynamo(QuorumRegister):
 
     def on_call(self, sender: str, message: Get | Put) -> list[Version] | str | None:
         if isinstance(message, Get):
+            self.me.explain("reports its versions")
             return self.versions_of(message.key)
         return self.on_message(sender, message)
 

@@ -60,6 +60,7 @@ class Echo:
     def on_message(self, sender: str, message: Explorer | EchoReply) -> None:
         if isinstance(message, EchoReply):
             self.size += message.size
+            self.me.explain("adds the subtree of {} to its own", sender)
         elif self.parent is None and not self.is_root:
             self.parent = sender
             self.me.explain("takes {}, whose explorer came first, as its parent", sender)

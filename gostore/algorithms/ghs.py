@@ -160,6 +160,7 @@ class GHS:
                 self.answer_test(sender, fragment)
             case Accept():
                 self.tested = None
+                self.me.explain("has an outgoing edge of weight {}", self.weights[sender][0])
                 self.consider(sender, self.weights[sender])
             case Reject():
                 self.rejected.add(sender)
@@ -192,6 +193,7 @@ class GHS:
         self.is_searching = message.is_searching
         self.parent = parent
         self.best_weight = NO_EDGE
+        self.me.explain("joins F{} at level {}", self.fragment[0], self.level)
         children = sorted(self.branches - {parent})
         for child in children:
             self.me.send(child, message)
@@ -207,7 +209,7 @@ class GHS:
         if self.tested is None:
             self.report_if_complete()
         else:
-            self.me.explain("tests whether its lightest unused edge, to {}, leaves the fragment", self.tested)
+            self.me.explain("tests its lightest unused edge, to {}", self.tested)
             self.me.send(self.tested, Test(self.level, self.fragment))
 
     def answer_test(self, sender: str, fragment: Weight) -> None:
@@ -231,11 +233,15 @@ class GHS:
     def report_if_complete(self) -> None:
         if self.reports_missing == 0 and self.tested is None:
             self.is_searching = False
-            self.me.explain("reports the lightest outgoing edge of its subtree")
+            if self.best_weight == NO_EDGE:
+                self.me.explain("reports that no edge leaves its subtree")
+            else:
+                self.me.explain("reports {} as the lightest outgoing edge of its subtree", self.best_weight[0])
             self.me.send(self.parent, Report(self.best_weight))
 
     def change_root(self) -> None:
         if self.best_peer in self.branches:
+            self.me.explain("sends word towards the lightest outgoing edge, of weight {}", self.best_weight[0])
             self.me.send(self.best_peer, ChangeRoot())
         else:
             self.connect(self.best_peer)

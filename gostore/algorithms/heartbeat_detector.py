@@ -76,6 +76,8 @@ class HeartbeatDetector(FailureDetector):
         overdue = {peer for peer in trusted if self.silence[peer] > self.patience.get(peer, self.first_patience)}
         if overdue:
             self.me.explain("has waited too long for a heartbeat, and suspects a crash")
+        else:
+            self.me.explain("sends its heartbeats")
         self.suspect(self.suspected | overdue | removed)
 
     def on_message(self, sender: str, message: Heartbeat) -> None:

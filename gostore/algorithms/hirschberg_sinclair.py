@@ -79,14 +79,17 @@ class HirschbergSinclair:
                 self.me.explain("ends the probe of {}, which has met no larger label", label)
                 self.me.send(sender, Survived(label))
             case Probe(label, hops) if self.gives_way_to(label):
+                self.me.explain("passes on the probe of {}, which is larger than its own label", label)
                 self.me.send(onward, Probe(label, hops - 1))
             case Probe(label):
                 self.me.explain("swallows the probe of {}, which is smaller than its own label", label)
             case Survived(label) if label == self.me.label:
                 self.count_reply()
             case Survived():
+                self.me.explain("passes the reply back towards {}", message.label)
                 self.me.send(onward, message)
             case Elected(leader):
+                self.me.explain("knows that {} is the leader", leader)
                 self.announce(leader, onward)
 
     def gives_way_to(self, label: Any) -> bool:
@@ -99,6 +102,8 @@ class HirschbergSinclair:
             self.reach *= 2
             self.me.explain("has survived on both sides, and probes {} hops far", self.reach)
             self.probe()
+        else:
+            self.me.explain("has a reply from one side, and needs the other")
 
     def announce(self, leader: str, onward: str) -> None:
         if self.leader != leader:

@@ -264,7 +264,7 @@ class HotStuff(Blockchain):
             return
         self.proposed_view = self.view
         block = self.create_leaf()
-        self.me.explain("leads view {}, and proposes a block", self.view)
+        self.me.explain("proposes block {}", self.view)
         self.broadcast(BlockProposal(block))
         self.on_proposal(self.me.name, block)
 
@@ -282,7 +282,7 @@ class HotStuff(Blockchain):
         voted = (vote.view, vote.block)
         signed = {name: each.signature for name, each in self.votes.items() if (each.view, each.block) == voted}
         if len(signed) >= self.quorum_size():
-            self.me.explain("has a quorum certificate for view {}", vote.view)
+            self.me.explain("certifies block {} with a quorum", vote.view)
             self.update_high_qc(QuorumCertificate(vote.view, vote.block, first_signatures(signed, self.quorum_size())))
 
     # A replica
@@ -319,7 +319,7 @@ class HotStuff(Blockchain):
             return
         self.view += 1
         vote = BlockVote(block.view, block.id, self.sign("vote", block.view, block.id))
-        self.me.explain("votes for the block of view {}", block.view)
+        self.me.explain("votes for block {}", block.view)
         if self.leader != self.me.name:
             self.me.send(self.leader, vote)
             return
@@ -339,12 +339,10 @@ class HotStuff(Blockchain):
         lockable = self.parent_of(prepared)
         oldest = self.parent_of(lockable)
         if lockable.view > self.locked.view:
-            self.me.explain("locks the block of view {}", lockable.view)
+            self.me.explain("locks block {}", lockable.view)
             self.locked = lockable
         if self.is_three_chain(oldest, lockable, prepared) and self.heights[oldest.id] > len(self.executed):
-            self.me.explain(
-                "sees three certified blocks of consecutive views, and commits that of view {}", oldest.view
-            )
+            self.me.explain("commits block {}, the first of three in a row", oldest.view)
             self.proof = block
             self.failures = 0
             self.finalize(oldest)

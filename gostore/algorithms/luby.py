@@ -50,6 +50,7 @@ class Luby:
         self.me = me
         self.undecided = list(me.peers)
         self.is_member: bool | None = None
+        self.is_marked = False
 
     async def on_start(self) -> None:
         while self.is_member is None:
@@ -58,18 +59,21 @@ class Luby:
 
     async def run_phase(self) -> None:
         degree = len(self.undecided)
-        is_marked = degree == 0 or self.me.random.random() < 1 / (2 * degree)
+        self.is_marked = is_marked = degree == 0 or self.me.random.random() < 1 / (2 * degree)
         if is_marked:
-            self.me.explain("marks itself, with a chance that falls with its degree")
+            self.me.explain("marks itself at random")
             self.tell_undecided(Marked(degree))
         # Only a restarted neighbour, which is at another point of its phase, sends anything else in this round.
         rivals = [(sender, message) for sender, message in await self.me.round() if isinstance(message, Marked)]
 
+        self.is_marked = False
         if is_marked and all(self.beats(sender, marked) for sender, marked in rivals):
             self.is_member = True
             self.me.explain("joins the set: no marked neighbour has a higher degree")
             self.tell_undecided(Joined())
             return
+        if is_marked:
+            self.me.explain("gives up its mark: a marked neighbour has a higher degree, or wins the tie")
         if await self.me.round():
             self.is_member = False
             self.me.explain("drops out: a neighbour has joined the set")

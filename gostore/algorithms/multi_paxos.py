@@ -296,6 +296,8 @@ class MultiPaxos(LeaderReplica[Command | None]):
         self.partners = ()
         slots = range(self.next_slot, max(self.reported, default=-1) + 1)
         self.queue = deque(self.recovered_command(slot) for slot in slots)
+        if self.queue:
+            self.me.explain("must first propose what the promises report")
         self.send_heartbeats()
         self.follow(self.me.name)
         self.fill_window()
@@ -313,7 +315,7 @@ class MultiPaxos(LeaderReplica[Command | None]):
             self.next_slot += 1
             self.accept(Proposal(self.promised, slot, self.queue.popleft()))
             self.votes[slot] = {self.me.name}
-            self.me.explain("proposes the next command for slot {}", slot)
+            self.me.explain("proposes {} for slot {}", self.accepted[slot].command or "a no-op", slot)
             self.request_votes(slot)
             self.learn_from_votes()
 

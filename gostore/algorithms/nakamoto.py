@@ -118,6 +118,7 @@ class Nakamoto(Blockchain):
             case Block():
                 self.on_block(sender, message)
             case GetBlock(block_id) if block_id in self.blocks:
+                self.me.explain("sends {} the block that it lacks", sender)
                 self.me.send(sender, self.blocks[block_id])
             case _:
                 super().on_message(sender, message)

@@ -416,7 +416,7 @@ class PBFT(SignedReplica):
             if self.leader != self.me.name:
                 slot.prepares[self.me.name] = assignment
                 slot.signatures[self.me.name] = self.sign("prepare", self.view, number, digest)
-                self.me.explain("accepts the primary's number {} for {}", number, assignment.command)
+                self.me.explain("accepts the primary's number {} for {}", number, assignment.command or "a no-op")
                 self.broadcast(Prepare(self.view, number, digest, slot.signatures[self.me.name]))
         if self.me.name not in slot.commits and self.is_prepared(slot):
             self.prepared[number] = assignment

@@ -142,15 +142,18 @@ class Plumtree(Broadcast):
                 self.add_to_tree(sender)
                 self.spread(message, sender)
             case Prune():
+                self.me.explain("makes its link to {} lazy", sender)
                 self.remove_from_tree(sender)
             case IHave(missing) if missing not in self.received:
                 self.on_announcement(sender, missing)
             case Graft(wanted) if wanted in self.received:  # a restarted node has lost what it announced
                 self.add_to_tree(sender)
+                self.me.explain("takes {} into the tree, and sends it the value", sender)
                 self.me.send(sender, Gossip(wanted, self.received[wanted]))
 
     def on_announcement(self, sender: str, missing: MessageId) -> None:
         if missing not in self.announcers:
+            self.me.explain("hears from {} of a value that it lacks, and waits for it", sender)
             self.me.timer(missing, self.timeout_s)
         self.announcers.setdefault(missing, []).append(sender)
 

@@ -106,6 +106,7 @@ class Raymond(MutualExclusion):
                 self.initialize_children()
             case Ask():
                 self.queue.append(sender)
+                self.me.explain("queues the request of {}", sender)
             case Privilege():
                 self.holder = self.me.name
         self.advance()

@@ -244,6 +244,7 @@ class OperationBasedCRDT(ABC):
 
     def on_timer(self, name: str) -> None:
         self.is_offering = False
+        self.me.explain("offers its version vector to the replicas that may lack updates")
         for peer in self.lagging_peers():
             self.me.send(peer, Offer(self.version))
         self.schedule_offers()

@@ -70,15 +70,22 @@ class RicartAgrawala(MutualExclusion):
                 self.highest = max(self.highest, number)
                 if self.has_priority_over(sender, number):
                     self.deferred.add(sender)
-                    self.me.explain("defers {}: its own claim is older, or as old and of a lower name", sender)
+                    self.me.explain(
+                        "defers {}: its own claim {} is lower than {}",
+                        sender,
+                        (self.claim, self.me.name),
+                        (number, sender),
+                    )
                 else:
-                    self.me.explain("lets {} go first: it has no older claim itself", sender)
+                    self.me.explain("permits {}: it has no claim lower than {}", sender, (number, sender))
                     self.me.send(sender, Permission())
             case Permission():
                 self.missing -= 1
                 if self.missing == 0:
                     self.me.explain("has the permission of all others, and enters")
                     self.admit()
+                else:
+                    self.me.explain("has the permission of {}, and waits for {} more", sender, self.missing)
 
     def has_priority_over(self, rival: str, number: int) -> bool:
         return self.claim is not None and (self.claim, self.me.name) < (number, rival)

@@ -238,7 +238,7 @@ class Streamlet(Blockchain):
         if block.id in self.notarizations or not self.may_echo(len(signed), echoes):
             return
         self.notarizations[block.id] = Echo(block, relayed or first_signatures(signed, self.quorum_size()))
-        self.me.explain("has a quorum of votes for block {}, notarizes it, and tells the others", block.id)
+        self.me.explain("notarizes block {} with a quorum", block.id)
         if self.is_caught_up():
             self.broadcast(self.notarizations[block.id])
         self.proposals.pop(block.id, None)
@@ -253,7 +253,7 @@ class Streamlet(Blockchain):
         """Add a block that has a quorum of votes to the tree."""
         final = [added.parent for added in self.add(block) if self.finalizes_parent(added)]
         if final:
-            self.me.explain("sees three blocks of consecutive epochs, so the middle one is final")
+            self.me.explain("finalizes the middle of three consecutive epochs")
             self.late_epochs.clear()
             self.finalize(self.blocks[max(final)])
         self.vote()

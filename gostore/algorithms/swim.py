@@ -151,14 +151,17 @@ class SWIM(FailureDetector):
             self.learn(member, status)
         match message:
             case Ping(origin, self.me.name):
+                self.me.explain("answers the ping of {}", origin)
                 self.me.send(sender, Ack(origin, self.me.name, self.updates_for(sender)))
             case Ping(origin, target):
                 self.me.explain("pings {} on behalf of {}", target, origin)
                 self.me.send(target, Ping(origin, target, self.updates_for(target)))
             case Ack(self.me.name, self.target):
                 self.target = None
+                self.me.explain("has an answer, so {} is alive", message.target)
                 self.me.cancel("silence")
             case Ack(origin, target) if origin != self.me.name:
+                self.me.explain("relays the answer of {} to {}", target, origin)
                 self.me.send(origin, Ack(origin, target, self.updates_for(origin)))
 
     # Suspicion and dissemination (sections 4.1 and 4.2)
@@ -169,8 +172,9 @@ class SWIM(FailureDetector):
             return
         if member == self.me.name:
             status = self.refutation_of(status)
+            self.me.explain("hears news about itself, and refutes any doubt")
         self.statuses[member] = status
-        self.me.explain("spreads the news: {} is {}", member, status.health)
+        self.me.explain("spreads the news: {} is {} in incarnation {}", member, status.health, status.incarnation)
         self.to_spread[member] = 3 * math.ceil(math.log2(len(self.me.peers) + 2))
         if status.health is Health.SUSPECT:
             self.me.timer(("suspicion", member), self.suspicion_periods * self.period_s)

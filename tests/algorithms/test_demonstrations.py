@@ -10,12 +10,22 @@ import pytest
 import gostore as gs
 from gostore.protocol.presentation import presentation_of
 from tests.algorithms.entries import FAMILIES
+from tests.support.saved_films import frames_in
 
 CLASSES = [entry.cls for family in FAMILIES for entry in family.ENTRIES]
 every_class = pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 
 INTERNAL = re.compile(r"\w+\(\w+=|frozenset\(|\w+/\w+|\d+ B\b|me\.explain|str raised")
 """Matches the repr of a record, a path of layers, a count of bytes, and a reason that cannot be formatted."""
+RECORD = re.compile(r"\w+\(\w+=|frozenset\(|fields: |str raised")
+"""Matches the repr of a record, and the error of a function that describes a message."""
+RINGS = ("ChangRoberts", "ColeVishkin")
+"""The entries whose figure is the ring of the nodes itself."""
+
+
+def words_on(node):
+    """Return what a reader sees at a node besides its name and colour. A long role does not fit into the disc."""
+    return repr([node["state"], node["role"] if len(node["role"]) <= 9 else "", node["labels"]])
 
 
 @every_class
@@ -45,6 +55,17 @@ def test_a_demonstration_tells_its_story_in_plain_words(cls):
     played = gs.demo(cls)  # a departure from the script would warn, which fails a test
     assert [headline for headline in played.headlines if INTERNAL.search(headline)] == []
     assert len(set(played.headlines)) >= 4
+    pictures = [frame["picture"] for frame in frames_in(played.playback)]
+    assert len({picture["caption"] for picture in pictures} - {""}) >= 4
+    assert [notice for picture in pictures for notice in picture["notices"]] == []
+    figures = {figure["text"] for picture in pictures for figure in picture["figures"] or ()}
+    assert figures or cls.__name__ in RINGS
+    fields = {flight["fields"] for picture in pictures for flight in picture["motion"]["flights"]}
+    assert [text for text in figures | fields if RECORD.search(text)] == []
+    for picture in pictures:
+        colors = {}
+        for node in picture["nodes"]:
+            assert colors.setdefault(words_on(node), node["color"]) == node["color"], "colour is the only cue"
 
 
 @pytest.mark.slow
@@ -60,11 +81,11 @@ def test_the_picture_and_the_requests_suit_a_default_cluster(cls):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["PBFT", "HotStuff", "ABD", "Nakamoto", "BrachaBroadcast"])
+@pytest.mark.parametrize("name", ["PBFT", "HotStuff", "ABD", "Nakamoto", "BrachaBroadcast", "Raft", "Chord"])
 def test_a_picture_also_reads_real_processes(name):
     cls = getattr(gs.algorithms, name)
     with gs.launch(cls, 4) as cluster:
         cluster.ask_sync("n1", *presentation_of(cls).requests[0], timeout_s=60)
         with contextlib.closing(cluster.view()) as view:
             assert view.picture["notices"] == []
-            assert view.picture["key"]["name"]
+            assert view.picture["key"]["name"] or view.picture["figures"]

@@ -8,13 +8,34 @@ from typing import Any
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
+from gostore.protocol.plain_text import plain_text
 
 
 def elements(node: Any) -> Any:
     return ", ".join(sorted(map(str, node.tags))) or "empty"
 
 
-picture = {"color": elements, "label": elements, "requests": [("add", "milk"), "read"], "fields": []}
+def tags_text(tags: Any) -> Any:
+    return " ".join(f"{number}·{origin}" for number, origin in sorted(tags))
+
+
+def figure(node: Any) -> Any:
+    return gs.figures.Row("Tags of each element", {element: tags_text(tags) for element, tags in node.tags.items()})
+
+
+def change(message: Any) -> Any:
+    effect = message.updates[0].effect
+    return f"{'add' if effect.is_addition else 'remove'} {plain_text(effect.element)}"
+
+
+picture = {
+    "color": elements,
+    "label": {"set": elements},
+    "log": False,
+    "figure": figure,
+    "requests": [("add", "milk"), "read"],
+    "fields": {"Updates": change},
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -22,18 +43,25 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n1 adds milk and tea, each with a unique tag.")
+    view.caption(
+        "Each replica changes its set at once, and sends the update to the others. An addition gives its element a "
+        "unique tag. An element is present while it has a tag."
+    )
     cluster.ask_sync("n1", "add", "milk")
     cluster.ask_sync("n1", "add", "tea")
     view.step(0.3)
-    view.caption("n3 is cut off, and adds milk again. n1 removes both.")
+    view.caption("n3 is cut off, and adds milk again, with a new tag.")
     cluster.faults.partition_sync(["n3"])
     cluster.ask_sync("n3", "add", "milk")
+    view.caption("n1 removes both. A removal names the tags that its replica has observed.")  # thumbnail
     cluster.ask_sync("n1", "remove", "milk")
     cluster.ask_sync("n1", "remove", "tea")
     view.step(0.3)
-    view.caption("The removals cancel only the tags that n1 has observed.")  # thumbnail
     cluster.faults.heal_sync()
+    view.caption(
+        "The replicas exchange the missing updates, and apply them in causal order. The removal of milk has not "
+        "observed the new tag, which therefore stays."
+    )
     view.step(0.8)
-    view.caption("The concurrent addition has won, and the tea is gone.")
+    view.caption("All agree without any coordination. The concurrent addition has won, and the tea is gone.")
     assert all(node.value == {"milk"} for node in cluster.instances().values())

@@ -4,16 +4,30 @@ The direct edges from n0 are long, so nodes first adopt them and later find shor
 node's parent.
 """
 
+from typing import Any
+
 import networkx as nx
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
 
-graph = nx.wheel_graph(8)
-nx.set_edge_attributes(graph, 2, "weight")
-graph.add_weighted_edges_from((0, node, 3 * node - 2) for node in range(1, 8))
+graph = nx.Graph()
+graph.add_nodes_from((node, {"pos": place}) for node, place in enumerate([(1, 2), (0, 1), (1, 0.6), (2, 1), (2, 0)]))
+graph.add_weighted_edges_from([(0, 1, 1), (0, 2, 5), (0, 3, 9), (1, 2, 2), (2, 3, 2), (3, 4, 1)])
 
-picture = {"color": "distance", "edges": "parent", "label": "distance", "fields": ["length"]}
+
+def figure(node: Any) -> Any:
+    return gs.figures.Row("Best paths so far", {"distance": node.distance, "through": node.parent})
+
+
+picture = {
+    "color": "distance",
+    "edges": "parent",
+    "label": "distance",
+    "log": False,
+    "figure": figure,
+    "fields": ["length"],
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -21,10 +35,23 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Each node first hears from n0, and takes the direct edge.")
-    view.step(1.5)
-    view.caption("A node that learns of a shorter path adopts it, and tells its neighbours.")
+    view.caption(
+        "Each node seeks its shortest path to the root n0. All begin with an infinite distance, except the root, "
+        "which sends its distance 0 to its neighbours."
+    )
+    view.step(0.5)
+    view.caption(
+        "A receiver adds the weight of the edge. If the sum is below its own distance, it adopts it, takes the "
+        "sender as its parent, and tells its other neighbours."
+    )
+    view.step(1)
+    view.caption("A detour can be shorter than a direct edge. Offers that are no better are ignored.")  # thumbnail
+    view.step(1)
+    view.caption("Each improvement spreads again, so a node may change its parent several times.")
     cluster.wait_settled_sync()
-    view.caption("No message is left, and all paths are the shortest.")  # thumbnail
+    view.caption(
+        "No message is left, so no edge offers a shortcut: all paths are the shortest. But no node knows that the "
+        "run has ended."
+    )
     distances = dict(cluster.graph().nodes(data="distance"))
     assert distances == nx.shortest_path_length(graph, 0, weight="weight")

@@ -13,7 +13,21 @@ def bit(node: Any) -> Any:
     return node.estimate if node.decision is None else node.decision
 
 
-picture = {"color": bit, "label": ["round", "decision"], "requests": [("propose", 1)], "fields": ["round", "bit"]}
+def figure(node: Any) -> Any:
+    yield gs.figures.Row("States", {"round": node.round, "bit": bit(node), "decided": node.decision})
+    yield gs.figures.Row("Reports of this round", node.reports.get(node.round, []))
+    votes = ["?" if vote is None else vote for vote in node.ratifications.get(node.round, [])]
+    yield gs.figures.Row("Ratifications of this round", votes, note="?: has seen no majority")
+
+
+picture = {
+    "color": bit,
+    "label": [bit, "round"],
+    "chart": False,
+    "figure": figure,
+    "requests": [("propose", 1)],
+    "fields": ["bit", "round"],
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -21,12 +35,28 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Two nodes propose 0, and two propose 1. No bit has a majority.")  # thumbnail
+    view.caption(
+        "The nodes agree on a bit without any timeout, while f = 1 of 4 may crash. Step 1 of a round: each reports "
+        "its bit to all, and waits for n − f reports."
+    )
     for node, proposal in {"n1": 0, "n2": 1, "n3": 0, "n4": 1}.items():
         cluster.ask_sync(node, "propose", proposal)
-    view.step(1.5)
-    view.caption("A node that sees no ratified bit flips a coin for the next round.")
+    view.step(0.5)
+    view.caption("Step 2: a node ratifies a bit that more than n / 2 have reported, and else none.")  # thumbnail
+    view.step(1)
+    view.caption(
+        "It waits for n − f such messages. If none ratifies a bit, it flips a coin for the next round. The coins "
+        "break the tie that could otherwise last for ever."
+    )
+    view.step(1)
+    view.caption(
+        "At most one bit is ratified in a round. A node that sees it once adopts it. A node that sees it f + 1 "
+        "times decides, because all others then see it at least once."
+    )
     cluster.wait_settled_sync()
-    view.caption("The coins have produced a majority, and all nodes have decided.")
+    view.caption(
+        "The coins have produced a majority, which happens with probability 1. A node that decides tells all, and "
+        "stops."
+    )
     assert len(cluster.deliveries) == 4
     assert len({delivery.value for delivery in cluster.deliveries}) == 1

@@ -7,7 +7,7 @@ oracle here, so the film has no heartbeats.
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster, command_text
+from gostore.algorithms.demos import Cluster, command_text, send
 
 
 def log(node: Any) -> Any:
@@ -20,28 +20,61 @@ def place(node: Any) -> Any:
     return "tail" if node.successor is None else "middle"
 
 
-picture = {
+def figure(node: Any) -> Any:
+    unacknowledged = [command_text(command) for command in node.log[node.commit_index :]]
+    yield gs.figures.Row("Passed on, and not yet acknowledged", unacknowledged)
+    yield gs.figures.Row(
+        "The chain, as each node knows it", node.chain, marked=[len(node.chain) - 1], note="filled: the tail"
+    )
+
+
+picture: dict[str, Any] = {
     "color": place,
     "edges": "successor",
-    "label": "commit_index",
+    "label": {"committed": "commit_index"},
+    "layout": "line",
     "log": log,
+    "figure": figure,
     "requests": [("write", 1), "read"],
-    "fields": ["number"],
+    "fields": ["number", "received"],
 }
 
 
 def simulation(cls: type) -> Cluster:
     chain = gs.role(cls, detector=gs.algorithms.PerfectDetector)
-    return gs.simulate(chain, 5, latency=0.04)
+    return gs.simulate(chain, 4, latency=0.04)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("A write passes down the chain, and its acknowledgement passes back.")
-    cluster.ask_sync("n1", "write", 1)
+    view.caption(
+        "The replicas stand in a line. Every write enters at the head, which numbers it. Each node stores it, and "
+        "passes it to its successor in order."
+    )
+    send(cluster, "n1", "write", 1)
+    view.step(0.1)
+    view.caption("At the tail, all have the write, so it is committed. The tail sends the result.")  # thumbnail
+    view.step(0.04)
+    view.caption(
+        "An acknowledgement passes back. Until it arrives, a node keeps the write, in case it must send it again."
+    )
     cluster.wait_settled_sync()
+    view.caption(
+        "Only the tail answers reads. While the next write is on its way, it returns the old value, and so never "
+        "one that could still be lost."
+    )
+    send(cluster, "n1", "write", 2)
+    view.step(0.06)
+    assert cluster.ask_sync("n4", "read") == 1
     cluster.faults.kill_sync("n3")
-    view.caption("n3 crashes, and n2 sends the next write directly to n4.")  # thumbnail
-    cluster.ask_sync("n1", "write", 2)
+    view.caption(
+        "n3 crashes, and the write is lost with it. A perfect failure detector tells all. n4 reports what it has, "
+        "and its new predecessor sends the rest."
+    )
     cluster.wait_settled_sync()
-    view.caption("The tail answers a read without any message.")
-    assert cluster.ask_sync("n5", "read") == 2
+    cluster.faults.kill_sync("n4")
+    view.caption(
+        "If the tail crashes, its predecessor becomes the tail. It has all that the tail had. A crashed head is "
+        "likewise replaced by its successor."
+    )
+    cluster.wait_settled_sync()
+    assert cluster.ask_sync("n2", "read") == 2

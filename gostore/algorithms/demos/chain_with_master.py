@@ -22,6 +22,7 @@ def content(envelope: Any) -> str:
 picture = {
     **chain_replication.picture,
     "color": place,
+    "label": "epoch",
     "hide": [gs.algorithms.HeartbeatDetector, gs.algorithms.MultiPaxos],
     "fields": {"InEpoch": content},
 }
@@ -32,15 +33,24 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("A write passes down the chain.")
+    view.caption(
+        "A write enters at the head, passes down the chain, and is committed at the tail. A master, which the "
+        "nodes replicate by consensus, decides who is in the chain."
+    )
     cluster.ask_sync("n1", "write", 1)
     cluster.faults.isolate_sync("n3")
     view.caption("The tail n3 is cut off. The master removes it, and the next write ends at n2.")  # thumbnail
     cluster.ask_sync("n1", "write", 2)
-    view.caption("n3 still takes itself for the tail, but cannot answer a read without the chain.")
+    view.caption(
+        "Each change begins an epoch, and nodes ignore messages of other epochs. n3 still takes itself for the "
+        "tail, but reads pass down the chain too, so it cannot answer one."
+    )
     with suppress(gs.GoStoreError):
         cluster.ask_sync("n3", "read", timeout_s=0.3)
     cluster.faults.heal_sync()
-    view.caption("n3 learns of its removal, returns as the tail, and fetches what it has missed.")
+    view.caption(
+        "n3 learns of its removal, and asks the master to append it. It fetches what it has missed from its "
+        "predecessor, before the master relies on it."
+    )
     cluster.eventually_sync(lambda nodes: nodes["n3"].decided.epoch == 2 and nodes["n3"].is_synchronized, within_s=20)
     assert cluster.ask_sync("n3", "read") == 2

@@ -3,14 +3,21 @@
 Every label starts round the ring, and only the largest returns.
 """
 
+from typing import Any
+
 import networkx as nx
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
 
-ring = nx.cycle_graph([3, 7, 1, 5, 8, 2, 6, 4], nx.DiGraph)
+ring = nx.cycle_graph([3, 5, 1, 4, 2], nx.DiGraph)
 
-picture = {"color": "leader", "label": False, "fields": ["label", "leader"]}
+
+def role(node: Any) -> Any:
+    return node.leader and ("leader" if node.leader == node.me.name else "follower")
+
+
+picture = {"color": role, "label": "leader", "edges": False, "fields": ["label", "leader"]}
 
 
 def simulation(cls: type) -> Cluster:
@@ -18,10 +25,17 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Each node sends its label, and passes on only larger ones.")
-    view.step(7.5)
-    view.caption("Only 8 comes all the way round, so n8 announces itself.")  # thumbnail
-    view.step(5)
-    view.caption("The announcement reaches every node.")
+    view.caption(
+        "The nodes of a one-way ring elect the one with the largest label. Each sends its own label to its successor."
+    )
+    view.step(0.5)
+    view.caption("A node passes on a label that is larger than its own, and swallows a smaller one.")  # thumbnail
+    view.step(3)
+    view.caption("Only the largest label is never swallowed. A node that gets its own label back has therefore won.")
+    view.step(2)
+    view.caption(
+        "Its announcement goes round once, and stops at the leader. In the worst order of labels, the election "
+        "takes O(n²) messages."
+    )
     cluster.wait_settled_sync()
-    assert all(cluster.delivered(node) == ["n8"] for node in ring)
+    assert all(cluster.delivered(node) == ["n5"] for node in ring)

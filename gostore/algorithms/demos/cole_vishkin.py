@@ -3,6 +3,8 @@
 Twelve colours on a ring shrink to six, and then to three. Neighbours differ after every round.
 """
 
+from typing import Any
+
 import networkx as nx
 
 import gostore as gs
@@ -11,7 +13,12 @@ from gostore.algorithms.demos import Cluster
 ring = nx.empty_graph(12, nx.DiGraph)
 nx.add_cycle(ring, [0, 8, 4, 6, 2, 10, 11, 3, 7, 5, 1, 9])
 
-picture = {"color": "colour", "label": "colour"}
+
+def colour(node: Any) -> Any:
+    return f"{node.colour} = {node.colour:04b}"
+
+
+picture = {"color": "colour", "label": {"colour": colour}, "chart": False, "fields": ["number"]}
 
 
 def simulation(cls: type) -> Cluster:
@@ -19,9 +26,27 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("A node's next colour names the lowest bit in which its predecessor differs.")
+    view.encode(label={"is": colour})
+    view.caption(
+        "A directed ring shall get three colours, so that neighbours differ. Each node begins with its unique "
+        "number as its colour, and sends it to its successor in every round."
+    )
+    view.caption(
+        "A node finds the lowest bit i in which its colour differs from its predecessor's. Its new colour is 2i "
+        "plus its own bit i."
+    )
+    cluster.wait_rounds_sync(1)
+    view.caption(
+        "Neighbours still differ: either their i differ, or their bits at i do. Each round shrinks colours of b "
+        "bits to about log b + 1 bits."
+    )
+    cluster.wait_rounds_sync(1)
+    view.caption(
+        "After O(log* n) rounds, at most six colours are left. Now every node takes its predecessor's colour, and "
+        "those of colour 5 pick one of 0, 1, 2 that neither neighbour has."
+    )
     cluster.wait_rounds_sync(2)
-    view.caption("At most six colours are left. The colours 5, 4 and 3 are removed in turn.")
+    view.caption("The colours 4 and 3 are removed in the same way.")
     cluster.wait_settled_sync()
     view.caption("Three colours remain, and all neighbours differ.")  # thumbnail
     colours = dict(cluster.graph().nodes(data="colour"))

@@ -14,10 +14,10 @@ def datacentre(node: Any) -> Any:
     return f"DC {node.datacentre}"
 
 
-def has(node: Any) -> Any:
-    if node.blocked:
-        return f"{next(iter(node.blocked)).key} hidden"
-    return ", ".join(f"{key} = {value}" for key, value in list(node.values.items())[:2]) or "no data"
+def figure(node: Any) -> Any:
+    yield gs.figures.Row("Visible values", node.values)
+    hidden = [f"{version.key} needs {min(missing).key}" for version, (_, _, missing) in node.blocked.items() if missing]
+    yield gs.figures.Row("Hidden writes", hidden)
 
 
 def key_of(message: Any) -> str:
@@ -26,11 +26,11 @@ def key_of(message: Any) -> str:
 
 picture = {
     "color": datacentre,
-    "label": has,
+    "label": False,
+    "figure": figure,
     "requests": [("write", "x", 1), ("read", "x")],
     "fields": {"Write": key_of, "DepCheck": key_of, "Committed": key_of, "Get": ["key"], "PutAfter": ["key"]},
 }
-
 PICTURE = "picture"
 ALBUM = "album"
 
@@ -42,15 +42,27 @@ def simulation(cls: type) -> Cluster:
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     node = cluster.instances()["n1"]
     source, target = (node.owner(repr(PICTURE), datacentre) for datacentre in (0, 1))
-    view.caption("A client of n1 writes a picture, but the link that carries it to the other data centre is down.")
+    view.caption(
+        "Each data centre has all keys, spread over its nodes. A write commits in the client's own data centre at "
+        "once, and is replicated in the background."
+    )
     cluster.faults.partition_sync([source], [target])
     cluster.ask_sync("n1", "write", PICTURE, "cat")
-    view.caption("The client adds the picture to an album, so this write depends on the first.")
+    view.caption(
+        "The picture's link to the other data centre is down. The client adds the picture to an album. A write "
+        "carries what its client has read or written, as its dependencies."
+    )
     cluster.ask_sync("n1", "write", ALBUM, "[cat]")
+    view.caption(
+        "A node that gets a replicated write first asks the local owners of its dependencies whether these are visible."
+    )
     view.step(0.15)
     view.caption("The other data centre hides the album, which would name a missing picture.")  # thumbnail
     assert cluster.ask_sync("n3", "read", ALBUM) is None
     cluster.faults.heal_sync()
-    view.caption("The link is back. The picture arrives, and then the album becomes visible.")
+    view.caption(
+        "The picture is sent again, and the check returns. The album becomes visible after its cause. Of "
+        "concurrent writes to one key, the highest version would win."
+    )
     cluster.wait_settled_sync()
     assert [cluster.ask_sync("n3", "read", key) for key in (ALBUM, PICTURE)] == ["[cat]", "cat"]

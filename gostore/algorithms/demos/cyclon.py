@@ -4,21 +4,51 @@ All nodes begin with the same contact, and shuffling turns this star into a rand
 each node's view.
 """
 
+from typing import Any
+
 import gostore as gs
 from gostore.algorithms.demos import Cluster
 
-picture = {"color": {"view size": lambda node: len(node.view)}, "edges": "view", "label": False}
+
+def figure(node: Any) -> Any:
+    return gs.figures.Row("Views: entries with their ages", [f"{name}, {age}" for name, age in node.view.items()])
+
+
+def entries(message: Any) -> Any:
+    return " ".join(message.entries) or "nothing"
+
+
+picture = {
+    "color": False,
+    "edges": "view",
+    "label": False,
+    "figure": figure,
+    "fields": {"Shuffle": entries, "ShuffleReply": entries},
+}
 
 
 def simulation(cls: type) -> Cluster:
     cyclon = gs.role(cls, view_size=3, shuffle_length=2)
-    return gs.simulate(cyclon, 10, latency=0.05, seed=1)
+    return gs.simulate(cyclon, 6, latency=0.02, seed=1)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("At first, every node knows only n1.")
-    view.step(0.35)
-    view.caption("In each period, a node swaps entries with its oldest neighbour.")
-    view.step(0.6)
-    view.caption("Each node now knows a few random others.")  # thumbnail
+    view.caption(
+        "Each node keeps a small view of other nodes, which should be a random sample. At first, every node knows "
+        "only n1."
+    )
+    view.step(0.2)
+    view.caption(
+        "In each period, a node ages its entries, and removes the oldest. It sends that node a fresh entry for "
+        "itself, and some random others."
+    )
+    view.step(0.2)
+    view.caption("The partner answers with random entries. Both fill free places, then those sent.")  # thumbnail
+    view.step(0.2)
+    cluster.faults.kill_sync("n1")
+    view.caption(
+        "n1 crashes. Nobody makes fresh entries for it, so its entries become the oldest, are tried, and vanish."
+    )
+    cluster.eventually_sync(lambda nodes: all("n1" not in node.view for node in nodes.values()))
+    view.caption("The star has become a random graph of the running nodes.")
     assert all(node.view for node in cluster.instances().values())

@@ -1,28 +1,47 @@
 """Dijkstra's token ring
 
-The nodes' values are corrupted, and the ring returns to a single privilege. Each change of colour along the ring marks
-a privileged node.
+The nodes' values are corrupted, and the ring returns to a single privilege. Each change of value along the ring marks a
+privileged node.
 """
+
+from typing import Any
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
 from gostore.algorithms.dijkstra_ring import one_is_privileged
 
-picture = {"color": "value", "label": "value", "fields": ["value"]}
+
+def figure(node: Any) -> Any:
+    rule = "equal: add 1" if node.is_bottom else "different: copy"
+    return gs.figures.Row("Values and rules", {"value": node.value, "rule": rule})
+
+
+picture = {"color": "value", "label": "value", "log": False, "chart": False, "figure": figure, "fields": ["value"]}
 
 
 def simulation(cls: type) -> Cluster:
     ring = gs.role(cls, period_s=1)
-    return gs.simulate(ring, 6, latency=0.5)
+    return gs.simulate(ring, 4, latency=0.5)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("The values are corrupted, so several nodes are privileged.")  # thumbnail
-    for node, value in {"n2": 7, "n3": 3, "n4": 11, "n5": 5}.items():
+    view.caption(
+        "Exactly one node of a ring shall be privileged, from any initial state. Each has a value modulo K, which "
+        "it sends to its successor periodically. Here the values are corrupted."
+    )
+    for node, value in {"n2": 7, "n3": 3, "n4": 5}.items():
         cluster.ask_sync(node, "corrupt", value)
-    view.step(1.2)
-    view.caption("Each node copies its predecessor. n1 counts up when its value returns.")
+    view.step(0.9)
+    view.caption("A node whose value differs from its predecessor's is privileged, and copies it.")  # thumbnail
+    view.step(1)
+    view.caption(
+        "Only n1 has another rule: it is privileged when the two values are equal, and then adds 1. Until then, "
+        "its value flushes the others out."
+    )
     cluster.eventually_sync(one_is_privileged)
-    view.caption("One privilege is left, and it circulates for ever.")
-    view.step(3)
+    view.caption(
+        "One privilege is left, and it circulates for ever. K exceeds the number of values on the ring, so n1 "
+        "always reaches one that nobody has."
+    )
+    view.step(4)
     assert one_is_privileged(cluster.instances())

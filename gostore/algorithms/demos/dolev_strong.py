@@ -1,7 +1,7 @@
 """Dolev-Strong
 
 Two Byzantine nodes, the sender among them, show a second value to one correct node as late as they can. The last round
-lets that node pass it on. The colour is the number of values that a node has extracted.
+lets that node pass it on.
 """
 
 from typing import Any
@@ -12,18 +12,18 @@ from gostore.algorithms.dolev_strong import Conspirator
 
 
 def values(node: Any) -> Any:
-    return len(node.extracted)
+    return f"{len(node.extracted)} value{'s' * (len(node.extracted) != 1)}"
 
 
-def extracted(node: Any) -> Any:
-    return ", ".join(map(str, node.extracted.values()))
+def figure(node: Any) -> Any:
+    return gs.figures.Row("Extracted values", list(node.extracted.values()))
 
 
 def signed_value(chain: Any) -> Any:
-    return f"{chain.value}, signed by {' '.join(signer for signer, _ in chain.signatures)}"
+    return f"{chain.value}: {' '.join(signer for signer, _ in chain.signatures)}"
 
 
-picture = {"color": values, "label": {"extracted": extracted}, "fields": {"Chain": signed_value}}
+picture = {"color": {"has": values}, "label": False, "figure": figure, "fields": {"Chain": signed_value}}
 
 
 def simulation(cls: type) -> Cluster:
@@ -34,12 +34,22 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("The sender n1 signs one value for all, and a second one only for its accomplice n2.")
+    view.caption(
+        "The correct nodes must agree on the sender's value, although f = 2 nodes lie. They have signatures, and f "
+        "+ 1 synchronous rounds. The sender n1 signs its value for all."
+    )
+    view.caption(
+        "In round r, a node extracts a new value that has r signatures, the sender's among them. It adds its own, "
+        "and relays the value. But n1 gives n2 a second value in secret."
+    )
     cluster.wait_rounds_sync(1)
     view.caption("n2 adds its signature, and reveals the second value only to n3.")  # thumbnail
     cluster.wait_rounds_sync(1)
-    assert [values(cluster.instances()[node]) for node in ("n3", "n4")] == [2, 1]
-    view.caption("After f = 2 rounds, n3 and n4 would disagree. In round f + 1, n3 relays the value.")
+    assert [len(cluster.instances()[node].extracted) for node in ("n3", "n4")] == [2, 1]
+    view.caption(
+        "After f rounds, n3 and n4 would disagree. In round f + 1, a new value needs f + 1 signatures, so a "
+        "correct node has signed it, and relayed it to all."
+    )
     cluster.wait_settled_sync()
-    view.caption("Both have two values, and decide that the sender is faulty.")
+    view.caption("A node with exactly one value decides it. Both have two, and decide that the sender is faulty.")
     assert [cluster.delivered(node) for node in ("n3", "n4")] == [[None], [None]]

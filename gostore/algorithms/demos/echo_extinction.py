@@ -4,15 +4,31 @@ Every node starts a wave, and larger waves swallow smaller ones. A node has the 
 to its parent in that wave.
 """
 
+from typing import Any
+
 import networkx as nx
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
+from gostore.protocol.plain_text import plain_text
 
-LABELS = [8, 2, 5, 1, 3, 4, 7, 0, 6]
-graph = nx.relabel_nodes(nx.grid_2d_graph(3, 3), lambda place: LABELS[3 * place[0] + place[1]])
+LABELS = [5, 2, 1, 3, 4]
+graph = nx.cycle_graph(LABELS)
+graph.add_edge(2, 3)
 
-picture = {"color": {"wave": lambda node: str(node.wave)}, "edges": "parent", "label": "leader", "fields": ["label"]}
+
+def figure(node: Any) -> Any:
+    cells = {"wave": node.wave, "parent": node.parent, "heard from": node.heard, "leader": node.leader}
+    return gs.figures.Row("Waves", cells)
+
+
+picture = {
+    "color": {"wave": lambda node: f"wave {plain_text(node.wave)}"},
+    "edges": "parent",
+    "label": "leader",
+    "figure": figure,
+    "fields": ["label", "leader"],
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -20,10 +36,23 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Every node starts a wave with its own label.")
-    view.step(1.5)
-    view.caption("A node joins a larger wave, and extinguishes a smaller one.")  # thumbnail
-    cluster.eventually_sync(lambda nodes: all(node.wave == 8 for node in nodes.values()))
-    view.caption("Only wave 8 is left. Its echoes return to n8, which announces itself.")
+    view.caption(
+        "The nodes of any connected graph elect the largest label. Each starts a wave with its own label, by "
+        "sending it to all neighbours."
+    )
+    view.step(0.5)
+    view.caption("A node joins a larger wave and passes it on. It extinguishes a smaller one.")  # thumbnail
+    view.step(1)
+    view.caption(
+        "The sender of a wave's first message is the parent. A node that has its wave from all neighbours echoes "
+        "it to the parent."
+    )
+    cluster.eventually_sync(lambda nodes: all(node.wave == 5 for node in nodes.values()))
+    view.caption(
+        "Smaller waves never complete, because some node does not answer them. Only wave 5 returns to its origin "
+        "from all neighbours."
+    )
+    cluster.eventually_sync(lambda nodes: any(node.leader for node in nodes.values()))
+    view.caption("That origin is the leader, and floods the news.")
     cluster.wait_settled_sync()
-    assert all(cluster.delivered(node) == ["n8"] for node in graph)
+    assert all(cluster.delivered(node) == ["n5"] for node in graph)

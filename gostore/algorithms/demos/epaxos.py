@@ -5,24 +5,31 @@ path. When a command leader crashes, another node recovers its instance.
 """
 
 import asyncio
+from itertools import islice
 from typing import Any
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
 
 
-def open_instance(node: Any) -> str | None:
-    """Return the oldest instance whose command a node knows and has not executed, with its status."""
-    for instance in node.unexecuted:
-        return f"{instance} {node.records[instance].status}"
-    return None
-
-
-def leading(node: Any) -> str:
+def leading(node: Any) -> str | None:
     """Return the phase of the oldest instance that a node leads."""
-    for round_ in node.rounds.values():
-        return type(round_.request).__name__
-    return "nothing"
+    return next((type(round_.request).__name__ for round_ in node.rounds.values()), None)
+
+
+def dependencies(deps: Any) -> Any:
+    return " ".join(f"{leader}.{number}" for leader, number in deps.items() if number) or "none"
+
+
+def figure(node: Any) -> Any:
+    records = dict(sorted(islice(reversed(node.records.items()), 3)))
+    cells = {instance: record.value and dependencies(record.value.deps) for instance, record in records.items()}
+    committed = [instance for instance, record in records.items() if record.status == "committed"]
+    yield gs.figures.Row("Dependencies of each instance", cells, marked=committed, note="filled: committed")
+    for instance, round_ in islice(node.rounds.items(), 1):
+        phase = type(round_.request).__name__
+        needed = node.fast_quorum if phase == "PreAccept" else node.quorum
+        yield gs.figures.Tally(f"Replies to {phase} of {instance}", list(round_.replies), needed, among=len(node.nodes))
 
 
 async def write_at_once(cluster: Cluster, writes: dict[str, tuple[str, int]], timeout_s: float = 5) -> None:
@@ -32,14 +39,14 @@ async def write_at_once(cluster: Cluster, writes: dict[str, tuple[str, int]], ti
 
 picture = {
     "color": {"leads": leading},
-    "label": {"open": open_instance, "executed": lambda node: len(node.results)},
+    "label": {"executed": lambda node: len(node.results)},
     "edges": False,
+    "figure": figure,
     "requests": [("write", "x", 1), ("read", "x")],
     "fields": {
         "PreAccept": ["instance"],
-        "PreAcceptOK": ["deps"],
-        "Accept": ["value.deps"],
-        "AcceptOK": [],
+        "PreAcceptOK": lambda reply: f"after {dependencies(reply.deps)}",
+        "Accept": lambda accept: f"after {dependencies(accept.value.deps)}",
         "Commit": ["instance"],
         "Recover": ["ballot"],
         "RecoverOK": ["record.status"],
@@ -59,14 +66,35 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n1 and n3 write x at once. n1 takes the fast path, but n3 learns of the conflict.")  # thumbnail
+    view.caption(
+        "There is no fixed leader. A replica leads its clients' commands in instances of its own, and proposes "
+        "each with its dependencies: the conflicting commands that it knows."
+    )
     cluster.run(write_at_once(cluster, {"n1": ("x", 1), "n3": ("x", 2)}))
+    view.caption("n1 and n3 write x at once. A replica adds the conflicts that it knows.", time_s=0.015)  # thumbnail
+    view.caption(
+        "Fast path: if a fast quorum returns the dependencies unchanged, the command is committed after one round "
+        "trip.",
+        time_s=0.035,
+    )
+    view.caption(
+        "Slow path: n3 gets more dependencies. It takes their union, and needs a second round trip, in which a "
+        "majority accepts it.",
+        time_s=0.055,
+    )
+    view.caption(
+        "Of two conflicting commands, one always depends on the other. A replica executes a command after its "
+        "dependencies, and a cycle in a fixed order."
+    )
     view.step(0.06)
     assert all([command.args[1] for command in cluster.delivered(node)] == [1, 2] for node in cluster.nodes)
     view.caption("n1 proposes another write, and crashes before it gets a reply.")
     cluster.run(write_at_once(cluster, {"n1": ("y", 3)}, timeout_s=0.03))
     cluster.faults.kill_sync("n1")
-    view.caption("The others cannot know whether n1 has committed the write, so they validate and finish it.")
+    view.caption(
+        "Another replica recovers the instance with a higher ballot. n1 may have committed it on the fast path, so "
+        "it checks for rivals, and then finishes it unchanged."
+    )
     cluster.eventually_sync(lambda nodes: all(len(node.results) == 3 for node in nodes.values()), within_s=5)
     view.step(0.01)
     assert cluster.delivered("n2")[-1].args == ("y", 3)

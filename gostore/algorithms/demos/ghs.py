@@ -1,19 +1,51 @@
 """Gallager-Humblet-Spira (GHS)
 
-Fragments of the minimum spanning tree merge until one is left. The colour is the level of a node's fragment, and the
-arrows are its branches.
+Fragments of the minimum spanning tree merge until one is left. Each fragment has a colour and the name of its core
+edge, and the arrows are its branches.
 """
+
+from typing import Any
 
 import networkx as nx
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
+from gostore.protocol.plain_text import plain_text
 
-graph = nx.convert_node_labels_to_integers(nx.grid_2d_graph(4, 3), label_attribute="pos")
-weights = [9, 2, 13, 16, 4, 1, 11, 14, 7, 17, 5, 10, 15, 3, 8, 12, 6]
-nx.set_edge_attributes(graph, dict(zip(graph.edges, weights, strict=True)), "weight")
+graph = nx.Graph()
+graph.add_nodes_from((node, {"pos": (node % 2, -(node // 2))}) for node in range(6))
+graph.add_weighted_edges_from([(0, 1, 1), (4, 5, 2), (0, 2, 3), (3, 5, 4), (2, 3, 5), (1, 3, 6), (2, 4, 7)])
 
-picture = {"color": "level", "edges": "branches", "label": False, "fields": ["level"]}
+
+def fragment(node: Any) -> Any:
+    return f"F{node.fragment[0]}" if node.level else None
+
+
+def weight_of(edge: Any) -> Any:
+    return edge[0] if edge[1] else None
+
+
+def figure(node: Any) -> Any:
+    cells = {"fragment": fragment(node), "level": node.level, "best edge": weight_of(node.best_weight)}
+    return gs.figures.Row("Fragments", cells, note="best edge: the lightest outgoing one found")
+
+
+def identity(message: Any) -> Any:
+    return f"F{message.fragment[0]}, level {message.level}"
+
+
+picture = {
+    "color": fragment,
+    "edges": "branches",
+    "label": "level",
+    "figure": figure,
+    "fields": {
+        "Connect": ["level"],
+        "Initiate": identity,
+        "Test": identity,
+        "Report": lambda report: f"weight {plain_text(weight_of(report.weight))}",
+    },
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -21,10 +53,41 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Each node connects over its lightest edge, which forms small fragments.")
-    view.step(2.5)
-    view.caption("A fragment tests its edges, and merges over the lightest that leaves it.")  # thumbnail
+    view.caption(
+        "The nodes build the minimum spanning tree. The lightest edge that leaves a fragment belongs to it. Each "
+        "node begins as a fragment of level 0, and connects over its lightest edge."
+    )
+    view.step(0.5)
+    view.caption(
+        "Two fragments of one level that choose the same edge merge into the next level. That edge is the core, "
+        "and its weight names the new fragment."
+    )
+    view.step(1)
+    view.caption("A fragment of a lower level is absorbed, and takes the other's name and level.")  # thumbnail
+    view.step(1)
+    view.caption(
+        "Each node tests its lightest unused edge. The neighbour rejects it if it is in the same fragment, and "
+        "else accepts. It delays its answer while its own level is lower."
+    )
+    cluster.eventually_sync(lambda nodes: nodes["n2"].best_weight[0] == 5)
+    view.caption(
+        "Reports carry the lightest outgoing edge of each subtree to the core, which so learns that of the whole "
+        "fragment."
+    )
+    cluster.eventually_sync(lambda nodes: not any(node.is_searching for node in nodes.values()))
+    view.caption(
+        "The core sends word to the node at that edge, which connects over it. Both fragments have level 1 and "
+        "choose edge 5, so they merge into level 2."
+    )
+    cluster.eventually_sync(lambda nodes: any(node.level == 2 for node in nodes.values()))
+    view.caption(
+        "The new name spreads along the branches, and the search begins again. The remaining edges lie within the "
+        "fragment, and are rejected."
+    )
     cluster.wait_settled_sync()
-    view.caption("One fragment is left: the minimum spanning tree.")
+    view.caption(
+        "No outgoing edge is left, so the fragment is the whole tree. A level at least doubles a fragment's size, "
+        "so there are at most log n levels."
+    )
     tree = cluster.graph(edges="branches").to_undirected()
     assert nx.utils.edges_equal(tree.edges, nx.minimum_spanning_tree(graph).edges)

@@ -1,28 +1,49 @@
 """Heartbeat detector
 
-A node crashes, is suspected, and is trusted again after its restart. An arrow points from a node to each peer that it
-suspects.
+A slow node is suspected wrongly, which makes the others more patient. It then crashes, and is suspected for good. An
+arrow points from a node to each peer that it suspects.
 """
+
+from typing import Any
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
 
-picture = {"color": {"suspects": lambda node: len(node.suspected)}, "edges": "suspected", "label": False}
+
+def figure(node: Any) -> Any:
+    cells = {
+        peer: f"{silence} of {node.patience.get(peer, node.first_patience)}" for peer, silence in node.silence.items()
+    }
+    cells = dict.fromkeys(node.me.nodes()) | cells | dict.fromkeys(node.suspected, "suspect")
+    return gs.figures.Row("Silent periods, of those tolerated", cells, marked=node.suspected)
+
+
+picture = {"color": False, "edges": "suspected", "label": False, "log": False, "figure": figure}
 
 
 def simulation(cls: type) -> Cluster:
     detector = gs.role(cls, period_s=1, patience=2)
-    return gs.simulate(detector, 4, latency=0.3)
+    return gs.simulate(detector, 3, latency=0.3)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Each node sends a heartbeat to the others once a second.")
+    view.caption(
+        "The nodes find out who has crashed. Each sends a heartbeat to all in every period, and counts the periods "
+        "since it has last heard from each peer."
+    )
     view.step(1.5)
-    cluster.faults.kill_sync("n3")
-    view.caption("n3 crashes. After two silent periods, the others suspect it.")  # thumbnail
+    cluster.faults.loss_sync(1.0, source="n3")
+    view.caption("The heartbeats of n3 are lost. After too many silent periods, the others suspect it.")  # thumbnail
     view.step(3)
-    assert cluster.ask_sync("n1", "suspected") == ["n3"]
-    cluster.faults.restart_sync("n3")
-    view.caption("n3 restarts, and its first heartbeat ends the suspicion.")
-    view.step(0.4)
-    assert cluster.ask_sync("n1", "suspected") == []
+    assert cluster.instances()["n1"].suspected == {"n3"}
+    cluster.faults.heal_sync()
+    view.caption(
+        "Silence does not prove a crash. A heartbeat ends the suspicion, and raises the timeout for that peer, so "
+        "such mistakes eventually stop."
+    )
+    view.step(1)
+    assert cluster.instances()["n1"].suspected == set()
+    cluster.faults.kill_sync("n3")
+    view.caption("Now n3 really crashes. It is suspected one period later than before, and for ever.")
+    view.step(4)
+    assert cluster.instances()["n1"].suspected == {"n3"}

@@ -1,36 +1,43 @@
 """Chained HotStuff
 
 Four blocks commit a write, and all votes go to one leader. The next leader then fails, and the pacemaker replaces it.
-The table shows the views of each node's chain of certified blocks.
 """
 
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster
-
-
-def chain(node: Any) -> Any:
-    return [block.view for block in node.chain_to(node.tip, 0)]
+from gostore.algorithms.demos import Cluster, command_text, send
+from gostore.algorithms.demos._blocks import block_tree, commands_text
 
 
 def role(node: Any) -> Any:
     return "leader" if node.leader == node.me.name else "replica"
 
 
+def text_of(block: Any, height: int) -> str:
+    return f"view {block.view}{commands_text(block)}" if height else "genesis"
+
+
+def figure(node: Any) -> Any:
+    yield block_tree(node, text_of, "▲ highest certified block; filled: committed")
+    if node.votes and node.leader == node.me.name:
+        latest = max(vote.view for vote in node.votes.values())
+        voters = [name for name, vote in node.votes.items() if vote.view == latest]
+        yield gs.figures.Tally(f"Votes for view {latest}", voters, node.quorum_size(), among=len(node.leaders))
+
+
 picture = {
     "color": role,
-    "label": {"view": "view", "locked": "locked.view", "committed": "final.view"},
-    "log": chain,
+    "label": {"view": "view", "locked": "locked.view"},
+    "log": False,
     "edges": False,
+    "figure": figure,
     "requests": [("write", 1), "read"],
     "fields": {
-        "SignedCommand": ["kind"],
+        "SignedCommand": command_text,
         "BlockProposal": ["block.view"],
         "BlockVote": ["view"],
         "NextView": ["view"],
-        "GetHistory": [],
-        "History": [],
     },
 }
 
@@ -40,14 +47,34 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n1 proposes a write. Each further block carries the votes for its parent.")  # thumbnail
-    cluster.ask_sync("n1", "write", 1)
+    view.caption(
+        "Of 3f + 1 = 4 replicas, f = 1 may lie. In each view, a leader proposes one block. A replica signs one "
+        "vote per view, and sends it only to the next leader."
+    )
+    send(cluster, "n1", "write", 1)
+    view.step(0.075)
+    view.caption("2f + 1 votes are a certificate. The next block extends that block, and carries it.")  # thumbnail
+    view.step(0.1)
+    view.caption(
+        "A replica that sees two certified blocks in a row locks the first. It votes only for blocks that extend "
+        "its lock, or carry a newer certificate."
+    )
+    view.step(0.1)
+    view.caption(
+        "Three certified blocks of consecutive views commit the first. A quorum has locked it by then, so no "
+        "conflicting block can be certified."
+    )
     cluster.wait_settled_sync()
-    view.caption("Three certified blocks of consecutive views have committed the first.")
     assert all(node.final.view == 1 for node in cluster.instances().values())
     cluster.faults.kill_sync("n2")
-    view.caption("The next leader, n2, fails. The replicas time out, and ask for the views of n3.")
-    assert cluster.ask_sync("n4", "cas", 1, 2)
+    view.caption(
+        "The next leader, n2, fails. A replica that waits too long asks for the next leader's view, and sends its "
+        "highest certificate."
+    )
+    send(cluster, "n4", "cas", 1, 2)
+    cluster.eventually_sync(lambda nodes: nodes["n3"].view >= 9)
+    view.caption(
+        "With 2f + 1 such messages, n3 leads. It extends the highest certificate, and the same three steps follow."
+    )
     cluster.wait_settled_sync()
-    view.caption("n3 has extended the highest certificate, and committed the request.")
     assert cluster.instances()["n4"].final.view == 9

@@ -7,19 +7,45 @@ asked so far.
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster
+from gostore.algorithms.demos import Cluster, send
+from gostore.algorithms.overlays import IDENTIFIER_BITS, identifier_of
+
+
+def prefix(identifier: int) -> str:
+    return f"{identifier >> IDENTIFIER_BITS - 7:07b}"
 
 
 def asked(node: Any) -> Any:
     return [peer for lookup in node.lookups.values() for peer in lookup.asked]
 
 
+def figure(node: Any) -> Any:
+    for lookup in node.lookups.values():
+        if lookup.request is None:  # it only refreshes a bucket
+            continue
+        title = f"{node.me.name} looks for {prefix(lookup.target)}…"
+        for name in sorted(lookup.candidates, key=lambda name: identifier_of(name) ^ lookup.target)[:6]:
+            cells = {
+                "identifier": prefix(identifier_of(name)),
+                "XOR distance": prefix(identifier_of(name) ^ lookup.target),
+            }
+            marked = ["XOR distance"] if name in lookup.asked else []
+            yield gs.figures.Row(title, cells, marked=marked, name=name, note="filled: asked")
+        for index, bucket in sorted(node.buckets.items(), reverse=True)[:5]:
+            yield gs.figures.Row(
+                f"Buckets of {node.me.name}, by shared prefix", bucket, name=f"{IDENTIFIER_BITS - 1 - index}-bit"
+            )
+        return
+
+
 picture = {
-    "color": {"stores the key": lambda node: bool(node.values)},
+    "color": {"stores a value": lambda node: "stores" if node.values else None},
     "edges": asked,
     "layout": "identifier",
-    "label": False,
+    "label": {"id": lambda node: prefix(node.identifier)},
+    "figure": figure,
     "requests": [("put", "pear", 42), ("get", "pear")],
+    "fields": {"Found": lambda found: "the value" if found.values else " ".join(found.nodes[:4])},
 }
 
 
@@ -29,8 +55,28 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n24 asks the closest nodes that it knows for closer ones, two at a time.")
-    cluster.ask_sync("n24", "put", "pear", 42)
+    view.encode(label={"id": lambda node: prefix(node.identifier) + " ★" * bool(node.values)})
+    view.caption(
+        "Nodes and keys have identifiers, whose distance is their XOR. A value lives at the k = 2 nodes closest to "
+        "its key."
+    )
+    send(cluster, "n24", "put", "pear", 42)
+    view.caption(
+        "For each length of shared prefix, a node has a bucket of up to k contacts. So it knows many nodes nearby, "
+        "and few far away."
+    )
+    view.step(0.05)
+    view.caption(
+        "A lookup asks the α = 2 closest known nodes in parallel. Each names the closest that it knows, so every "
+        "hop gains at least one bit."
+    )
     view.step(0.2)
-    view.caption("The lookup of n18 converges on the same nodes.")  # thumbnail
+    view.caption("When the k closest candidates have all answered, the lookup ends, and the value is stored there (★).")
+    cluster.eventually_sync(lambda nodes: sum(bool(node.values) for node in nodes.values()) == 2)
+    view.step(0.2)
+    view.caption("The lookup of n18 converges on the same nodes, and stops at the first value.")  # thumbnail
     assert cluster.ask_sync("n18", "get", "pear") == 42
+    view.caption(
+        "Every message also offers its sender to the receiver's bucket. A full bucket keeps its old contacts, "
+        "until one of them fails to answer."
+    )

@@ -14,11 +14,21 @@ def vote(node: Any) -> Any:
     return node.vote and node.vote.node
 
 
-def votes(node: Any) -> Any:
-    return f"{len(node.votes)} of {len(node.quorum)}" if node.votes else None
+def figure(node: Any) -> Any:
+    queue = " ".join(claim.node for claim in node.queue) or None
+    yield gs.figures.Row("Voters", {"its quorum": " ".join(node.quorum), "votes for": vote(node), "queue": queue})
+    if node.waiting or node.is_inside:
+        yield gs.figures.Tally("Votes: the whole quorum is needed", node.votes, len(node.quorum))
 
 
-picture = {"color": {"phase": lock_phase}, "edges": vote, "label": votes, "requests": ["enter", "leave"], "fields": []}
+picture = {
+    "color": {"phase": lock_phase},
+    "edges": vote,
+    "label": False,
+    "figure": figure,
+    "requests": ["enter", "leave"],
+    "fields": ["number"],
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -26,8 +36,23 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n1, n2 and n5 vote for themselves, and ask the rest of their quorums.")
+    view.caption(
+        "Each node has a quorum of about √n voters, and any two quorums share one. A voter has one vote, so only "
+        "one node can have all votes of its quorum, and enter."
+    )
     cluster.run(compete(cluster, "n1", "n2", "n5"))
+    view.caption(
+        "n1, n2 and n5 ask at once, with timestamps. A voter whose vote is taken queues a request, and says Failed "
+        "if an earlier one is ahead of it.",
+        time_s=0.5,
+    )
     view.caption("Each has a vote that another needs, which would be a deadlock.", time_s=1.5)  # thumbnail
-    view.caption("A node that is behind an earlier request relinquishes a vote.", time_s=1.9)
+    view.caption(
+        "So a voter that gets an earlier request asks for its vote back. A node that has got a Failed cannot win "
+        "yet, and relinquishes it.",
+        time_s=1.9,
+    )
+    view.caption(
+        "A node that leaves releases its voters, and each votes for the earliest request in its queue.", time_s=3.9
+    )
     assert gs.check(cluster.history, "lock")

@@ -1,42 +1,98 @@
 """Multi-Paxos
 
-With flexible quorums, an election needs four of five nodes, and a write only two. The leader therefore goes on after
-three crashes.
+A leader runs phase 1 once, and then only phase 2 for each slot. It crashes with one slot open, which its successor must
+fill with the same command.
 """
 
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster, command_text
+from gostore.algorithms.demos import Cluster, command_text, expire, send
+from gostore.protocol.plain_text import plain_text
 
 
 def log(node: Any) -> Any:
     return [command_text(command) for command in node.log]
 
 
+def vote(proposal: Any) -> Any:
+    return f"{command_text(proposal.command) or 'no-op'} {plain_text(proposal.ballot)}"
+
+
+def figure(node: Any) -> Any:
+    recent = range(max(len(node.log) - 4, 0), len(node.log))
+    chosen = {slot: command_text(node.log[slot]) or "no-op" for slot in recent}
+    accepted = {slot: vote(proposal) for slot, proposal in node.accepted.items()}
+    yield gs.figures.Row("Slots", chosen | accepted, marked=chosen, note="filled: chosen; else accepted in ⟨ballot⟩")
+    size = len(node.me.nodes())
+    if node.is_candidate or node.is_leader:
+        yield gs.figures.Tally(f"Phase 1: promises for {plain_text(node.promised)}", node.promises, node.q1, among=size)
+    for slot, voters in list(node.votes.items())[:2]:
+        yield gs.figures.Tally(f"Phase 2: votes for slot {slot}", voters, node.q2, among=size)
+
+
 picture = {
-    "label": {"ballot": "promised.number"},
+    "label": {"promised": lambda node: plain_text(node.promised) if node.promised.number else None},
     "log": log,
+    "figure": figure,
     "requests": [("write", 1), "read"],
-    "fields": ["ballot", "slot", "proposal.ballot", "proposal.slot"],
+    "fields": {
+        "Prepare": ["ballot", "first"],
+        "Promise": lambda promise: ", ".join(map(vote, promise.accepted[:2])) or "nothing accepted",
+        "Accept": lambda accept: f"slot {accept.proposal.slot}, {plain_text(accept.proposal.ballot)}",
+        "Accepted": ["slot"],
+        "Heartbeat": ["chosen"],
+        "Reject": ["promised"],
+    },
 }
 
 
 def simulation(cls: type) -> Cluster:
-    protocol = gs.role(cls, q1=4, q2=2)
-    return gs.simulate(protocol, 5, latency=0.02, seed=1)
+    return gs.simulate(gs.role(cls, leader="n1"), 3, latency=0.02, seed=1)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Phase 1 runs once, for all slots of the log.")
+    view.encode(log=False)
+    view.caption(
+        "The nodes agree on a command for each slot of a log. Phase 1: a node that hears no leader picks a higher "
+        "ballot, and asks for promises for all open slots at once."
+    )
+    view.step(0.01)
+    view.caption(
+        "An acceptor promises to reject all lower ballots, and reports what it has accepted. With the promises of "
+        "a majority, the node leads."
+    )
     cluster.eventually_sync(lambda nodes: all(node.leader for node in nodes.values()))
-    leader = cluster.instances()["n1"].leader
-    view.caption("Each write then needs only phase 2.")
-    cluster.ask_sync(leader, "write", 1)
-    view.step(0.1)
-    followers = [node for node in cluster.nodes if node != leader]
-    for node in followers[:3]:
-        cluster.faults.kill_sync(node)
-    view.caption("Three nodes crash, but two are a quorum of phase 2.")  # thumbnail
-    assert cluster.ask_sync(leader, "cas", 1, 2)
-    view.step(0.1)
+    view.caption("Each command then needs only phase 2: the leader proposes it for the next slot.")  # thumbnail
+    send(cluster, "n1", "write", 1)
+    view.step(0.01)
+    view.caption(
+        "An acceptor accepts unless it has promised a higher ballot. With the votes of a majority, the slot is chosen."
+    )
+    cluster.eventually_sync(lambda nodes: len(nodes["n1"].log) == 1)
+    view.caption(
+        "The others learn that from the leader's next message. All execute the chosen commands in the order of "
+        "their slots."
+    )
+    cluster.eventually_sync(lambda nodes: all(node.log for node in nodes.values()))
+    cluster.faults.loss_sync(1.0, source="n1", target="n3")
+    view.caption(
+        "The proposal for slot 1 reaches only n2. With n1, that is a majority, so it is chosen. But n1 crashes "
+        "before it knows that."
+    )
+    send(cluster, "n1", "write", 2)
+    view.step(0.03)
+    cluster.faults.kill_sync("n1")
+    view.caption(
+        "n3 times out, and runs phase 1 with a higher ballot. Any two majorities overlap, so a promise reports the "
+        "command of slot 1."
+    )
+    expire(cluster, "n3", "heartbeat")
+    view.step(0.03)
+    view.caption(
+        "In each open slot, a new leader must propose the reported command of the highest ballot. It fills any "
+        "gaps with no-ops."
+    )
+    cluster.eventually_sync(lambda nodes: len(nodes["n3"].log) == 2)
+    view.caption("New commands get the following slots, again with phase 2 alone.")
+    assert cluster.ask_sync("n3", "cas", 2, 3)

@@ -1,32 +1,87 @@
 """Nakamoto's longest chain
 
-A partition forks the chain, and the longer branch wins afterwards. The table shows who has mined each block of a node's
-chain.
+A partition forks the chain, and the longer branch wins afterwards. A write in the abandoned block is mined again.
 """
 
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster
+from gostore.algorithms.demos import Cluster, command_text, expire, send
+from gostore.algorithms.demos._blocks import block_tree, commands_text
 
 
-def miners(node: Any) -> Any:
-    return [block.id[0] for block in node.chain_to(node.tip, 0)]
+def text_of(block: Any, height: int) -> str:
+    return f"{height} by {block.id[0]}{commands_text(block)}" if height else "genesis"
 
 
-picture = {"color": "height", "label": "height", "log": miners, "requests": [("write", 1), "read"], "fields": []}
+def figure(node: Any) -> Any:
+    return block_tree(node, text_of, "▲ tip of a node's chain; filled: executed")
+
+
+def mine(cluster: Cluster, view: gs.ClusterView, node: str) -> None:
+    """Let a node win the lottery, which has no memory and may therefore be won at any time."""
+    expire(cluster, node, "mine")
+    view.step(0.15)
+
+
+picture = {
+    "color": False,
+    "label": "height",
+    "log": False,
+    "figure": figure,
+    "requests": [("write", 1), "read"],
+    "fields": {"Block": lambda block: f"by {block.id[0]}", "SignedCommand": command_text},
+}
 
 
 def simulation(cls: type) -> Cluster:
-    return gs.simulate(cls, 5, latency=0.02, seed=1)
+    return gs.simulate(gs.role(cls, confirmations=3, block_interval_s=1000, timeout_s=5), 3, latency=0.02, seed=1)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Whoever wins the lottery extends the longest chain that it knows.")
-    cluster.eventually_sync(lambda nodes: all(node.height >= 2 for node in nodes.values()))
-    cluster.faults.partition_sync(["n1", "n2"])
-    view.caption("The network splits, and each side extends its own branch.")  # thumbnail
-    cluster.eventually_sync(lambda nodes: 3 <= nodes["n1"].height <= nodes["n5"].height - 2, 60)
+    view.caption(
+        "The nodes keep one log without any votes. They mine: a lottery, which stands for proof of work, lets a "
+        "random node create the next block now and then."
+    )
+    mine(cluster, view, "n2")
+    view.caption(
+        "A block names its parent, and goes to all nodes. Each node follows the longest chain that it knows, and "
+        "mines on its tip."
+    )
+    mine(cluster, view, "n3")
+    cluster.faults.partition_sync(["n1"])
+    view.caption(
+        "n1 is cut off. It gets a write, which waits in its pool, and puts it into its next block. It does not "
+        "execute the write yet."
+    )
+    send(cluster, "n1", "write", 1)
+    view.step(0.01)
+    mine(cluster, view, "n1")
+    view.caption("The other side extends the same parent, so the chain forks.")  # thumbnail
+    mine(cluster, view, "n2")
+    view.caption(
+        "The side with more mining power tends to grow faster. Among equally long branches, a node stays on the "
+        "one that it has seen first."
+    )
+    mine(cluster, view, "n3")
     cluster.faults.heal_sync()
-    view.caption("The network heals. n1 and n2 abandon their shorter branch.")
-    cluster.eventually_sync(lambda nodes: all(node.tip.id == nodes["n5"].tip.id for node in nodes.values()))
+    view.caption(
+        "The network heals. n1 gets a block whose parent it lacks, and fetches the missing ones. It then abandons "
+        "its shorter branch."
+    )
+    mine(cluster, view, "n2")
+    assert cluster.instances()["n1"].tip.id == cluster.instances()["n2"].tip.id
+    view.caption("The write was only in the abandoned block, so it is mined again.")
+    mine(cluster, view, "n1")
+    assert cluster.delivered("n1") == []
+    view.caption(
+        "A block is executed only when it is k = 3 deep in the chain, counting itself. The deeper it is, the less "
+        "likely a longer branch replaces it."
+    )
+    mine(cluster, view, "n3")
+    mine(cluster, view, "n2")
+    view.caption(
+        "All have executed the write. That is final only with high probability, and only while correct nodes have "
+        "most of the mining power."
+    )
+    assert all(len(cluster.delivered(node)) == 1 for node in cluster.nodes)

@@ -1,14 +1,40 @@
 """PBFT
 
-A request passes through the three phases. The primary then falls silent, and a view change replaces it.
+A request passes through the three phases. The primary then lies about the next one, which stops at the prepare phase,
+and a view change replaces it.
 """
 
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster, command_text
+from gostore.algorithms.demos import Cluster, command_text, send
+from gostore.algorithms.pbft import PBFT
+from gostore.algorithms.pbft_messages import PrePrepare
 
 NUMBER = ["number", "view"]
+
+
+class LyingPrimary(PBFT):
+    """A Byzantine primary, which assigns the sequence number 2 in two ways and then falls silent."""
+
+    has_lied = False
+
+    def broadcast(self, message: Any) -> None:
+        if isinstance(message, PrePrepare) and message.number == 2:
+            self.has_lied = True
+            self.me.explain("lies: it sends that to n2, a no-op to n3, and nothing to n4")
+            self.me.send("n2", message)
+            self.me.send("n3", PrePrepare(message.view, message.number, None))
+        else:
+            super().broadcast(message)
+
+    def on_message(self, sender: str, message: Any) -> None:
+        if not self.has_lied:
+            super().on_message(sender, message)
+
+    def on_timer(self, name: Any) -> None:
+        if not self.has_lied:
+            super().on_timer(name)
 
 
 def log(node: Any) -> Any:
@@ -17,9 +43,31 @@ def log(node: Any) -> Any:
 
 def state(node: Any) -> Any:
     if not node.is_active:
-        return "view change"
+        return "changing"
     replicas = node.primaries
     return "primary" if replicas[node.view % len(replicas)] == node.me.name else "backup"
+
+
+def assignment(message: Any) -> Any:
+    return f"{command_text(message.command) or 'no-op'} as no. {message.number}"
+
+
+def figure(node: Any) -> Any:
+    size = len(node.primaries)
+    quorum = node.quorum_size()
+    if not node.is_active:
+        yield gs.figures.Tally(
+            f"Votes for view {node.view}", list(node.view_changes.get(node.view, ())), quorum, among=size
+        )
+        return
+    assigned = [key for key, slot in node.slots.items() if key[0] == node.view and slot.assignment]
+    if assigned:
+        slot = node.slots[max(assigned)]
+        prepares = [name for name, vote in slot.prepares.items() if vote == slot.assignment]
+        commits = [name for name, vote in slot.commits.items() if vote == slot.assignment]
+        yield gs.figures.Tally(f"Prepares for {assignment(slot.assignment)}", prepares, quorum - 1, among=size - 1)
+        if commits:
+            yield gs.figures.Tally(f"Commits for {assignment(slot.assignment)}", commits, quorum, among=size)
 
 
 picture = {
@@ -27,10 +75,11 @@ picture = {
     "label": "view",
     "log": log,
     "edges": False,
+    "figure": figure,
     "requests": [("write", 1), "read"],
     "fields": {
-        "SignedCommand": ["kind"],
-        "PrePrepare": NUMBER,
+        "SignedCommand": command_text,
+        "PrePrepare": assignment,
         "Prepare": NUMBER,
         "Commit": NUMBER,
         "Checkpoint": ["number"],
@@ -41,16 +90,48 @@ picture = {
 
 
 def simulation(cls: type) -> Cluster:
-    return gs.simulate(cls, 4, latency=0.05, channels="fifo")
+    return gs.simulate(cls, 4, latency=0.05, channels="fifo", byzantine={"n1": LyingPrimary})
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("The primary n1 orders a write: pre-prepare, prepare, commit.")  # thumbnail
-    cluster.ask_sync("n1", "write", 1)
-    cluster.wait_settled_sync()
-    cluster.faults.kill_sync("n1")
-    view.caption("n1 fails. The next request times out, so the replicas change the view.")
-    assert cluster.ask_sync("n3", "cas", 1, 2)
-    cluster.wait_settled_sync()
-    view.caption("n2 is the new primary, and has ordered the request.")
+    view.caption(
+        "Of 3f + 1 = 4 replicas, f = 1 may lie. Pre-prepare: the primary of the view, n1, gives a signed request "
+        "the next sequence number."
+    )
+    send(cluster, "n1", "write", 1)
+    view.step(0.025)
+    view.caption("Prepare: a backup accepts only one request for each number in a view, and tells all replicas which.")
+    view.step(0.05)
+    view.caption("With the pre-prepare and 2f matching prepares, a replica is prepared.")  # thumbnail
+    view.step(0.05)
+    view.caption(
+        "Commit: a prepared replica tells all. With 2f + 1 commits, it executes the request in the order of the "
+        "numbers. So f + 1 correct replicas are prepared, and no later view can forget it."
+    )
+    view.step(0.05)
+    view.caption(
+        "Every replica sends its result. f + 1 equal results prove it, because one of them is from a correct replica."
+    )
+    view.step(0.05)
+    view.caption("Now the primary lies. It tells n2 that number 2 is the next write, and tells n3 that it is a no-op.")
+    send(cluster, "n3", "write", 2)
+    view.step(0.125)
+    view.caption(
+        "The prepares do not match, so nobody is prepared. Two quorums share a correct replica, so two requests "
+        "can never both get one number."
+    )
+    view.step(0.3)
+    assert all(len(cluster.instances()[node].log) == 1 for node in ("n2", "n3", "n4"))
+    view.caption(
+        "A backup that waits too long leaves the view. It sends a signed view change, with the proof of each "
+        "request that it has prepared."
+    )
+    cluster.eventually_sync(lambda nodes: not any(nodes[node].is_active for node in ("n2", "n3", "n4")))
+    view.caption(
+        "The next primary, n2, starts the new view with 2f + 1 of these. Prepared requests keep their numbers, and "
+        "the three phases run again."
+    )
+    cluster.eventually_sync(lambda nodes: all(len(nodes[node].log) == 2 for node in ("n2", "n3", "n4")))
+    view.step(0.06)
+    view.caption("The correct replicas have executed both writes in the same order, despite the liar.")
     assert cluster.instances()["n3"].leader == "n2"

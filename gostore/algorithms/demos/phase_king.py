@@ -4,11 +4,23 @@ The first king, n1, is a traitor that sends random bits. The second king unites 
 node's preference.
 """
 
+from typing import Any
+
 import gostore as gs
 from gostore.algorithms.demos import Cluster
 from gostore.algorithms.phase_king import Traitor
 
-picture = {"color": "preference", "label": ["preference", "decision"], "fields": ["bit"]}
+
+def figure(node: Any) -> Any:
+    return gs.figures.Row("Bits", {"preference": node.preference, "decision": node.decision})
+
+
+picture = {
+    "color": {"prefers": lambda node: f"bit {node.preference}"},
+    "label": False,
+    "figure": figure,
+    "fields": ["bit"],
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -16,11 +28,23 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("The nodes exchange their preferences. No majority is overwhelming.")
+    view.caption(
+        "Of n > 4f nodes, f = 1 may lie. They agree on a bit in f + 1 phases of two synchronous rounds. Round 1: "
+        "each sends its preference to all, and finds the majority."
+    )
     cluster.wait_rounds_sync(1)
-    view.caption("They follow the king, but n1 sends each of them a random bit.")
+    view.caption(
+        "Round 2: the king of the phase sends its majority. A node keeps its own if that had more than n / 2 + f "
+        "votes, and else takes the king's."
+    )
+    view.caption("The first king, n1, is a traitor. It sends random bits, so the nodes may still disagree.")
     cluster.wait_rounds_sync(1)
-    view.caption("The second phase has a correct king, n2.")  # thumbnail
+    view.caption("Each phase has another king, so one is correct. Now that is n2.")  # thumbnail
+    cluster.wait_rounds_sync(1)
+    view.caption(
+        "If any node has an overwhelming majority, the king has seen the same majority. So all end this phase with "
+        "one bit, and no later king could change it."
+    )
     cluster.wait_settled_sync()
-    view.caption("All correct nodes have decided the same bit.")
+    view.caption("After the last phase, all correct nodes have decided the same bit.")
     assert len({delivery.value for delivery in cluster.deliveries}) == 1

@@ -4,18 +4,29 @@ The first broadcast prunes the overlay to a tree, and the second uses it. After 
 The arrows are its links.
 """
 
+from typing import Any
+
 import networkx as nx
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
 
-graph = nx.convert_node_labels_to_integers(nx.grid_2d_graph(4, 3), label_attribute="pos")
+graph = nx.convert_node_labels_to_integers(nx.grid_2d_graph(3, 2), label_attribute="pos")
+
+
+def figure(node: Any) -> Any:
+    links = {"eager": " ".join(sorted(node.eager)) or None, "lazy": " ".join(sorted(node.lazy)) or None}
+    return gs.figures.Row("Links", links | {"values": len(node.received)})
+
 
 picture = {
     "color": {"received": lambda node: len(node.received)},
     "edges": "eager",
-    "label": False,
+    "label": {"received": lambda node: len(node.received)},
+    "log": False,
+    "figure": figure,
     "requests": [("broadcast", "a")],
+    "fields": ["value"],
 }
 
 
@@ -24,14 +35,26 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("The first value floods all links. Each duplicate prunes its link.")
-    cluster.ask_sync(4, "broadcast", "a")
+    view.caption(
+        "A broadcast should cost as little as on a tree, and be as robust as gossip. A node pushes a new value on "
+        "its eager links. At first, all links are eager."
+    )
+    cluster.ask_sync(0, "broadcast", "a")
+    view.step(0.075)
+    view.caption(
+        "A node that gets a duplicate makes that link lazy, and tells the sender to prune it too. The eager links "
+        "that remain form a spanning tree."
+    )
     cluster.wait_settled_sync()
-    view.caption("The next one follows the tree. Other links only announce it.")  # thumbnail
-    cluster.ask_sync(4, "broadcast", "b")
+    view.caption("The next value follows the tree. Lazy links carry only its identifier.")  # thumbnail
+    cluster.ask_sync(0, "broadcast", "b")
     cluster.wait_settled_sync()
-    cluster.faults.kill_sync("n7")
-    view.caption("n7 crashes. Nodes that only hear an announcement graft that link.")
-    cluster.ask_sync(4, "broadcast", "c")
+    relay = max((1, 2), key=lambda node: len(cluster.instances()[f"n{node}"].eager))
+    cluster.faults.kill_sync(f"n{relay}")
+    view.caption(
+        f"n{relay} crashes, which cuts the tree. A node that hears of a value, but does not get it in time, grafts "
+        "the announcing link: it becomes eager, and brings the value."
+    )
+    cluster.ask_sync(0, "broadcast", "c")
     cluster.wait_settled_sync()
-    assert all(len(cluster.delivered(node)) == 3 for node in graph if node != 7)
+    assert all(len(cluster.delivered(node)) == 3 for node in graph if node != relay)

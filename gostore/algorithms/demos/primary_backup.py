@@ -10,19 +10,27 @@ from gostore.algorithms.demos import Cluster, command_text
 
 
 def role(node: Any) -> Any:
-    roles = {node.views.service: "view service", node.view.primary: "primary", node.view.backup: "backup"}
+    roles = {node.views.service: "service", node.view.primary: "primary", node.view.backup: "backup"}
     return roles.get(node.me.name, "idle")
-
-
-def view(node: Any) -> Any:
-    return node.view.number
 
 
 def log(node: Any) -> Any:
     return [command_text(command) for command in node.log]
 
 
-picture = {"color": role, "label": view, "log": log, "requests": [("write", 1), "read"], "fields": ["view"]}
+def figure(node: Any) -> Any:
+    view = node.view
+    return gs.figures.Row("Views", {"number": view.number, "primary": view.primary, "backup": view.backup})
+
+
+picture = {
+    "color": role,
+    "label": {"view": "view.number"},
+    "log": log,
+    "figure": figure,
+    "requests": [("write", 1), "read"],
+    "fields": ["view"],
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -30,11 +38,22 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("The primary n2 answers a write once its backup n3 stores it.")
+    view.caption(
+        "A view service, n1, names one primary and one backup in numbered views. The primary forwards each request "
+        "to the backup, and answers only when that has stored it."
+    )
     cluster.ask_sync("n2", "write", 1)
     cluster.faults.kill_sync("n2")
-    view.caption("The primary crashes, and the view service n1 misses its pings.")
+    view.caption(
+        "The primary crashes. The servers ping the view service, which takes a silent one for crashed. Only the "
+        "backup may succeed, since only it has every answered write."
+    )
     cluster.eventually_sync(lambda nodes: nodes["n3"].is_leader)
     view.caption("In view 2, n3 is the primary, and sends its log to the new backup n4.")  # thumbnail
+    cluster.eventually_sync(lambda nodes: len(nodes["n4"].log) > 0)
+    view.caption(
+        "The view cannot change again until the primary acknowledges it. An old primary could not answer anybody, "
+        "because a backup rejects messages of other views."
+    )
     assert cluster.ask_sync("n3", "cas", 1, 2)
-    view.step(0.1)
+    view.step(0.05)

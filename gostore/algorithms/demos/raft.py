@@ -17,12 +17,13 @@ def log(node: Any) -> Any:
 
 
 def figure(node: Any) -> Any:
-    size = len(getattr(node, "members", None) or node.me.nodes())
+    members = getattr(node, "members", None) or node.me.nodes()
+    size = len(members)
     if node.votes and node.role.name != "FOLLOWER":
         yield gs.figures.Tally(f"Votes in term {node.term}", node.votes, majority(size), among=size)
     if node.is_leader and (last := len(node.log)):
         matches = {name: node.match_index.get(name, 0) for name in node.me.nodes()} | {node.me.name: last}
-        copies = [name for name, index in matches.items() if index >= last]
+        copies = [name for name, index in matches.items() if index >= last and name in members]
         yield gs.figures.Row("Match index of each server", matches, name=f"at {node.me.name}")
         yield gs.figures.Tally(f"Copies of entry {last} in term {node.term}", copies, majority(size), among=size)
 

@@ -3,12 +3,12 @@
 The leader serves reads without a round trip while its lease lasts. A new leader is elected only after the lease ends.
 """
 
-import contextlib
+from contextlib import suppress
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster, raft
+from gostore.algorithms.demos import Cluster, raft_read_index
 
-picture = raft.picture
+picture = raft_read_index.picture
 
 
 def simulation(cls: type) -> Cluster:
@@ -16,14 +16,27 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("With each heartbeat, a majority promises not to vote for a while. That is the leader's lease.")
+    view.caption(
+        "A leader may answer a read alone only if no other leader exists. So a follower that confirms a heartbeat "
+        "promises not to vote for one election timeout."
+    )
     cluster.ask_sync("n1", "write", 1)
+    view.caption(
+        "The promises of a majority are a lease. The leader counts it from the sending of the heartbeat, and ends "
+        "it early, to allow for clock error."
+    )
     view.step(0.15)
     cluster.faults.isolate_sync("n1")
-    view.caption("A read needs no round trip. n1 serves it at once, even though it has just been cut off.")  # thumbnail
+    view.caption("A read needs no round trip. n1 serves it at once, though it has just been cut off.")  # thumbnail
     assert cluster.ask_sync("n1", "read", timeout_s=0.01) == 1
-    view.caption("The others keep their promise until the lease has ended. Then they elect a leader, and write.")
+    view.caption(
+        "The others keep their promise until the lease has ended. Only then do they elect a leader, and overwrite "
+        "the value."
+    )
     cluster.ask_sync("n2", "write", 2)
-    view.caption("n1 has no lease any more, so it does not serve its stale value.")
-    with contextlib.suppress(gs.GoStoreError):
+    view.caption(
+        "n1 could not renew its lease, so it does not serve its stale value. This is safe only while the clocks "
+        "run at about the same rate."
+    )
+    with suppress(gs.GoStoreError):
         assert cluster.ask_sync("n1", "read", timeout_s=0.3) != 1

@@ -3,10 +3,20 @@
 A follower is cut off for a while. It never raises its term, so its return causes no election and no outage.
 """
 
-import gostore as gs
-from gostore.algorithms.demos import Cluster, raft
+from typing import Any
 
-picture = raft.picture
+import gostore as gs
+from gostore.algorithms.demos import Cluster, expire, majority, raft
+
+
+def figure(node: Any) -> Any:
+    yield from raft.figure(node)
+    if node.pre_votes:
+        size = len(node.me.nodes())
+        yield gs.figures.Tally(f"Pre-votes for term {node.term + 1}", node.pre_votes, majority(size), among=size)
+
+
+picture = raft.picture | {"figure": figure}
 
 
 def simulation(cls: type) -> Cluster:
@@ -14,15 +24,26 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n1 first collects pre-votes, and then the real votes of term 1.")
+    view.caption(
+        "A server that times out does not raise its term at once. It first asks whether the others would vote for "
+        "it, which changes nothing on their disks."
+    )
+    cluster.eventually_sync(lambda nodes: nodes["n1"].term > 0)
+    view.caption("With the pre-votes of a majority, the real election follows.")
     cluster.ask_sync("n1", "write", 1)
     cluster.faults.isolate_sync("n3")
-    view.caption("n3 is cut off. It gets no pre-vote and keeps its term, which plain Raft would raise.")  # thumbnail
-    view.step(1.6)
+    view.caption("n3 is cut off. It times out, but gets no pre-vote, and so keeps its term.")  # thumbnail
+    cluster.eventually_sync(lambda nodes: bool(nodes["n3"].pre_votes))
     cluster.faults.heal_sync()
-    view.caption("n3 returns. In plain Raft, its later term would depose n1, and stop all requests until an election.")
+    view.caption(
+        "n3 returns, and asks again. A server refuses a pre-vote while it hears from a leader, or if the "
+        "candidate's log is behind."
+    )
+    expire(cluster, "n3", "heartbeat")
     view.step(0.2)
     cluster.ask_sync("n3", "write", 2, timeout_s=0.15)
     assert {(node.term, node.leader) for node in cluster.instances().values()} == {(1, "n1")}
-    view.caption("Here, n1 still leads term 1, and has served a write without any pause.")
-    view.step(0.1)
+    view.caption(
+        "n1 still leads term 1. Without the pre-vote, the higher term of n3 would have deposed it, and stopped all "
+        "requests until an election."
+    )

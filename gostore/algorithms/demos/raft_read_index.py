@@ -3,12 +3,22 @@
 A read adds no entry to any log. The leader only confirms its term, which a deposed leader cannot do.
 """
 
-import contextlib
+from contextlib import suppress
+from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster, raft
+from gostore.algorithms.demos import Cluster, majority, raft
 
-picture = raft.picture
+
+def figure(node: Any) -> Any:
+    yield from raft.figure(node)
+    if node.is_leader and node.round:
+        size = len(node.me.nodes())
+        confirming = [name for name, latest in node.confirmations.items() if latest >= node.round]
+        yield gs.figures.Tally(f"Confirmations in round {node.round}", confirming, majority(size), among=size)
+
+
+picture = raft.picture | {"figure": figure}
 
 
 def simulation(cls: type) -> Cluster:
@@ -16,16 +26,26 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("A write becomes an entry, which every server saves. In plain Raft, each read does too.")
+    view.caption(
+        "A write becomes an entry of the log, which every server saves. A read should be cheaper, and yet never "
+        "return a stale value."
+    )
     cluster.ask_sync("n1", "write", 1)
     view.step(0.1)
     saves = cluster.totals_sync()["saves"]
-    view.caption("Here, a majority only confirms the leader's term. No log grows, and no disk is written.")  # thumbnail
-    assert [cluster.ask_sync(node, "read") for node in ("n1", "n2")] == [1, 1]
+    view.caption("After a read arrives, the leader asks a majority to confirm that it still leads.")  # thumbnail
+    assert cluster.ask_sync("n1", "read") == 1
+    view.caption(
+        "It answers from its state, once it has executed all that was committed, also by earlier leaders. No log "
+        "grows, and no disk is written."
+    )
+    assert cluster.ask_sync("n2", "read") == 1
     assert cluster.totals_sync()["saves"] == saves
     cluster.faults.isolate_sync("n1")
     view.caption("n1 is cut off. The others elect a new leader, and overwrite the value.")
     cluster.ask_sync("n2", "write", 2)
-    view.caption("n1 gets no confirmation, so it does not serve its stale value.")
-    with contextlib.suppress(gs.GoStoreError):
+    view.caption(
+        "n1 may still take itself for the leader. But it gets no confirmation, so it does not serve its stale value."
+    )
+    with suppress(gs.GoStoreError):
         assert cluster.ask_sync("n1", "read", timeout_s=0.3) != 1

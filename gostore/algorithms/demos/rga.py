@@ -8,13 +8,32 @@ from typing import Any
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
+from gostore.algorithms.rga import Insertion
 
 
 def text(node: Any) -> Any:
     return "".join(node.characters) or None
 
 
-picture = {"color": text, "label": text, "requests": [("insert", 0, "hello"), "read"], "fields": []}
+def figure(node: Any) -> Any:
+    last = zip(node.characters[-12:], node.identifiers[-12:], strict=True)
+    cells = [f"{character or '†'} {time}·{origin}" for character, ((time, origin), _) in last]
+    return gs.figures.Row("Characters, with their timestamps", cells, note="†: a tombstone")
+
+
+def edit(message: Any) -> Any:
+    effect = message.updates[0].effect
+    return f"insert {effect.text}" if isinstance(effect, Insertion) else "delete"
+
+
+picture = {
+    "color": text,
+    "label": text,
+    "log": False,
+    "figure": figure,
+    "requests": [("insert", 0, "hello"), "read"],
+    "fields": {"Updates": edit},
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -22,17 +41,25 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n1 writes a text, whose characters get unique identifiers.")
-    cluster.ask_sync("n1", "insert", 0, "the cat")
+    view.caption(
+        "The replicas edit one text without coordination. Each character gets a unique identifier from a "
+        "timestamp. An insertion names the character before it, and not a position."
+    )
+    cluster.ask_sync("n1", "insert", 0, "a")
+    cluster.ask_sync("n1", "insert", 1, "b")
     view.step(0.3)
-    view.caption("n3 is cut off. Both sides insert at the same place, and n1 deletes the word before it.")
+    view.caption("n3 is cut off. Both sides insert after the a, with timestamps above all that they have seen.")
     cluster.faults.partition_sync(["n3"])
-    cluster.ask_sync("n1", "insert", 4, "old ")
-    cluster.ask_sync("n1", "delete", 0, 4)
-    cluster.ask_sync("n3", "insert", 4, "big ")
+    cluster.ask_sync("n1", "insert", 1, "X")
+    cluster.ask_sync("n3", "insert", 1, "Y")
+    view.caption("n1 deletes the a. It stays as a tombstone, because the insertion of n3 refers to it.")  # thumbnail
+    cluster.ask_sync("n1", "delete", 0)
     view.step(0.3)
-    view.caption("The insertion of n3 refers to a character that is now a tombstone.")  # thumbnail
     cluster.faults.heal_sync()
+    view.caption(
+        "The missing edits arrive in causal order. An insertion goes after its anchor, but skips all characters "
+        "there with a larger timestamp."
+    )
     view.step(0.8)
-    view.caption("Timestamps order the concurrent insertions in the same way everywhere.")
-    assert all(node.value == "big old cat" for node in cluster.instances().values())
+    view.caption("So the concurrent insertions have the same order everywhere.")
+    assert all(node.value == "YXb" for node in cluster.instances().values())

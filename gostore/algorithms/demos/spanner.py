@@ -7,7 +7,8 @@ commit has waited until its timestamp had certainly passed.
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster
+from gostore.algorithms.demos import Cluster, send
+from gostore.protocol.plain_text import plain_text
 
 WRITE = [["w", "x", 1], ["w", "y", 2]]
 READ = [["r", "x", None], ["r", "y", None]]
@@ -18,12 +19,14 @@ def shard(node: Any) -> Any:
     return f"shard {' and '.join(numbers)}" if numbers else "gateway"
 
 
-def has(node: Any) -> Any:
+def figure(node: Any) -> Any:
     tablets = [log.machine for log in node.shards.logs.values()]
-    if locked := [key for tablet in tablets for key in tablet.locks]:
-        return f"locks {', '.join(locked[:3])}"
-    stored = [f"{key} = {versions[-1][1]}" for tablet in tablets for key, versions in tablet.versions.items()]
-    return ", ".join(stored[:2]) or "no data"
+    if not tablets:
+        return None
+    latest = {key: versions[-1] for tablet in tablets for key, versions in tablet.versions.items()}
+    stored = {key: f"{plain_text(value)} at {time_s % 100:.3f} s" for key, (time_s, value) in latest.items()}
+    locked = {key: "locked" for tablet in tablets for key in tablet.locks}
+    return gs.figures.Row("Latest versions", stored | locked, marked=locked)
 
 
 def command(message: Any) -> str:
@@ -32,11 +35,20 @@ def command(message: Any) -> str:
 
 picture = {
     "color": shard,
-    "label": has,
+    "label": False,
+    "figure": figure,
     "hide": gs.algorithms.MultiPaxos,
     "requests": [("txn", WRITE), ("txn", READ)],
     "fields": {"Execute": command},
 }
+
+
+def have_leaders(nodes: Any) -> bool:
+    return all(log.leader for node in nodes.values() for log in node.shards.logs.values())
+
+
+def tablets_of(nodes: Any) -> Any:
+    return [log.machine for node in nodes.values() for log in node.shards.logs.values()]
 
 
 def simulation(cls: type) -> Cluster:
@@ -44,17 +56,30 @@ def simulation(cls: type) -> Cluster:
     return gs.simulate(gs.role(cls, timeout_s=2), 7, latency=0.001, seed=1)
 
 
-def have_leaders(nodes: Any) -> bool:
-    return all(log.leader for node in nodes.values() for log in node.shards.logs.values())
-
-
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("Each shard elects the leader of its log.")
+    view.caption(
+        "The keys are split into shards. Each shard is a replicated log with a leader, whose own messages are "
+        "hidden here. Every clock is within ε = 7 ms of the true time."
+    )
     cluster.eventually_sync(have_leaders, within_s=60)
     cluster.faults.skew_sync("n7", 0.007)
     cluster.faults.skew_sync("n1", -0.007)
-    view.caption("n7, whose clock is 7 ms fast, locks x and y, commits, and waits out the uncertainty.")  # thumbnail
-    cluster.ask_sync("n7", "txn", WRITE)
-    view.caption("n1, whose clock is 7 ms slow, reads a snapshot without locks. It has both writes.")
+    view.caption("n7, whose clock is fast, writes x and y. First, each shard locks its keys.")  # thumbnail
+    send(cluster, "n7", "txn", WRITE)
+    cluster.eventually_sync(lambda nodes: sum(bool(tablet.locks) for tablet in tablets_of(nodes)) >= 2)
+    view.caption(
+        "The commit timestamp is at least the latest possible present time: the clock plus ε. One shard logs the "
+        "decision, so no single crash blocks the transaction."
+    )
+    cluster.eventually_sync(lambda nodes: any(tablet.decisions for tablet in tablets_of(nodes)))
+    view.caption(
+        "Commit wait: nobody may see the writes until the clock minus ε has passed the timestamp. Only then are "
+        "the versions stored, and the locks released."
+    )
+    cluster.eventually_sync(lambda nodes: not any(tablet.locks for tablet in tablets_of(nodes)))
+    view.caption(
+        "n1, whose clock is slow, reads a snapshot at its clock plus ε, without locks. Thanks to the wait, that is "
+        "after the commit timestamp, so it sees both writes."
+    )
     assert cluster.ask_sync("n1", "txn", READ) == [["r", "x", 1], ["r", "y", 2]]
     view.step(0.5)

@@ -1,25 +1,40 @@
 """Streamlet
 
-The nodes notarize one block in each epoch, until the block with a write is final. The table shows the epochs of each
-node's chain.
+The nodes notarize one block in each epoch, until the block with a write is final. After an epoch without a block, the
+next write needs three blocks.
 """
 
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster
+from gostore.algorithms.demos import Cluster, command_text, send
+from gostore.algorithms.demos._blocks import block_tree, commands_text
 
 
-def chain(node: Any) -> Any:
-    return [block.id for block in node.chain_to(node.tip, 0)]
+def text_of(block: Any, height: int) -> str:
+    return f"epoch {block.id}{commands_text(block)}" if height else "genesis, epoch 0"
+
+
+def figure(node: Any) -> Any:
+    yield block_tree(node, text_of, "▲ longest notarized chain; filled: final")
+    if votes := node.votes.get(node.epoch):
+        yield gs.figures.Tally(
+            f"Votes in epoch {node.epoch}", list(votes), node.quorum_size(), among=len(node.me.nodes())
+        )
 
 
 picture = {
-    "color": "height",
-    "label": {"final": lambda node: node.heights[node.final.id]},
-    "log": chain,
+    "color": {"role": lambda node: "leader" if node.leader_of(node.epoch) == node.me.name else "replica"},
+    "label": "epoch",
+    "log": False,
+    "figure": figure,
     "requests": [("write", 1), "read"],
-    "fields": {"SignedCommand": ["kind"], "Propose": ["block.id"], "Vote": ["epoch"], "Echo": ["block.id"]},
+    "fields": {
+        "SignedCommand": command_text,
+        "Propose": lambda message: f"epoch {message.block.id}",
+        "Vote": ["epoch"],
+        "Echo": lambda message: f"epoch {message.block.id}",
+    },
 }
 
 
@@ -28,9 +43,31 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("In each epoch, the leader proposes a block, and the nodes vote.")  # thumbnail
-    cluster.ask_sync("n2", "write", 1)
-    view.caption("A quorum notarizes the block, and the next epoch extends it.", time_s=0.75)
-    view.caption("Genesis and two blocks have consecutive epochs, so the middle one is final.")
-    view.step(0.05)
+    view.caption(
+        "Fewer than a third of the nodes may lie. Clocks divide time into epochs. The leader of an epoch proposes "
+        "a block that extends a longest notarized chain."
+    )
+    send(cluster, "n2", "write", 1)
+    view.step(0.55)
+    view.caption("A node votes once per epoch, for a block that extends a longest notarized chain.")  # thumbnail
+    view.step(0.1)
+    view.caption(
+        "The votes of more than two thirds notarize a block, so an epoch has at most one. A node passes these "
+        "votes on. Notarized is not yet final."
+    )
+    view.step(0.3)
+    view.caption(
+        "When a notarized chain has three blocks of consecutive epochs, the middle one is final, with all before "
+        "it. Here these are 0, 1 and 2."
+    )
+    view.step(0.6)
     assert all(len(cluster.delivered(node)) == 1 for node in cluster.nodes)
+    view.caption(
+        "Epoch 3 has no block. After that gap, the blocks of the epochs 4 and 5 finalize nothing: a rival chain "
+        "could still overtake them."
+    )
+    send(cluster, "n2", "write", 2)
+    view.step(1.35)
+    assert len(cluster.delivered("n2")) == 1
+    view.caption("With the block of epoch 6, three epochs are consecutive again.")
+    cluster.eventually_sync(lambda nodes: all(node.final.id == 5 for node in nodes.values()))

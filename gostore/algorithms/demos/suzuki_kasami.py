@@ -13,20 +13,42 @@ def phase(node: Any) -> Any:
     return lock_phase(node) or (node.token and "token")
 
 
-def queue(node: Any) -> Any:
-    return node.token.queue if node.token and node.token.queue else None
+def figure(node: Any) -> Any:
+    none = dict.fromkeys(node.me.nodes(), 0)
+    yield gs.figures.Row("Highest request numbers", none | node.requested)
+    if node.token:
+        yield gs.figures.Row("In the token: numbers served", none | node.token.granted)
+        yield gs.figures.Row("In the token: the queue", node.token.queue)
 
 
-picture = {"color": phase, "label": queue, "requests": ["enter", "leave"], "fields": ["number", "queue"]}
+picture = {
+    "color": phase,
+    "label": False,
+    "figure": figure,
+    "requests": ["enter", "leave"],
+    "fields": {"Request": ["number"], "Privilege": ["queue"]},
+}
 
 
 def simulation(cls: type) -> Cluster:
-    return gs.simulate(cls, 5, latency=1)
+    return gs.simulate(cls, 4, latency=1)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n1 has the token. n2, n3 and n5 send a numbered request to all.")
-    cluster.run(compete(cluster, "n2", "n3", "n5"))
-    view.caption("n1 passes the token on at the first request.", time_s=1.5)
-    view.caption("A node that leaves adds the outstanding requests to the token's queue.", time_s=3.5)  # thumbnail
+    view.caption(
+        "Only the node with the token may enter. n1 has it. A node that wants it numbers its request, and sends it "
+        "to all. Everybody keeps each node's highest number."
+    )
+    cluster.run(compete(cluster, "n2", "n3", "n4"))
+    view.caption(
+        "The token has the number last served for each node. A request is outstanding if it is one higher, so old "
+        "requests are recognized. An idle holder passes the token at once.",
+        time_s=0.5,
+    )
+    view.caption("A node that leaves adds all outstanding requests to the token's queue.", time_s=2.5)  # thumbnail
+    view.caption(
+        "The token goes to the first in that queue. The last holder keeps it, and could enter again without any "
+        "message.",
+        time_s=3.5,
+    )
     assert gs.check(cluster.history, "lock")

@@ -1,34 +1,77 @@
 """SWIM
 
-n4 crashes, becomes a suspect, and is declared failed. The colour is what each node believes about n4.
+Helpers bridge a broken link, a slow node refutes a suspicion, and a crashed node is declared failed. The table shows
+what each node believes about the others.
 """
 
 from typing import Any
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster
+from gostore.protocol.plain_text import plain_text
+
+SIGNS = {"ALIVE": "✓", "SUSPECT": "?", "FAILED": "✗"}
 
 
 def belief(node: Any) -> Any:
     return node.status_of("n4").health.name.lower()
 
 
-picture = {"label": False, "edges": "suspected", "fields": []}
+def figure(node: Any) -> Any:
+    statuses = {name: node.status_of(name) for name in node.me.nodes()[:7]}
+    cells = {name: f"{SIGNS[status.health.name]} {status.incarnation}" for name, status in statuses.items()}
+    doubted = [name for name, status in statuses.items() if status.health]
+    return gs.figures.Row(
+        "Beliefs, with incarnation numbers", cells, marked=doubted, note="✓ alive, ? suspect, ✗ failed"
+    )
+
+
+def news(message: Any) -> Any:
+    updates = [f"{name} {plain_text(status.health)}" for name, status in message.updates.items()]
+    return f"news: {updates[0]}" if updates else None
+
+
+picture = {"label": False, "edges": "suspected", "figure": figure, "fields": {"Ping": news, "Ack": news}}
 
 
 def simulation(cls: type) -> Cluster:
     swim = gs.role(cls, helpers=2, suspicion_periods=2)
-    return gs.simulate(swim, 6, latency=0.02, seed=1)
+    return gs.simulate(swim, 4, latency=0.02, seed=1)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.encode(color={"n4 is": belief})
-    view.caption("In each period, a node pings one other node.")
-    view.step(0.5)
+    view.encode(color={"n4 is": belief}, label={"n4 is": belief})
+    view.caption(
+        "The nodes find out which members have crashed. In each period, a node pings just one member, in a random "
+        "order, so its load does not grow with the group."
+    )
+    cluster.eventually_sync(lambda nodes: bool(nodes["n1"].unprobed) and nodes["n1"].target is None)
+    target = cluster.instances()["n1"].unprobed[-1]
+    cluster.faults.loss_sync(1.0, source="n1", target=target)
+    view.caption(
+        f"The link from n1 to {target} breaks. A node without an answer asks k = 2 others to ping for it and relay "
+        "the answer. So one bad link causes no suspicion."
+    )
+    cluster.eventually_sync(lambda nodes: nodes["n1"].target == target)
+    cluster.eventually_sync(lambda nodes: nodes["n1"].target is None)
+    cluster.faults.heal_sync()
+    assert all(belief(node) == "alive" for node in cluster.instances().values())
+    cluster.faults.pause_sync("n4")
+    view.caption(
+        "n4 stalls. If no answer comes by the end of the period, not even through the helpers, the member becomes "
+        "a suspect, but is not yet declared failed."
+    )
+    cluster.eventually_sync(lambda nodes: any(belief(node) == "suspect" for node in nodes.values()))
+    cluster.faults.resume_sync("n4")
+    view.caption(
+        "News travels on the pings and answers, like gossip. n4 runs again, hears of the suspicion, and refutes it "
+        "with a higher incarnation number, which overrides it."
+    )
+    cluster.eventually_sync(lambda nodes: all(node.status_of("n4") == (1, 0) for node in nodes.values()))
     cluster.faults.kill_sync("n4")
-    view.caption("n4 crashes. A node that gets no answer asks two others to ping it.")
-    cluster.eventually_sync(lambda nodes: any(belief(node) != "alive" for node in nodes.values()))
-    view.caption("n4 is a suspect now, and this news travels on the pings.")  # thumbnail
-    cluster.eventually_sync(lambda nodes: any(node.suspected for node in nodes.values()))
-    view.caption("n4 has not refuted the suspicion in time, and is declared failed.")
+    view.caption("Now n4 really crashes, and becomes a suspect again.")  # thumbnail
+    cluster.eventually_sync(lambda nodes: any(belief(node) == "suspect" for node in nodes.values()))
+    view.caption(
+        "A suspect that does not refute within a timeout is declared failed, and that news spreads in the same way."
+    )
     cluster.eventually_sync(lambda nodes: all(node.suspected == {"n4"} for node in nodes.values()))

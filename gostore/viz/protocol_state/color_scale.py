@@ -17,7 +17,7 @@ CATEGORY_COLORS: Final = (SKY, GREEN, PINK, GOLD, BLUE, "#F0E442", "#6650c8", "#
 PROMINENT: Final = frozenset({*OFFICES[:7], HOLDS_LOCK, "inside", "critical", "token", "has token"})
 """Roles that few nodes have at a time. They are gold, and are marked on the time bar."""
 RESTING: Final = frozenset(
-    {"", "none", "false", "follower", "idle", "released", "init", "initial", "susceptible", "normal"}
+    {"", "none", "false", "follower", "idle", "released", "init", "initial", "susceptible", "normal", "undecided"}
 )
 """Values that are grey, so that the others stand out."""
 NAMED_COLORS: Final = {

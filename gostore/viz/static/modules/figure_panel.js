@@ -3,6 +3,7 @@
 import { html, put } from "./dom.js";
 
 const TOLERANCE_S = 2e-9; // the diagram rounds its times
+const ARROW_PX = 160; // the panel follows only this much of a slow message's arrow
 const LEAD = 0.7; // the latest step stays left of this part of the panel's width
 
 export class FigurePanel {
@@ -23,7 +24,8 @@ export class FigurePanel {
   show(time, isFirst) {
     const past = new Set(this.parts.filter((one) => one.time <= time + TOLERANCE_S));
     for (const one of this.parts) put(one.part, { "data-future": !isFirst && !past.has(one) });
-    const rights = [...past].map(({ part }) => part.getBoundingClientRect().right);
+    const boxes = [...past].map(({ part }) => part.getBoundingClientRect());
+    const rights = boxes.map(({ left, right }) => Math.min(right, left + ARROW_PX));
     const origin = this.svg.getBoundingClientRect().left;
     const reached = isFirst ? 0 : Math.max(origin, ...rights) - origin;
     const { clientWidth, scrollLeft } = this.element;

@@ -9,7 +9,7 @@ import { between, distance } from "./geometry.js";
 
 const CLIENTS = { x: 46, y: 20 };
 const LAYERS = /^([A-Z_]\w*\/)+/; // the classes with which the type of a layer's message begins
-const NAMED_MAX = 10; // up to this many messages in flight show their type
+const NAMED_MAX = 10; // of more messages in flight, only one of each type is named
 const PULSES_MAX = 240;
 const PULSE_MS = 450;
 const FRAME_MS = 40; // without a GPU, each frame costs CPU time
@@ -26,7 +26,7 @@ function boxAround({ x, y }, width, height) {
 }
 
 export class MessageLayer {
-  /** @param {Map<string, Point>} nodes @param {(id: string) => void} onOpen */
+  /** @param {Map<string, Point & { labelBox: Box | null }>} nodes @param {(id: string) => void} onOpen */
   constructor(nodes, onOpen) {
     this.nodes = nodes;
     this.onOpen = onOpen;
@@ -78,23 +78,26 @@ export class MessageLayer {
       element.remove();
       this.flights.delete(id);
     }
-    put(this.element, { "data-named": flights.length <= NAMED_MAX, "data-crowded": dots.length > 0 });
+    put(this.element, { "data-crowded": dots.length > 0 });
     put(this.clients, { visibility: flights.some(({ from }) => !from) ? "visible" : "hidden" });
     /** @param {Flight} flight */
     const lengthOf = ({ from, to }) => distance(this.pointOf(from), this.pointOf(to));
     const reach = this.radius;
-    /** @type {Box[]} */
-    const taken = [...this.nodes.values()].map(({ x, y }) => boxAround({ x, y }, 2 * reach, 2 * reach));
+    const nodes = flights.length ? [...this.nodes.values()] : [];
+    const taken = nodes.map((node) => boxAround(node, 2 * reach, 2 * reach));
+    taken.push(...nodes.flatMap((node) => node.labelBox ?? []));
     flights.forEach((flight, index) => {
       const { from, to, progress } = flight;
       // Messages that travel together are drawn side by side. Of a broadcast, only the longest way is named.
       const earlier = flights.slice(0, index).filter((other) => other.from === from && other.to === to);
       const lane = earlier.filter((other) => Math.abs(other.progress - progress) < 0.15).length;
-      const broadcast = flights.filter((other) => other.from === from && nameOf(other) === nameOf(flight));
+      const ofType = flights.filter((other) => other.type === flight.type);
+      const isCrowded = flights.length > NAMED_MAX;
+      const broadcast = ofType.filter((other) => isCrowded || (other.from === from && other.fields === flight.fields));
       const named = broadcast.reduce((best, other) => (lengthOf(other) > lengthOf(best) + 1 ? other : best));
       const element = this.flights.get(flight.id) ?? this.addFlight(flight);
       const at = this.placeFlight(element, flight, lane);
-      if (named === flight && flights.length <= NAMED_MAX) this.placeName(element.children[2], at, taken);
+      if (named === flight) this.placeName(element.children[2], at, taken);
       put(element, { "aria-pressed": flight.id === selected, "data-named": named === flight });
     });
     this.dots = dots;

@@ -20,6 +20,8 @@ export class NodeGlyph {
   constructor(data) {
     this.data = data;
     this.x = this.y = this.radius = 0;
+    /** @type {LabelBox | null} */
+    this.labelBox = null;
     /** Whether a label is missing or shortened. */
     this.isIncomplete = false;
     /** @type {Map<string, string>} */
@@ -90,6 +92,7 @@ export class NodeGlyph {
   drawLabels(labels, box, plan) {
     const shown = box ? labels.slice(0, plan.lines) : [];
     const fitted = shown.map(([name, value]) => fitLabel([plan.isBare ? "" : name, value], plan.letters));
+    this.labelBox = shown.length ? box : null;
     const isCut = shown.some(([, value]) => box && value.length * LETTER_PX > box.width);
     this.isIncomplete = shown.length < labels.length || isCut;
     rebuild(this.labels, [fitted, box, this.x, this.y], () => {
