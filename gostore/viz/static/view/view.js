@@ -73,7 +73,7 @@ class View {
     this.frame = html("div", { class: "gs-frame" }, this.head, this.bar.element, this.story, main, side, this.legend.element, tools, this.consensus.element, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
     this.root.append(this.frame);
     this.setFigure(model.get("figure"));
-    if (model.get("rules")) {
+    if (model.get("rules")?.mistakes) {
       this.mistakes = new MistakeSwitch(model, (variant) => this.playVariant(variant));
       this.chips.after(this.mistakes.element);
     }
