@@ -26,7 +26,7 @@ KEPT_MIN = 0.8
 WRITES_PER_CLIENT = 3
 
 MEMORY_BYTES_MAX = 3 << 30
-"""Replaces the simulator's limit for one call. The largest load has 60,000 writes, which four replicas keep."""
+"""Replaces the simulator's limit for one call. The largest load has 120,000 writes, which four replicas keep."""
 
 
 class Run(NamedTuple):
