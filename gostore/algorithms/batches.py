@@ -41,6 +41,8 @@ def commands_in(command: Command) -> tuple[Command, ...]:
 def batch_of(entries: Iterable[T]) -> tuple[T, ...]:
     """Return as many of the first ``entries`` as fit into one message."""
     batch = tuple(islice(entries, BATCH_ENTRIES_MAX))
+    if len(batch) <= 1 or printed_length(batch[:-1]) < BATCH_CHARACTERS_MAX:  # the usual case, in one step
+        return batch
     characters = 0.0
     for count, entry in enumerate(batch[:-1], 1):
         characters += printed_length(entry)

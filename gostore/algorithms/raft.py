@@ -130,21 +130,21 @@ class Raft(LeaderReplica[Entry]):
         return gs.problems.specify(cls, 2, channels="fifo", ask=ask, timers={"n1": 2}, progress="sometimes")
 
     def on_message(self, sender: str, message: object) -> None:
-        if isinstance(message, RequestVote | Vote | AppendEntries | AppendReply):
+        if isinstance(message, (AppendEntries, AppendReply, RequestVote, Vote)):
             self.observe_term(message.term)
         match message:
+            case AppendEntries(term=self.term):
+                self.on_append_entries(sender, message)
+            case AppendReply(term=self.term) if self.role is Role.LEADER:
+                self.on_append_reply(sender, message)
+            case AppendEntries():
+                self.reject_leader(sender)
             case RequestVote(term=self.term):
                 self.on_request_vote(sender, message)
             case Vote(term=self.term) if self.role is Role.CANDIDATE:
                 self.on_vote(sender)
             case Vote(term) if term < self.term:
                 self.note_late_message(term)
-            case AppendEntries(term=self.term):
-                self.on_append_entries(sender, message)
-            case AppendEntries():
-                self.reject_leader(sender)
-            case AppendReply(term=self.term) if self.role is Role.LEADER:
-                self.on_append_reply(sender, message)
             case _:
                 super().on_message(sender, message)
 

@@ -189,7 +189,12 @@ class Me(Handle):
         Raises:
             ValueError: The role does not exist.
         """
-        return self._nodes_of(role, self._core.group)
+        core = self._core
+        if role is not None or core.update_peers is not None:
+            return self._nodes_of(role, core.group)
+        if core.members is None:
+            core.members = self._nodes_of(None, core.group)
+        return core.members
 
     def nodes_by_hash(self) -> tuple[tuple[int, str], ...]:
         """Return the SHA-1 hash and the name of each of :meth:`nodes`, in ascending order, as on a hash table's ring.

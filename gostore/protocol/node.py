@@ -110,10 +110,11 @@ _IGNORED: Final = cast(list[Action], deque(maxlen=0))
 
 _ALWAYS_SET: Final = (
     "_durable", "_first_saved", "_names_by_label", "_open_write", "_waiting", "actions", "app", "classes", "clock",
-    "cls", "failed", "flood", "given_peers", "is_synchronous", "is_writing", "known", "layers", "life", "me", "name",
-    "peers", "rng", "steps", "tasks",
+    "cls", "failed", "flood", "given_peers", "group", "inbox", "is_synchronous", "is_writing", "known", "layers",
+    "life", "me", "members", "name", "peers", "reason_listeners", "rng", "routing", "steps", "tasks", "update_peers",
+    "write_size_bytes",
 )  # fmt: skip
-"""The attributes that :class:`Core` sets when it is created."""
+"""The attributes that :class:`Core` sets when it is created. A default in the class would be slower to read."""
 
 
 class _OpenWrite(NamedTuple):
@@ -149,9 +150,6 @@ class Core:
     modules: IsolatedModules | None = None
     """The node's private copies of the modules that its class imports."""
 
-    routing: OutputRouting | None = None
-    """Leads what the callbacks write to the standard streams to :meth:`write_output`."""
-
     _unfinished_line: Note | None = None
     """The latest note that has no line break yet; see :meth:`write_output`."""
 
@@ -164,9 +162,6 @@ class Core:
     on_hold: Callable[[Action], None] | None = None
     """Is called with each action that is held back for a save, so that the journal can name its callback."""
 
-    reason_listeners: Sequence[ReasonListener] = ()
-    """The readers of ``me.explain``; see :mod:`gostore.protocol.reasons`."""
-
     on_work: Callable[[float], None] | None = None
     """Is called with the seconds of ``me.work``, by an engine that has CPU time."""
 
@@ -176,20 +171,8 @@ class Core:
     on_model: Callable[[NodeModel | BrokenCondition], None] | None = None
     """Is called with that model, and with each broken condition; see :mod:`gostore.protocol.node_models`."""
 
-    update_peers: Callable[[], None] | None = None
-    """Is called before the protocol reads its peers, in a cluster that is too large to tell each node of a change."""
-
-    write_size_bytes: int = 0
-    """The size of the latest :class:`Write` that the driver has been given."""
-
-    inbox: Inbox = ()
-    """The senders and the messages of the synchronous round that is ending."""
-
     roles: tuple[str, ...] = ()
     """The names of the cluster's roles."""
-
-    group: tuple[str, ...] = ()
-    """The names of the roles in this node's group, if it has one; see :mod:`gostore.protocol.groups`."""
 
     is_entry: bool = False
     """Whether the node is in a group and runs a class of the library itself. Its copy of the class cannot tell."""
@@ -242,6 +225,18 @@ class Core:
         """The actions that are held back until the write in progress is durable, including further writes."""
         self.is_writing = False
         """Whether a write of the saved value is in progress."""
+        self.routing: OutputRouting | None = None
+        """Leads what the callbacks write to the standard streams to :meth:`write_output`."""
+        self.reason_listeners: Sequence[ReasonListener] = ()
+        """The readers of ``me.explain``; see :mod:`gostore.protocol.reasons`."""
+        self.update_peers: Callable[[], None] | None = None
+        """Is called before the protocol reads its peers, in a cluster that is too large to tell each node of a change."""
+        self.write_size_bytes: int = 0
+        """The size of the latest :class:`Write` that the driver has been given."""
+        self.inbox: Inbox = ()
+        """The senders and the messages of the synchronous round that is ending."""
+        self.group: tuple[str, ...] = ()
+        """The names of the roles in this node's group, if it has one; see :mod:`gostore.protocol.groups`."""
 
     def shallow_copy(self) -> Core:
         """Return a plain :class:`Core` whose attributes are the same objects as this one's."""
@@ -421,6 +416,8 @@ class Core:
         self.given_peers = cast(tuple[str, ...], peers)
         self.peers = peers.peers if type(peers) is Neighbourhood else self.given_peers
         self.is_synchronous = type(peers) is Neighbourhood and peers.is_synchronous
+        self.members: tuple[str, ...] | None = None
+        """Caches the result of ``me.nodes()``."""
         self._names_by_label: dict[Hashable, str] | None = None
         """Caches the names of this node and its neighbours by label; :meth:`name_of` fills it on first use."""
 

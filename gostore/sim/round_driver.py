@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import chain
 from operator import itemgetter
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Final
 
 from gostore.protocol.driver import Driver, fields_received, fields_sent
 from gostore.protocol.message_labels import LARGE_BYTES
@@ -126,7 +126,7 @@ class RoundDriver(Driver):
         receiver = bus.node
         now = bus._scheduler.now
         record = bus._journal.append_message
-        clock = cast("SimStamps", bus._clock)
+        clock: SimStamps = bus._clock  # type: ignore[assignment]  # cast() would take time
         event_seq = bus._seq
         last_stamp = clock.sent() - 1  # the wall clock is read once, as it is the same for all
         first_ignored_stamp = clock.first_ignored()

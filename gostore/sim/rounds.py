@@ -121,7 +121,7 @@ class SynchronousChannels:
         self._timers[host] = seconds
         if seconds == NEEDED_S:
             self._schedule()
-        return HeldTimer(self._net.scheduler.now + seconds)
+        return tuple.__new__(HeldTimer, (self._net.scheduler.now + seconds,))  # faster than its constructor
 
     def waiting(self) -> list[tuple[Host, Host, bytes]]:
         """Return (source, target, data) for each message in flight."""

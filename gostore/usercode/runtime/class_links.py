@@ -19,6 +19,7 @@ import functools
 import types
 from abc import ABCMeta
 from collections.abc import Callable
+from itertools import chain
 from typing import Any, Final, NoReturn
 from weakref import WeakKeyDictionary
 
@@ -115,7 +116,7 @@ def _linking(metaclass: Any) -> type:
         own = metaclass.mro(cls)
         own = own[: own.index(object) + 1]
         originals = tuple(base for base in _originals[cls].__mro__ if base not in own)
-        return [*own, _barrier(frozenset(name for base in originals for name in vars(base))), *originals]
+        return [*own, _barrier(frozenset(chain(*map(vars, originals)))), *originals]
 
     return types.new_class(metaclass.__name__, (metaclass,), exec_body=lambda members: members.update(mro=mro))
 
