@@ -230,7 +230,7 @@ class Core:
         self.reason_listeners: Sequence[ReasonListener] = ()
         """The readers of ``me.explain``; see :mod:`gostore.protocol.reasons`."""
         self.update_peers: Callable[[], None] | None = None
-        """Is called before the protocol reads its peers, in a cluster that is too large to tell each node of a change."""
+        """Is called before the protocol reads its peers, in a cluster too large to tell each node of a change."""
         self.write_size_bytes: int = 0
         """The size of the latest :class:`Write` that the driver has been given."""
         self.inbox: Inbox = ()
