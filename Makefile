@@ -173,7 +173,7 @@ slow: setup-dev setup-npm
 
 # `make test-all` runs two of the labs' notebooks, which have the same cells; `make slow` the others, the published experiments,
 # and the notebooks that take longest.
-LATER := $(wildcard notebooks/0[2359]_*.ipynb notebooks/1[3-9]_*.ipynb notebooks/2[1235897]_*.ipynb notebooks/30_*.ipynb) \
+LATER := $(wildcard notebooks/0[2359]_*.ipynb notebooks/1[3-9]_*.ipynb notebooks/2[1235897]_*.ipynb notebooks/3[02-6]_*.ipynb) \
   $(filter-out labs/02_% labs/07_%,$(wildcard labs/*/*.ipynb))
 SHORT := $(filter-out $(LATER),$(wildcard notebooks/*.ipynb labs/*/*.ipynb))
 
