@@ -12,7 +12,7 @@ from gostore.check.planned_requests import parse_client_requests
 from gostore.check.specification import Specification
 from gostore.explore.model.global_state import GlobalState
 from gostore.explore.model.step import StepKind
-from gostore.lab.exam.executions import StateGraph, enabled_steps, message_parts, setup_of, state_graph
+from gostore.lab.exam.executions import StateGraph, enabled_steps, graph_of, message_parts, setup_of
 from gostore.lab.exam.figures import Arrow, LocalStep, sequence_figure
 from gostore.lab.exam.puzzles import Puzzle
 from gostore.lab.exam.questions import AnswerType, Figure, Part, Question, Scenario
@@ -70,7 +70,7 @@ class _Solver:
 
 @cache
 def _solver_of(puzzle: Puzzle, roles: tuple[str, ...]) -> _Solver:
-    return _Solver(puzzle, state_graph(setup_of(puzzle.name, roles)))
+    return _Solver(puzzle, graph_of(puzzle.name, roles))
 
 
 def draw_counterexample(puzzle: Puzzle, rng: Random) -> Question:

@@ -1,7 +1,8 @@
-"""The executions of a puzzle: the names of their steps, their state graph, and the replay of an answer in the game.
+"""The executions of a puzzle: the names of their steps, their state graph, and the replay of an answer.
 
-A step is a request, the arrival of a message, a timeout, or a crash with an immediate restart. A message that never
-arrives is lost. No message is duplicated, and no node crashes in the middle of a step.
+They follow the model checker's rules, as those of the game do. A step is a request, the arrival of a message, a
+timeout, or a crash with an immediate restart. A message that never arrives is lost. No message is duplicated, and no
+node crashes in the middle of a step.
 """
 
 from __future__ import annotations
@@ -10,7 +11,6 @@ from collections.abc import Iterable
 from functools import cache
 from typing import Final, NamedTuple
 
-from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
@@ -21,7 +21,6 @@ from gostore.lab.exam.answer_text import matching_step
 from gostore.lab.exam.message_text import message_text
 from gostore.lab.exam.puzzles import PUZZLES
 from gostore.lab.exam.questions import Scenario
-from gostore.play.game import POSITIONS_MAX, Game
 from gostore.protocol.values import unpack
 
 STATES_MAX: Final = 20_000
@@ -45,10 +44,6 @@ class StateGraph(NamedTuple):
 def setup_of(puzzle: str, roles: tuple[str, ...]) -> Setup:
     """Return the compiled specification of a puzzle with these nodes in its roles."""
     return setup_for(PUZZLES[puzzle].specification(roles))
-
-
-def _budget_of(spec: Specification) -> Budget:
-    return Budget(spec.timer_budget, spec.crash_budget)
 
 
 def message_name(rules: Rules, number: int) -> str:
@@ -99,7 +94,7 @@ def state_graph(setup: Setup) -> StateGraph:
         return None if violation_in(rules, setup.invariants, after) else after
 
     def search() -> StateGraph:
-        rules = setup.rules(Network.of(setup.channels), _budget_of(setup.spec))
+        rules = setup.rules(Network.of(setup.channels), Budget(setup.spec.timer_budget, setup.spec.crash_budget))
         queue = [rules.first()]
         successors: dict[GlobalState, dict[str, GlobalState | None]] = {queue[0]: {}}
         for state in queue:
@@ -115,32 +110,25 @@ def state_graph(setup: Setup) -> StateGraph:
 
 
 @cache
-def _game_of(puzzle: str, roles: tuple[str, ...]) -> Game:
-    setup = setup_of(puzzle, roles)
-    return Game(setup, _budget_of(setup.spec))
+def graph_of(puzzle: str, roles: tuple[str, ...]) -> StateGraph:
+    """Return the state graph of a puzzle with these nodes in its roles."""
+    return state_graph(setup_of(puzzle, roles))
 
 
-def game_at(scenario: Scenario) -> Game:
-    """Return a game in which the scenario's first steps are taken. It is valid until the next call."""
-    # A new game would load the algorithm again, which takes longer than a hundred answers.
-    game = _game_of(scenario.puzzle, scenario.roles)
-    if len(game.positions) > POSITIONS_MAX // 2:
-        _game_of.cache_clear()
-        game = _game_of(scenario.puzzle, scenario.roles)
-    game.go(0)
-    play_steps(game, scenario.prefix)
-    return game
+def reaches_violation(scenario: Scenario, steps: Iterable[str]) -> bool:
+    """Replay the written steps after those of the scenario, up to the first violation.
 
-
-def play_steps(game: Game, steps: Iterable[str]) -> None:
-    """Take the written steps up to the first violation. Raises :class:`BadRequest` at one that cannot be taken."""
-    for number, written in enumerate(steps, 1):
-        if game.now.wrong:
-            return
-        possible = filter(is_allowed, game.possible())  # This call may rebuild the game's rules, so it comes first.
-        enabled = {step_name(game.now.walk.rules, game.now.walk.state, step): step for step in possible}
+    Raises :class:`BadRequest` at a step that cannot be taken.
+    """
+    graph = graph_of(scenario.puzzle, scenario.roles)
+    state = graph.first
+    for number, written in enumerate([*scenario.prefix, *steps], 1):
         try:
-            name = matching_step(written, sorted(enabled))
+            name = matching_step(written, list(graph.successors[state]))
         except BadRequest as error:
-            raise BadRequest(f"step {number} of the answer is {written!r:.60}, but {error.message}") from None
-        game.act(enabled[name])
+            raise BadRequest(f"step {number} is {written!r:.60}, but {error.message}") from None
+        after = graph.successors[state][name]
+        if after is None:
+            return True
+        state = after
+    return False

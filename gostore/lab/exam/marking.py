@@ -1,4 +1,4 @@
-"""Marks answers. An execution is replayed in the game, so every one that reaches the violation counts."""
+"""Marks answers. An execution is replayed by the model checker, so every one that reaches the violation counts."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.lab.exam.answer_text import CHARACTERS_MAX, normal_form, steps_in
-from gostore.lab.exam.executions import game_at, play_steps
+from gostore.lab.exam.executions import reaches_violation
 from gostore.lab.exam.questions import Part, Scenario
 
 
@@ -41,8 +41,7 @@ def mark_part(part: Part, answer: str) -> PartMark:
 def _fault_of(scenario: Scenario, answer: str) -> str:
     """Return why the steps of ``answer`` are no counterexample, or an empty string."""
     try:
-        game = game_at(scenario)
-        play_steps(game, steps_in(answer))
+        is_violated = reaches_violation(scenario, steps_in(answer))
     except BadRequest as error:
         return error.message
-    return "" if game.now.kind in ("check", "always") else "all steps are possible, but they do not reach the goal"
+    return "" if is_violated else "all steps are possible, but they do not reach the goal"

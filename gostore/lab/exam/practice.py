@@ -17,14 +17,14 @@ from gostore.explore.model.step import StepKind
 from gostore.lab.exam.answer_text import HINTS
 from gostore.lab.exam.catalog import forms_of, is_available
 from gostore.lab.exam.documents import prompt_html, question_text
-from gostore.lab.exam.executions import game_at, is_allowed, step_name
+from gostore.lab.exam.executions import enabled_steps, is_allowed, setup_of, step_name
 from gostore.lab.exam.marking import mark_part
 from gostore.lab.exam.questions import NONE, AnswerType, Part, Question, Scenario, listed
 from gostore.lab.exam.sheets import labelled_parts
-from gostore.play.game import Game
 from gostore.viz.static_image import image
 
 if TYPE_CHECKING:
+    from gostore.play.game import Game
     from gostore.play.player import Player
 
 SEEDS: Final = 100_000
@@ -116,9 +116,11 @@ class Practice:
             raise BadRequest(
                 f"question {question} does not ask for an execution; answer it with check({question}, ...)"
             )
-        game = game_at(part.scenario)
-        spec = game.found.spec
-        player = make_player(game.found, timers=spec.timer_budget, crashes=spec.crash_budget)
+        setup = setup_of(part.scenario.puzzle, part.scenario.roles)
+        player = make_player(setup, timers=setup.spec.timer_budget, crashes=setup.spec.crash_budget)
+        game = player.game
+        for name in part.scenario.prefix:
+            game.act(enabled_steps(game.now.walk.rules, game.now.walk.state)[name])
         player.begin([position.told for position in game.path() if position.told], part.prompt)
         return player
 
@@ -182,8 +184,8 @@ def _how_to_answer(label: str, part: Part) -> str:
 
 
 def _as_text(answer: object, part: Part) -> str:
-    game = getattr(answer, "game", None)
-    if isinstance(game, Game):
+    # The class of a game is not imported here, because its package needs the notebook's libraries.
+    if (game := getattr(answer, "game", None)) is not None:
         return "; ".join(_steps_after(game, part.scenario))
     if isinstance(answer, bool):
         return "yes" if answer else "no"

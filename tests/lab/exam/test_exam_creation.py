@@ -21,6 +21,12 @@ from tests.lab.exam.exams import ROSTER, SECRET, create, parts_of, question_text
 from tests.lab.test_student_records import Page
 
 QUICK = ("--kinds", "clocks,history")
+WITHOUT_WIDGETS = """
+import sys
+sys.modules.update(dict.fromkeys(["anywidget", "traitlets", "IPython", "networkx"]))
+from gostore.cli import main
+main()
+"""
 
 
 def roster_of(count):
@@ -47,10 +53,10 @@ def test_the_secret_and_the_title_decide_the_questions_and_a_late_student_change
 
 @pytest.mark.slow
 @pytest.mark.processes
-def test_another_process_writes_the_same_files(tmp_path):
+def test_another_process_without_the_notebook_s_libraries_writes_the_same_files(tmp_path):
     exam = create(tmp_path, "--questions", "17")
     words = shlex.split("lab exam create Midterm --roster roster.csv --secret secret --to again --questions 17")
-    program = [sys.executable, "-c", "from gostore.cli import main; main()", *words]
+    program = [sys.executable, "-c", WITHOUT_WIDGETS, *words]
     subprocess.run(program, cwd=tmp_path, env=os.environ | {"PYTHONHASHSEED": "7"}, check=True, capture_output=True)
     for file in exam.rglob("*.*"):
         assert (tmp_path / "again" / file.relative_to(exam)).read_bytes() == file.read_bytes(), file

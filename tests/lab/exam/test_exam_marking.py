@@ -33,7 +33,7 @@ def test_the_marks_are_an_input_of_the_total(exam, tmp_path):
     row = rows_of(tmp_path / "marks.csv")[1]
     assert (row["name"], row["question 1"], row["question 4"]) == ("Zoë Müller", "1", "0")
     assert row["remarks"].startswith("1b: '=HYPERLINK(x)' cannot be read")
-    assert "4: step 1 of the answer is 'n1 flies'" in row["remarks"]
+    assert "4: step 3 is 'n1 flies'" in row["remarks"]
     total = run("total", tmp_path / "marks.csv", "--roster", exam.parent / "roster.csv", "--json")
     totals = [round(one["total"]) for one in json.loads(total.stdout.splitlines()[-1])["students"]]
     assert totals == [100, 9, 0]

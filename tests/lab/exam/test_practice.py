@@ -9,12 +9,12 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest
 from gostore.explore.model.step import StepKind
-from gostore.lab.exam.executions import play_steps
+from gostore.lab.exam.executions import enabled_steps
 from gostore.lab.exam.questions import KINDS, TOPICS
 from gostore.viz.prediction import Prediction
 from tests.lab.exam.brute_force import solve
 from tests.lab.exam.exams import run
-from tests.lab.exam.puzzle_models import MODELS
+from tests.lab.exam.puzzle_models import MODELS, on_paper
 
 
 def test_a_student_can_answer_from_the_text_in_python_values():
@@ -43,7 +43,9 @@ def test_an_execution_from_the_game_is_marked():
     while not model.is_broken:
         step = min(model.steps(), key=lambda one: distance(model.after(one)))
         model.take(step)
-        play_steps(player.game, [step])
+        enabled = enabled_steps(player.game.now.walk.rules, player.game.now.walk.state)
+        player.game.act(next(one for name, one in enabled.items() if on_paper(name) == step))
+    assert player.game.now.wrong
     assert questions.check(1, player)
     player.game.go(0)
     with pytest.raises(BadRequest, match="does not begin with the steps"):

@@ -120,7 +120,7 @@ def test_an_execution_may_be_written_in_the_ways_of_paper():
     numbered = "\r\n".join(f"{number}. {step}" for number, step in enumerate(short, 3))
     for answer in (numbered, part.key.replace(";", ","), part.key.replace("→", "to"), f"{part.key}; anything"):
         assert mark_part(part, answer).points == part.points
-    assert "step 1 of the answer is 'n9 flies', but it is not possible" in mark_part(part, "n9 flies").remark
+    assert "step 3 is 'n9 flies', but it is not possible" in mark_part(part, "n9 flies").remark
     assert not mark_part(part, "; ".join(steps_in(part.key)[:-1])).points
     assert "more than 4,000" in mark_part(part, f"{part.key};" + " " * 4000).remark
 
