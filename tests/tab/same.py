@@ -107,6 +107,8 @@ def runs():
             yield f"echo, {channels}", [cluster.totals_sync()["sent"], nx.is_tree(tree), list(tree.edges)]
     found = gs.explore(Turn, 3, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
     yield "search", [str(found), str(gs.replay(found.token, Turn))]
+    questions = gs.lab.practice(seed=1)
+    yield "practice", [repr(questions), repr(questions.solution(17)), repr(questions.check(17, "n1 restart"))]
 
 
 def labs(folder, mistakes, numbers):
