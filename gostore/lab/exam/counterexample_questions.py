@@ -15,7 +15,7 @@ from gostore.explore.model.step import StepKind
 from gostore.lab.exam.executions import StateGraph, enabled_steps, graph_of, message_parts, setup_of
 from gostore.lab.exam.figures import Arrow, LocalStep, sequence_figure
 from gostore.lab.exam.puzzles import Puzzle
-from gostore.lab.exam.questions import AnswerType, Figure, Part, Question, Scenario
+from gostore.lab.exam.questions import AnswerType, Figure, Part, Question, Scenario, listed
 
 POINTS: Final = 4
 PREFIX_STEPS_MAX: Final = 4
@@ -95,7 +95,7 @@ def draw_counterexample(puzzle: Puzzle, rng: Random) -> Question:
         scenario=Scenario(puzzle.name, roles, prefix),
     )
     groups = step_groups(setup_of(puzzle.name, roles).spec)
-    others = "; ".join(" or ".join(f"“{name}”" for name in group) for group in groups)
+    others = "; ".join(map(_group_text, groups))
     text = (
         f"{algorithm.setting.format(*roles)} The correct algorithm has these rules:",
         _NOTATION.format(*sorted(roles), others=others),
@@ -117,6 +117,11 @@ def step_groups(spec: Specification) -> list[list[str]]:
     if spec.crash_budget:
         groups.append([f"{node} restart" for node in spec.names])
     return sorted(groups)
+
+
+def _group_text(group: Sequence[str]) -> str:
+    names = listed(f"“{name}”" for name in group)
+    return f"only one of {names}" if len(group) > 1 else names
 
 
 def _narrate(puzzle: Puzzle, graph: StateGraph, start: GlobalState, answer: Path, taken: int) -> list[str]:

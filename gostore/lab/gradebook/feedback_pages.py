@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 import unicodedata
 from collections.abc import Iterable
 from html import escape
@@ -86,6 +87,8 @@ def _stem_for(student: Submitter) -> str:
 def unused_page_name(student: str, taken: set[str]) -> str:
     """Return a file name that is valid on every system and not in ``taken``, and add it there."""
     stem = re.sub(r"[^\w@.-]+", "_", unicodedata.normalize("NFC", student)).lstrip(".-")
+    encoding = sys.getfilesystemencoding()  # An old locale cannot name a file in every alphabet.
+    stem = stem.encode(encoding, errors="replace").decode(encoding).replace("?", "_")
     stem = stem.encode()[:NAME_BYTES_MAX].decode(errors="ignore") or "student"
     if _DEVICES.match(stem):
         stem = f"student_{stem}"

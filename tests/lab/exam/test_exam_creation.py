@@ -135,3 +135,8 @@ def test_names_and_titles_stay_text(tmp_path):
         assert markup in page.text
     row = rows_of(exam / "private" / "paper-answers.csv")[1]
     assert (row["roster_id"], row["name"]) == ("'=1+1", "'@SUM(A1)")
+
+
+def test_pages_get_names_that_the_file_system_can_encode(tmp_path, monkeypatch):
+    monkeypatch.setattr(sys, "getfilesystemencoding", lambda: "ascii")
+    assert (create(tmp_path, *QUICK) / "pages" / "Zo__M_ller_1012.html").is_file()
