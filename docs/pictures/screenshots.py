@@ -12,8 +12,10 @@ import json
 import shutil
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
@@ -32,11 +34,16 @@ from gostore.testbed import SEEN
 from gostore.viz.assets import script, style
 from gostore.viz.live.controller import TRAITS
 from gostore.viz.live.page_controller import PageController
+from tests.support.saved_films import frames_in
 
 FRAME_S: Final = 0.1
 SPEED: Final = 1.5
 """The animation plays this much faster than the cluster ran."""
 PLAYED_FRAMES: Final = 8
+DEMONSTRATION_FRAMES_MAX: Final = 16
+"""An animation has the beginning of a demonstration."""
+MOVES: Final = 5
+"""The number of places at which a message is shown between two frames of a demonstration."""
 ANIMATION_SIZE_BYTES_MAX: Final = 1_500_000
 
 
@@ -53,6 +60,9 @@ def pictures() -> dict[str, Callable[[Path], None]]:
         "docs/images/protocol-view.png": photograph_protocol_view,
         "docs/images/graph-view.png": photograph_graph_view,
         "docs/images/demonstration.png": photograph_demonstration,
+        "docs/images/demo-pbft.gif": partial(film_demonstration, gs.algorithms.PBFT),
+        "docs/images/demo-raft.gif": partial(film_demonstration, gs.algorithms.Raft),
+        "docs/images/demo-chord.gif": partial(film_demonstration, gs.algorithms.Chord),
     }
 
 
@@ -129,8 +139,8 @@ def traits_of(view: Any) -> dict[str, Any]:
     return {name: getattr(view, name) for name in TRAITS} | {"docking": {"wanted": False, "since_s": 0}}
 
 
-def open_widget(widget: Any, width: int, height: int) -> Any:
-    return open_page(str(widget._esm), str(widget._css), widget.get_state(), width, height)
+def open_widget(widget: Any, width: int, height: int, scale: float = 1.5) -> Any:
+    return open_page(str(widget._esm), str(widget._css), widget.get_state(), width, height, scale)
 
 
 def photograph_debugger(target: Path) -> None:
@@ -363,7 +373,29 @@ def photograph_demonstration(target: Path) -> None:
         page.save(target)
 
 
-def save_animation(images: list[Image.Image], target: Path) -> None:
+def film_demonstration(cls: type, target: Path) -> None:
+    """Write an animated GIF of the player of a demonstration. A PNG file gets its first frame."""
+    played = gs.demo(cls)
+    played.autoplay = False
+    frames = frames_in(played.playback)[: DEMONSTRATION_FRAMES_MAX + 1]
+    images = []
+    durations_s = []
+    with open_widget(played, 1200, 760, scale=1) as page:
+        page.driver.execute_script("playFor(0)")
+        for frame, following in pairwise(frames):
+            is_moving = frame["picture"]["motion"]["flights"] and not following["picture"]["caption"]
+            moves = MOVES if is_moving else 1
+            for _ in range(moves):
+                page.advance(0, [])
+                images.append(page.image("body", margin_px=12))
+                if target.suffix == ".png":
+                    return save_screenshot(images[0], target)
+                durations_s.append((following["t"] - frame["t"]) / moves)
+                page.driver.execute_script("playFor(arguments[0])", 1000 * durations_s[-1])
+    return save_animation(images, target, durations_s)
+
+
+def save_animation(images: list[Image.Image], target: Path, durations_s: Sequence[float] = ()) -> None:
     images = [image.crop((0, 0, *images[-1].size)) for image in images]
     # One palette for all frames lets the file store only the pixels that change.
     samples = images[:: len(images) // 6]
@@ -376,7 +408,7 @@ def save_animation(images: list[Image.Image], target: Path) -> None:
         target,
         save_all=True,
         append_images=rest,
-        duration=FRAME_S * 1000,
+        duration=[round(1000 * seconds) for seconds in durations_s] or FRAME_S * 1000,
         loop=0,
         optimize=True,
         comment=images[-1].info["comment"],

@@ -182,6 +182,17 @@ def test_a_blocking_method_is_mentioned_with_its_coroutine(pages: dict[Path, Pag
     assert "ask_sync" in (SITE / "reference" / "api-protocol-clusters.html").read_text(encoding="utf-8")
 
 
+def test_the_front_page_opens_with_a_film_and_its_diagram(tools: ModuleType, chromium: Any) -> None:
+    chromium.get((SITE / "index.html").as_uri())
+    first = chromium.find_element("css selector", "iframe")
+    assert first.get_dom_attribute("class") == "film"
+    chromium.switch_to.frame(first)
+    tools.wait_for("the diagram", lambda: chromium.find_elements("css selector", ".gs-figure svg"))
+    tools.wait_for(
+        "the film to play", lambda: not chromium.find_element("css selector", ".gs-clock").text.startswith("1 /")
+    )
+
+
 def test_a_visitor_steps_through_the_counterexample(tools: ModuleType, chromium: Any) -> None:
     chromium.get((SITE / "index.html").as_uri())
     course = chromium.find_element("css selector", "a.button.primary").get_dom_attribute("href")

@@ -99,11 +99,10 @@ def test_a_film_in_a_frame_plays_until_a_caption_that_waits(tools, chromium, tmp
         view.caption("")
         view.step(5)
         view.save(tmp_path / "film.html")
-    frame = '<iframe src="film.html" sandbox="allow-scripts" width="900" height="600"></iframe>'
+    frame = '<iframe src="film.html?play" sandbox="allow-scripts" width="900" height="600"></iframe>'
     (tmp_path / "course.html").write_text(frame)
     page = FilmPage(tools, chromium, tmp_path / "course.html")
     chromium.switch_to.frame(page.find("iframe"))
-    page.find(".gs-play").click()
     page.expect(".gs-story b", "Which node is next?")
     page.expect(".gs-play", "Play")
     page.find(".gs-play").click()
