@@ -27,6 +27,8 @@ DRAWN_NODES_MAX: Final = 60_000
 ROLE_NODES_MAX: Final = 40
 """Among more nodes, some role changes all the time."""
 
+FINISHED: Final = "Finished. Last step: "
+
 Item = TypeVar("Item")
 
 
@@ -34,7 +36,7 @@ class Setting(NamedTuple):
     """What a picture says around the description of its step."""
 
     outcome: str
-    """Precedes the headline, such as "Finished. Last step: "."""
+    """Precedes the headline, such as :data:`FINISHED`."""
     condition: str
     """Begins the line below the headline, such as "n2 is down. "."""
     summary: str

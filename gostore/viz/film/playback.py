@@ -17,7 +17,7 @@ from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.captions import PAUSE_S, Caption
 from gostore.viz.film.deltas import Delta, deltas_of
-from gostore.viz.film.frames import Film, Frame, frame_signature, thin_out
+from gostore.viz.film.frames import FINISHED, Film, Frame, frame_signature, thin_out
 from gostore.viz.film.waves import merge_waves
 
 STEP_S: Final = 1.2
@@ -104,7 +104,7 @@ def _narrated(shots: Sequence[Shot]) -> Iterator[Shot]:
                 duration_s = max(PAUSE_S, len(shot.caption.text) / CAPTION_CHARACTERS_PER_S)
             picture["story"] = {"head": "", "more": ""}
         else:
-            own_head = head if head and picture.get("is_routine") else picture["story"]["head"]
+            own_head = head if head and picture.get("is_routine") else picture["story"]["head"].removeprefix(FINISHED)
             duration_s = ROUTINE_S if own_head == head else _reading_s(own_head)
             head = own_head
             picture |= {"caption": "", "story": {"head": head, "more": picture["caption"] or picture["story"]["more"]}}

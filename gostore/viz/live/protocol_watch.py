@@ -47,7 +47,7 @@ from gostore.viz.cluster.fault_labels import weight_text
 from gostore.viz.cluster.node_names import labelled_story, labels_in, with_labels
 from gostore.viz.cluster.partitions import running_nodes
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.film.frames import Setting
+from gostore.viz.film.frames import FINISHED, Setting
 from gostore.viz.messages.fields import join_fields
 from gostore.viz.protocol_state.attribute_choice import matches
 from gostore.viz.protocol_state.encodings import LAYOUTS, SELECTORS_MAX, Encodings, property_names
@@ -519,7 +519,7 @@ class ProtocolWatch:
         elif self._is_finished and self._awaits_first_request:
             head = f"The nodes wait for a request{self._request_advice()}"
         elif self._is_finished:
-            outcome = "Finished. Last step: "
+            outcome = FINISHED
         is_healthy = all(node["state"] == "online" for node in picture["nodes"])
         setting = Setting(outcome, "" if is_healthy else f"{story['head']} ", story["more"])
         picture["story"] = setting.story(head, details)

@@ -134,6 +134,8 @@ def film_steps(index: StepIndex, steps: StepRange, style: ProtocolWatch) -> tupl
             earlier = watch.flights
             if not rerun.run_to_fault_or_step(min(rerun.steps + steps.stride, steps.last)):
                 break
+            if rerun.steps == before and cluster.interventions.entries[-1].kind == "expire":
+                continue  # the timer's step has the next frame
             add_frame(earlier if steps.stride == 1 and rerun.steps > before else None)
     return film, watch
 

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 import gostore as gs
 from gostore.core.errors import BadRequest
 from gostore.viz.film.waves import HEADLINE_CHARACTERS
+from tests.support.film_gallery import Relay
 from tests.support.saved_films import frames_in
 
 
@@ -127,3 +128,12 @@ def test_headlines_and_values_call_the_nodes_by_their_labels():
         told += " ".join(re.findall(">([^<]+)</t(?:ext|span)>", cluster.message_diagram().svg()))
         assert [name for name in cluster.nodes if name in told] == []
     assert "Each of Zürich, 10.0.0.1 takes 東京" in told
+
+
+def test_a_timer_that_is_made_to_expire_has_one_frame():
+    with gs.simulate(Relay, 3, latency=0.1) as cluster, closing(cluster.view()) as view:
+        view.receive({"type": "expire", "node": "n1", "timer": "begin"})
+        view.step(0.05)
+        headlines = view.film().headlines
+    assert len(headlines) == 2
+    assert headlines[1].endswith("sends ball to n2.")
