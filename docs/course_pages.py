@@ -24,7 +24,7 @@ Choose a short path to begin, or follow the whole course below. The numbers of t
 this page gives their order. A notebook's time does not include its exercises.
 
 Every algorithm of [the library](../docs/protocols/algorithms.md) also has a [demonstration]\
-(../docs/protocols/explanations.md), which plays it step by step and gives the reason for each step. To watch one, run \
+(../docs/start/demonstrations.md), which plays it step by step and gives the reason for each step. To watch one, run \
 `gs.demo(gs.algorithms.Paxos)` in a notebook, after `import gostore as gs`."""
 
 
