@@ -154,3 +154,19 @@ def test_may_use_binds_the_solutions_but_not_the_planted_bugs(five):
     proof = prove(five)
     assert [mistake.caught for mistake in proof.mistakes] == [True]
     assert proof.solutions == {"reference": True, "second": False}
+
+
+@pytest.mark.parametrize(
+    ("code", "lacking"),
+    [
+        ("from gostore.algorithms.mistakes.paxos import NeverSaves", ["Paxos"]),
+        ("gs.lab.practice('paxos', seed=1)", ["Paxos"]),
+        ("gs.lab.practice(kind='next-step')", ["Paxos", "Raft"]),
+        ("gs.lab.practice('logical-time')", []),
+        ("gs.lab('07').break_it(1, [])", ['the classes of "Break it" for lab 07']),
+        ("gs.lab('12').break_it(1, [])", []),
+    ],
+)
+def test_a_notebook_needs_the_mistakes_questions_and_games_that_it_uses(lock_lab, tmp_path, code, lacking):
+    (tmp_path / "mine.py").write_text(code, encoding="utf-8")
+    assert blocked_materials([tmp_path / "mine.py"], [], ["paxos", "raft"], [lock_lab]).get("mine.py", []) == lacking

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore import algorithms
+from gostore.lab.exam.catalog import FORMS
 from gostore.lab.handout import public_files
 from gostore.lab.labs import Lab
 from gostore.lab.library.library_use import entries_by_module
@@ -26,7 +27,8 @@ def blocked_materials(
     """Map the name of each notebook and lab that cannot run completely to what it lacks.
 
     It may lack entries of the ``omitted`` modules, and the buggy classes of the labs whose "Break it" exercise is
-    ``unplayable``. A lab needs what its public files import, and the entries that it allows its students to use.
+    ``unplayable``. A notebook also needs the entries of the exam questions that it practises. A lab needs what its
+    public files import, and the entries that it allows its students to use.
     """
     code = {file.name: _code_of([file]) for file in notebooks}
     allowed = {}
@@ -36,7 +38,7 @@ def blocked_materials(
     entries = entries_by_module()
     blocked = {}
     for name, texts in code.items():
-        modules = _modules_of(texts).union(allowed.get(name, ()))
+        modules = _modules_of(texts).union(allowed.get(name, ()), _practised_in(texts))
         lacking = [entries.get(module, module) for module in sorted(modules.intersection(omitted))]
         played = set(_games_in(texts))
         numbers = [lab.number for lab in unplayable if name == lab.name or lab.number in played]
@@ -59,13 +61,30 @@ def _modules_of(texts: Iterable[str]) -> set[str]:
     return {name.rpartition(".")[2] for name in used if name.startswith(f"{LIBRARY}.")}
 
 
+def _calls_of(name: str, texts: Iterable[str]) -> Iterator[ast.Call]:
+    """Yield each call of a method or of a module's function with this name."""
+    for node in (node for text in texts for node in ast.walk(parse(text))):
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr == name:
+            yield node
+
+
 def _games_in(texts: Iterable[str]) -> Iterator[str]:
     """Yield the number of each lab for which these texts call ``lab("07").break_it``."""
-    for text in texts:
-        for node in ast.walk(parse(text)):
-            match node:
-                case ast.Attribute(ast.Call(args=[ast.Constant(str(number)), *_]), "break_it"):
-                    yield number
+    for call in _calls_of("break_it", texts):
+        match call.func:
+            case ast.Attribute(ast.Call(args=[ast.Constant(str(number)), *_])):
+                yield number
+
+
+def _practised_in(texts: Iterable[str]) -> Iterator[str]:
+    """Yield the modules on which the questions of ``gs.lab.practice`` are. A computed topic or kind may be any."""
+    for call in _calls_of("practice", texts):
+        arguments: dict[str | None, ast.expr] = dict(zip(("topic", "kind"), call.args, strict=False))
+        arguments |= {keyword.arg: keyword.value for keyword in call.keywords}
+        given = {name: value.value for name, value in arguments.items() if isinstance(value, ast.Constant)}
+        for form in FORMS:
+            if form.entry and given.get("topic") in (None, form.topic) and given.get("kind") in (None, form.kind):
+                yield algorithms.MODULES[form.entry]
 
 
 def _code_in(file: Path) -> Iterator[str]:
