@@ -91,4 +91,4 @@ class AddWinsSet(OperationBasedCRDT):
     def example(cls) -> gs.Specification:
         """Two replicas, one of which adds an element twice while the other removes it."""
         ask = {"n1": [("add", "x"), ("add", "x")], "n2": [("remove", "x")]}
-        return gs.problems.specify(cls, 2, ask=ask, timers=0, progress="sometimes")
+        return gs.problems.specify(cls, 2, ask=ask, timers=0)

@@ -84,7 +84,7 @@ class BellmanFord:
 
         graph = nx.Graph()
         graph.add_weighted_edges_from([(1, 2, 1), (2, 3, 1), (3, 4, 1), (1, 3, 5), (2, 4, 5)])
-        return gs.problems.specify(cls, graph, always=no_shortcut_is_left)
+        return gs.problems.specify(cls, graph, always=no_shortcut_is_left, progress="quiescence")
 
 
 def no_shortcut_is_left(nodes: Mapping[str, BellmanFord], in_flight: Sequence[object]) -> bool:

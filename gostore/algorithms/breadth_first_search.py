@@ -71,7 +71,9 @@ class BreadthFirstSearch:
         """A cycle of five nodes."""
         from gostore.algorithms.optional_networkx import nx
 
-        return gs.problems.specify(cls, nx.cycle_graph(5), always=depths_are_shortest, eventually=all_are_reached)
+        return gs.problems.specify(
+            cls, nx.cycle_graph(5), always=depths_are_shortest, eventually=all_are_reached, progress="quiescence"
+        )
 
 
 def depths_are_shortest(nodes: Mapping[str, BreadthFirstSearch]) -> bool:

@@ -17,6 +17,7 @@ from gostore.algorithms.batches import BATCH_ENTRIES_MAX, batch_of
 from gostore.algorithms.chain_replication import Chain, Resume
 from gostore.algorithms.client_path import BUSY_MIN
 from gostore.algorithms.failure_detector import FailureDetector
+from gostore.algorithms.perfect_detector import PerfectDetector
 from gostore.algorithms.multi_paxos import MultiPaxos
 from gostore.algorithms.state_machines import Command, Result
 
@@ -136,6 +137,11 @@ class ChainWithMaster(Chain):
             progress="sometimes",
             without="replicas_catch_up",
         )
+
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write at the tail, which must be answered, and executed by every node."""
+        return gs.problems.specify(gs.role(cls, detector=PerfectDetector), 2, ask={"n2": [("write", 1)]}, timers=0)
 
     def send_in_chain(self, neighbour: str, message: object) -> None:
         self.me.send(neighbour, InEpoch(self.epoch, message))

@@ -146,7 +146,9 @@ class ChandyLamport:
     def example(cls) -> gs.Specification:
         """Three nodes, two of which send a message while a snapshot is taken."""
         ask: dict[str, list[object]] = {"n1": ["snapshot"], "n2": [("send", "n1", "a")], "n3": [("send", "n2", "b")]}
-        return gs.problems.specify(cls, 3, ask=ask, always=no_message_is_missing, eventually=all_have_recorded)
+        return gs.problems.specify(
+            cls, 3, ask=ask, always=no_message_is_missing, eventually=all_have_recorded, progress="quiescence"
+        )
 
 
 def no_message_is_missing(nodes: Mapping[str, ChandyLamport]) -> bool:

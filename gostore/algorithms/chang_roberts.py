@@ -77,7 +77,9 @@ class ChangRoberts:
     @classmethod
     def example(cls) -> gs.Specification:
         """A ring of four nodes in the most expensive order."""
-        return gs.problems.specify(cls, ["n4", "n3", "n2", "n1"], check="consensus", eventually=all_know_leader)
+        return gs.problems.specify(
+            cls, ["n4", "n3", "n2", "n1"], check="consensus", eventually=all_know_leader, progress="quiescence"
+        )
 
 
 def all_know_leader(nodes: Mapping[str, ChangRoberts]) -> bool:

@@ -97,7 +97,9 @@ class ColeVishkin:
     @classmethod
     def example(cls) -> gs.Specification:
         """A ring of seven nodes, the smallest that needs more than six colours at first."""
-        return gs.problems.specify(cls, 7, always=neighbours_differ, eventually=has_three_colours)
+        return gs.problems.specify(
+            cls, 7, always=neighbours_differ, eventually=has_three_colours, progress="quiescence"
+        )
 
 
 def neighbours_differ(nodes: Mapping[str, ColeVishkin]) -> bool:

@@ -147,6 +147,12 @@ class COPS:
         }
         return gs.problems.specify(cls, 3, ask=ask, timers=0, crashes=1, progress="sometimes")
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write and a read in two data centres, which must answer them and converge."""
+        ask: dict[str, list[Any]] = {"n1": [("write", "x", 1)], "n2": [("read", "x")]}
+        return gs.problems.specify(cls, 2, channels="fifo", ask=ask, timers=0)
+
     def recover(self) -> None:
         """Read the values and the unacknowledged writes from the disk. Their senders repeat the blocked writes."""
         unacknowledged = []

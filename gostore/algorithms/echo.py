@@ -91,7 +91,7 @@ class Echo:
     @classmethod
     def example(cls) -> gs.Specification:
         """A complete graph of four nodes."""
-        return gs.problems.specify(cls, 4, always=root_counts_all_nodes, eventually=all_are_done)
+        return gs.problems.specify(cls, 4, always=root_counts_all_nodes, eventually=all_are_done, progress="quiescence")
 
 
 def root_counts_all_nodes(nodes: Mapping[str, Echo]) -> bool:

@@ -106,9 +106,9 @@ class EchoExtinction:
         """A path of three nodes, on which the two larger waves meet at the smallest node."""
         from gostore.algorithms.optional_networkx import nx
 
-        return gs.problems.specify(cls, nx.path_graph([2, 1, 3]))
+        return gs.problems.specify(cls, nx.path_graph([2, 1, 3]), progress="quiescence")
 
     @classmethod
     def example_cycle(cls) -> gs.Specification:
         """A triangle, in which the explorers of one wave cross."""
-        return gs.problems.specify(cls, 3)
+        return gs.problems.specify(cls, 3, progress="quiescence")

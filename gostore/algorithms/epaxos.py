@@ -143,6 +143,11 @@ class EPaxos(Replica):
         ask: dict[str, list[Any]] = {"n1": [("write", 1)]}
         return gs.problems.specify(cls, 3, ask=ask, timers={"n3": 1}, partition=[["n1"], ["n2"]], progress="sometimes")
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write that must be answered, and executed by every node."""
+        return gs.problems.specify(cls, 3, channels="fifo", ask={"n1": [("write", 1)]}, timers=0)
+
     @staticmethod
     def conflict(one: Command, other: Command, state_machine: Callable[[], object] = Register) -> bool:
         """Return whether all replicas must execute two commands in the same order. The problem's checks call this."""

@@ -258,7 +258,7 @@ class GHS:
 
         graph = nx.Graph()
         graph.add_weighted_edges_from([(1, 2, 1), (3, 4, 2), (2, 3, 3), (1, 4, 4)])
-        return gs.problems.specify(cls, graph, always=ends_with_minimum_tree)
+        return gs.problems.specify(cls, graph, always=ends_with_minimum_tree, progress="quiescence")
 
 
 def ends_with_minimum_tree(nodes: Mapping[str, GHS], in_flight: Sequence[object]) -> bool:

@@ -114,7 +114,9 @@ class HirschbergSinclair:
     @classmethod
     def example(cls) -> gs.Specification:
         """A ring of three nodes."""
-        return gs.problems.specify(cls, 3, always=only_largest_is_elected, eventually=all_know_leader)
+        return gs.problems.specify(
+            cls, 3, always=only_largest_is_elected, eventually=all_know_leader, progress="quiescence"
+        )
 
 
 def only_largest_is_elected(nodes: Mapping[str, HirschbergSinclair]) -> bool:

@@ -158,6 +158,12 @@ class HotStuff(Blockchain):
         ask = {"n2": [("write", 1)]}
         return gs.problems.specify(cls, 4, channels="fifo", partition=[["n4"]], ask=ask, timers=0, progress="sometimes")
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write that must be answered, although one backup is silent."""
+        ask = {"n1": [("write", 1)]}
+        return gs.problems.specify(cls, 4, channels="fifo", byzantine={"n4": "silent"}, ask=ask, timers=0)
+
     def leader_of(self, view: int) -> str:
         """Return the node that may propose in a view."""
         return self.leaders[(view - 1) // VIEWS_PER_LEADER % len(self.leaders)]

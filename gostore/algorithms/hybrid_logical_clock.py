@@ -97,10 +97,15 @@ class HybridLogicalClock:
             clock_drift=0.25,
             clock_resolution_s=1,
             clock_ticks=3,
-            always=receipt_follows_sending,
+            always=[receipt_follows_sending, gs.check.observed(no_request_waits)],
             progress="sometimes",
         )
 
 
 def receipt_follows_sending(nodes: Mapping[str, HybridLogicalClock]) -> bool:
     return all(node.received is None or node.received < node.latest for node in nodes.values())
+
+
+def no_request_waits(view: gs.check.RunView) -> bool:
+    """The progress of a clock as an invariant, because a search with ticks cannot check liveness."""
+    return not any(request.is_waiting for request in view.requests)

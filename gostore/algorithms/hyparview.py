@@ -290,6 +290,11 @@ class HyParView:
         """Two nodes, of which the survivor of a crash must forget the other."""
         return gs.problems.specify(cls, 2, timers=0, crashes=1)
 
+    @classmethod
+    def example_join(cls) -> gs.Specification:
+        """Three nodes, whose active views must connect them in every execution."""
+        return gs.problems.specify(gs.role(cls, active_size=2), 3, timers=0)
+
 
 def is_symmetric_at_rest(nodes: Mapping[str, HyParView], in_flight: Sequence[object]) -> bool:
     return bool(in_flight) or all(name in nodes[peer].active for name, node in nodes.items() for peer in node.active)

@@ -83,7 +83,7 @@ class LinkReversal:
         """A chain of four nodes, whose links point away from the destination at first."""
         from gostore.algorithms.optional_networkx import nx
 
-        return gs.problems.specify(cls, nx.path_graph("dcba"), always=routes_reach_destination)
+        return gs.problems.specify(cls, nx.path_graph("dcba"), always=routes_reach_destination, progress="quiescence")
 
 
 def routes_reach_destination(nodes: Mapping[str, LinkReversal], in_flight: Sequence[object]) -> bool:

@@ -94,7 +94,9 @@ class Luby:
         """A path of four nodes, with every outcome of the random marks."""
         from gostore.algorithms.optional_networkx import nx
 
-        return gs.problems.specify(cls, nx.path_graph(4), always=is_independent_and_maximal, sometimes=all_have_decided)
+        return gs.problems.specify(
+            cls, nx.path_graph(4), always=is_independent_and_maximal, sometimes=all_have_decided, progress="quiescence"
+        )
 
 
 def is_independent_and_maximal(nodes: Mapping[str, Luby]) -> bool:

@@ -178,6 +178,12 @@ class MultiPaxos(LeaderReplica[Command | None]):
         ask: dict[str, list[Any]] = {"n2": [("write", 1), "read"]}
         return gs.problems.specify(cls, 2, channels="fifo", ask=ask, timers={"n1": 2}, progress="sometimes")
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write at a follower, which must be answered, and executed by every node."""
+        protocol = gs.role(cls, leader="n1")
+        return gs.problems.specify(protocol, 2, channels="fifo", ask={"n2": [("write", 1)]}, timers=0)
+
     def on_start(self) -> None:
         super().on_start()
         self.commit(self.log)

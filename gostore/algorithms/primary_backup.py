@@ -102,6 +102,11 @@ class PrimaryBackup(LeaderReplica[Command | None]):
         ask: dict[str, list[Any]] = {"n2": [("write", 1), "read"]}
         return gs.problems.specify(cls, 3, ask=ask, timers=0, crashes=1, progress="sometimes")
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write at the primary, which must be answered."""
+        return gs.problems.specify(cls, 3, channels="fifo", ask={"n2": [("write", 1)]}, timers=0)
+
     @property
     def view(self) -> View:
         """The latest view that this node knows."""

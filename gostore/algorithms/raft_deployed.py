@@ -9,6 +9,13 @@ from gostore.algorithms.raft_pre_vote import PreVoteRaft
 from gostore.algorithms.raft_snapshots import SnapshotRaft
 
 
+@gs.solves(
+    "state machine replication",
+    reconfigures=True,
+    sizes=(4, 5),
+    snapshots=True,
+    cost="messages ~ 2 * (n - 1) * (requests + 5 * time_s / timeout_s)",
+)
 @gs.shows("gostore.algorithms.demos.raft_deployed")
 class DeployedRaft(ReconfigurableRaft, SnapshotRaft, LeaseRaft, PreVoteRaft):
     """Raft with membership changes, snapshots, reads by lease and by index, and pre-vote.

@@ -26,6 +26,12 @@ class ConfigurationEntry(Entry):
     configuration: Configuration
 
 
+@gs.solves(
+    "state machine replication",
+    reconfigures=True,
+    sizes=(4, 5),
+    cost="messages ~ 2 * (n - 1) * (requests + 5 * time_s / timeout_s)",
+)
 @gs.assumes(membership="reconfigurable")
 @gs.shows("gostore.algorithms.demos.raft_membership")
 class ReconfigurableRaft(ConfiguredRaft):

@@ -70,6 +70,12 @@ class ReadIndexRaft(Raft):
         # Each duplicate of a forwarded read begins another round, so lossy channels have infinitely many states.
         return gs.problems.specify(cls, 2, channels="reliable", ask=ask, timers={"n1": 1, "n2": 1}, progress=None)
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write and a read at a follower, which must both be answered."""
+        ask: dict[str, list[Any]] = {"n2": [("write", 1), "read"]}
+        return gs.problems.specify(gs.role(cls, leader="n1"), 2, channels="fifo", ask=ask, timers=0)
+
     def on_message(self, sender: str, message: object) -> None:
         if isinstance(message, ConfirmLeader | LeaderConfirmed):
             self.observe_term(message.term)

@@ -56,4 +56,4 @@ class ReplicatedCounter(OperationBasedCRDT):
     def example(cls) -> gs.Specification:
         """Two replicas on lossy channels, each with an addition, and one restart."""
         ask = {"n1": [("add", 5)], "n2": [("add", -2)]}
-        return gs.problems.specify(cls, 2, ask=ask, crashes=1, timers=0, progress="sometimes")
+        return gs.problems.specify(cls, 2, ask=ask, crashes=1, timers=0)

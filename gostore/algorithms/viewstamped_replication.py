@@ -155,6 +155,11 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
         ask: dict[str, list[Any]] = {"n2": [("write", 1), "read"]}
         return gs.problems.specify(cls, 2, channels="fifo", ask=ask, timers={"n1": 1}, progress="sometimes")
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write at a follower, which must be answered, and executed by every node."""
+        return gs.problems.specify(cls, 2, channels="fifo", ask={"n2": [("write", 1)]}, timers=0)
+
     @property
     def primary(self) -> str:
         """The primary of the current view."""

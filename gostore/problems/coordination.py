@@ -27,6 +27,8 @@ class Election(Problem):
     ``me.nodes()``, or None for any."""
     may_change: bool = False
     """Whether a node may deliver one leader after another. In the end, all must then follow a running one."""
+    is_stable: bool = False
+    """Whether, although the leader may change, no node may follow another than the ``winner`` before a crash."""
     choices = {"winner": (None, "largest", "smallest", "first", "last")}  # noqa: RUF012
 
     def __init__(self, **parameters: object) -> None:
@@ -72,7 +74,8 @@ class Election(Problem):
             if not view.is_node(value):
                 return f"{node} delivered {show_value(value)}, which is not a node"
         if self.may_change:
-            return None
+            followers = view.last if self.is_stable and len(view.correct) == len(view.names) else ()
+            return first(filter(None, (self._wrong_winner(view, node, view.names) for node in followers)))
         if flaw := repeated_delivery(view) or self._disagreement(view, deliveries):
             return flaw
         # After a crash, the winner depends on whether that node has taken part.
@@ -178,6 +181,7 @@ class TokenRing(Problem):
 
     name = "self-stabilizing token ring"
     topology = "directed ring"
+    sizes = (2, 3, 4, 5)  # The cycle in which a ring never stabilizes grows quickly with the number of nodes.
     value: str = "value"
     """The attribute that holds a node's value."""
 

@@ -19,6 +19,8 @@ from gostore.problems.workloads import Service, Workload, by_node, honest_nodes,
 
 CLIENTS: Final = ("alice", "bob", "carol")
 
+REMOVE_SERVER: Final = "remove_server"
+
 LOCAL_CLIENTS_SHARE: Final = 0.7
 """The share of random tests in which each node has its own client."""
 
@@ -144,6 +146,9 @@ class StateMachineReplication(Register):
     """Whether every running node must deliver the whole log."""
     snapshots: bool = False
     """Whether a node may skip commands, by delivering a value whose field ``executed`` counts those up to there."""
+    reconfigures: bool = False
+    """Whether the request ``remove_server(node)`` removes a member. Half of the random tests then have two of these,
+    and check only safety."""
 
     def _logs(self, view: RunView) -> list[tuple[str, list[Any]]]:
         return with_skipped_commands(view.lives) if self.snapshots else view.lives
@@ -186,6 +191,18 @@ class StateMachineReplication(Register):
         length = max((len(log) for _, log in logs), default=0) if self.all_catch_up else 0
         lagging = ((node, log) for node, log in dict(logs).items() if node in view.running and len(log) < length)
         return first(f"{node} has executed {len(log)} of {length} commands" for node, log in lagging)
+
+    def adapt(self, rng: Random, spec: Specification) -> Specification:
+        spec = super().adapt(rng, spec)
+        if not self.reconfigures or len(spec.names) < 4 or rng.random() < 0.5:
+            return spec
+        # Two rivals each remove another server, so that their configurations have majorities that do not intersect.
+        one, other, *removed = rng.sample(spec.names, 4)
+        ask = {
+            node: [(REMOVE_SERVER, removed[index]), ("write", index + 1), "read"]
+            for index, node in enumerate((one, other))
+        }
+        return spec.without("eventually", "eventually_always").replace(ask=ask, kinds={REMOVE_SERVER: None})
 
     def requests(self, rng: Random, view: RunView, count: int) -> Workload:
         if self._has_own_machine(view):

@@ -79,11 +79,18 @@ def write_and_read_everywhere(nodes):
     return {"last": requests}
 
 
+def with_fixed_members(problem):
+    """Return the problem without requests that remove a server, because a trial expects every node to serve."""
+    if isinstance(problem, gs.problems.StateMachineReplication):
+        problem.reconfigures = False
+    return problem
+
+
 def simulate(entry, seed, cls=None):
     """Return the verdict on a random instance of an entry, or of its variant ``cls``, under the entry's faults."""
     rng = Random(f"{entry.name} {seed}")
     protocol = gs.role(cls or entry.cls, **entry.parameters)
-    problem = declared_problem(protocol)
+    problem = with_fixed_members(declared_problem(protocol))
     if isinstance(problem, gs.problems.Register):  # reads alone are no progress
         vars(problem).update(final_requests=lambda view: write_and_read_everywhere(view.running))
     vars(problem).update(entry.problem)
@@ -109,7 +116,7 @@ def simulate(entry, seed, cls=None):
 def launch(entry):
     """Assert that real processes solve a small instance of an entry's problem."""
     rng = Random(entry.name)
-    problem = declared_problem(entry.cls)
+    problem = with_fixed_members(declared_problem(entry.cls))
     spec = random_specification(problem, entry.cls, entry.real_nodes, rng).replace(protocol=entry.cls, byzantine=None)
     spec = with_workload(problem, spec, rng, 4)
     with gs.launch(spec) as cluster:
