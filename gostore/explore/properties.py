@@ -39,7 +39,6 @@ from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import Network
 from gostore.explore.model.observations import Observations
-from gostore.explore.model.record_monitor import Detail
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search.timed_search import TimedSearch
 from gostore.explore.search_config import Setup
@@ -206,17 +205,8 @@ def _without_check(config: Setup, **fields: Any) -> Setup:
     return replace(config, spec=spec, observed=Observations())
 
 
-def _search_with_needed_records(config: Setup, search: Callable[[], Findings]) -> Findings:
-    """Run a search as :meth:`Setup.settled` does. It keeps only as much of the records as its properties read."""
-    config.parts.records = Detail.NONE
-    try:
-        return config.settled(search)
-    finally:
-        config.parts.records = Detail.WHOLE  # A replay evaluates all properties.
-
-
 def _check_safety(config: Setup, searched: Setup, search: SafetySearch, limits: NewLimits) -> Findings:
-    return confirm(config, _search_with_needed_records(searched, lambda: search(searched, limits())))
+    return confirm(config, searched.settled_with_needed_records(lambda: search(searched, limits())))
 
 
 def _check_reachability(config: Setup, search: SafetySearch, function: Predicate, limits: NewLimits) -> Findings:
@@ -236,7 +226,7 @@ def _check_reachability(config: Setup, search: SafetySearch, function: Predicate
         predicate.watch_ids(negation)
         return search(negation, limits())
 
-    searched = _search_with_needed_records(negation, attempt)
+    searched = negation.settled_with_needed_records(attempt)
     findings = replace(searched, properties=(predicate.__name__,), approximations=(), unanswered="")
     if findings.counterexample is not None:
         rules, failure = findings.counterexample
@@ -266,9 +256,7 @@ def _check_liveness(config: Setup, function: Predicate, limits: NewLimits) -> Fi
     derived = _without_check(config, always=None)
 
     def search(searched: Setup, allowance: float) -> Findings:
-        found = _search_with_needed_records(
-            searched, lambda: _search_liveness(searched, predicate, limits(), allowance)
-        )
+        found = searched.settled_with_needed_records(lambda: _search_liveness(searched, predicate, limits(), allowance))
         return confirm(config, found)
 
     def search_level(level: Setup, allowance: float) -> Findings:

@@ -30,7 +30,7 @@ from gostore.explore.model.monitors import Check, PropertyMonitor, make_monitor
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import NAMES, NODES_MAX, HiddenStateFound, RemoteProgramHost
 from gostore.explore.model.observations import AssumptionRevised, Observations
-from gostore.explore.model.record_monitor import RecordMonitor
+from gostore.explore.model.record_monitor import Detail, RecordMonitor
 from gostore.explore.model.retrying_clients import RetryingClients, retry_targets
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
@@ -286,6 +286,14 @@ class Setup:
             except HiddenStateFound as error:
                 self.parts.add(error)
         raise BadRequest(f"more than {PARTS_MAX} global variables change: keep them in the class")
+
+    def settled_with_needed_records(self, work: Callable[[], T]) -> T:
+        """Call ``work`` as :meth:`settled` does. The model keeps only as much of the records as its properties read."""
+        self.parts.records = Detail.NONE
+        try:
+            return self.settled(work)
+        finally:
+            self.parts.records = Detail.WHOLE  # A replay evaluates all properties.
 
 
 def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> Setup:

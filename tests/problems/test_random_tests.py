@@ -5,6 +5,8 @@ import pytest
 
 import gostore as gs
 from gostore.algorithms.bellman_ford import Distance
+from gostore.algorithms.mistakes.bully import TimeoutTooShort
+from gostore.algorithms.mistakes.dijkstra_ring import BottomNeverWaits
 from gostore.problems.scenarios import specification_for
 
 library = gs.algorithms
@@ -72,6 +74,22 @@ def test_a_run_whose_messages_never_cease_is_inconclusive():
     run = gs.run(AnswersEveryDistance, nx.path_graph(2), latency=0.1)
     assert not run
     assert "still send messages" in run.verdict.reason
+
+
+def test_a_cycle_in_which_nodes_keep_delivering_is_a_counterexample():
+    assert "fair cycle" in gs.explore(gs.problems.specify(BottomNeverWaits, 2, ask=None, timers=0)).violation
+
+
+def test_a_stable_election_has_no_other_leader_before_a_crash():
+    assert "the last node is" in gs.find_bugs(TimeoutTooShort, seed=0, runs=300, jobs=1).violation
+
+
+def test_some_tests_of_a_reconfigurable_log_remove_servers():
+    def removes(cls, seed):
+        return "remove_server" in str(specification_for(cls, 4, seed).ask)
+
+    assert {removes(library.ReconfigurableRaft, seed) for seed in range(10)} == {True, False}
+    assert not any(removes(library.Raft, seed) for seed in range(10))
 
 
 def test_a_class_that_assumes_no_faults_gets_no_crash():

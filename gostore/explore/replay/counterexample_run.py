@@ -54,8 +54,8 @@ def find_stalled_goal(token: Token, found: Setup) -> StalledGoal | None:
     if token.kind != "eventually":
         return None
     for goal in token.predicates_in(found.spec):
-        # ``settled`` repeats the analysis if it discovers state that the model must track.
-        stall = found.settled(partial(stall_for, goal))
+        # With more of the records than the goal reads, a cycle in which a node delivers would never close.
+        stall = found.settled_with_needed_records(partial(stall_for, goal))
         if stall is not None:
             return StalledGoal(goal, stall)
     return None
