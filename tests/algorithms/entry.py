@@ -13,6 +13,17 @@ from tests.algorithms.fault_schedules import random_faults
 TWINS = {"n1": "twins"}
 GRAPH_SIZES = tuple(range(5, 13))
 
+PROGRESS = "example_progress"
+UNSEARCHED_PROGRESS = {
+    "LeaseRaft": "it reads its clock",
+    "DeployedRaft": "it reads its clock",
+    "Streamlet": "its epochs never repeat",
+    "Nakamoto": "its chain grows for ever",
+    "PBFT": "the smallest cluster has too many states",
+    "HybridLogicalClock": "it reads its clock; an invariant says that no request waits",
+}
+"""The entries whose progress in every execution no exhaustive search can decide, with the reason."""
+
 
 class Cost(NamedTuple):
     """A measured cost beside its formula. The two must be equal, unless the formula is only an upper bound."""
@@ -84,7 +95,9 @@ class Entry:
     @property
     def scenarios(self) -> list[str]:
         """The names of the methods that return the entry's further scenarios."""
-        return [name for name in vars(self.cls) if name.startswith("example_")]
+        names = [name for name in vars(self.cls) if name.startswith("example_")]
+        is_inherited = hasattr(self.cls, PROGRESS) and PROGRESS not in names and self.name not in UNSEARCHED_PROGRESS
+        return [*names, PROGRESS] if is_inherited else names
 
 
 def sent(cluster: Any, *labels: str) -> int:

@@ -17,6 +17,8 @@ from gostore.problems.declaration import problem_of
 from gostore.protocol.assumptions import assumptions_of
 from tests.algorithms import trial
 from tests.algorithms.entries import ENTRIES, data_types
+from tests.algorithms.entry import UNSEARCHED_PROGRESS
+from tests.algorithms.manual import goal_field
 
 SEEDS = int(os.environ.get("GOSTORE_SEEDS", "3"))
 PLANTED_BUG_SEEDS = 100
@@ -50,6 +52,12 @@ def test_an_entry_states_its_model(entry):
     assert [section for section in SECTIONS if not re.search(rf"^\W*{section}\b", text, re.M)] == []
     assert assumptions_of(entry.cls).faults is not None
     assert problem_of(entry.cls) is not None
+
+
+@every_entry
+def test_a_scenario_checks_the_goals_in_every_execution(entry):
+    fields = {goal_field(getattr(entry.cls, name)()) for name in ("example", *entry.scenarios)}
+    assert bool(fields & {"eventually", "eventually_always"}) == (entry.name not in UNSEARCHED_PROGRESS)
 
 
 def test_the_library_uses_only_the_public_api():

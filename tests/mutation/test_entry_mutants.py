@@ -25,6 +25,7 @@ def test_the_sample_is_fixed_and_changes_only_the_code_that_nodes_run() -> None:
     sample = module.sample_of(gs.algorithms.Echo)
     assert sample == module.sample_of(gs.algorithms.Echo)
     assert len({ast.dump(ast.parse(mutant.source)) for mutant in sample} - {ast.dump(ast.parse(source))}) == 30
+    assert not set(sample) & set(module.sample_of(gs.algorithms.Echo, 1))
     example = source[source.index("    @classmethod") :]
     assert all(mutant.source.endswith(example) for mutant in sample)
     assert all(mutant.source.count("me.explain") == source.count("me.explain") for mutant in sample)
