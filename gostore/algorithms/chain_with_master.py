@@ -17,8 +17,8 @@ from gostore.algorithms.batches import BATCH_ENTRIES_MAX, batch_of
 from gostore.algorithms.chain_replication import Chain, Resume
 from gostore.algorithms.client_path import BUSY_MIN
 from gostore.algorithms.failure_detector import FailureDetector
-from gostore.algorithms.perfect_detector import PerfectDetector
 from gostore.algorithms.multi_paxos import MultiPaxos
+from gostore.algorithms.perfect_detector import PerfectDetector
 from gostore.algorithms.state_machines import Command, Result
 
 REJOIN_TIMEOUTS: Final = 4

@@ -30,7 +30,7 @@ def scenario_rows():
             for method in ("example", *entry.scenarios):
                 spec = getattr(entry.cls, method)()
                 gaps = "; ".join(blind_spots(entry, spec)) or "only what needs larger bounds"
-                yield f"`{entry.name}.{method}()`", checked(entry, spec), "; ".join(properties(spec)), gaps
+                yield f"`{entry.name}.{method}()`", checked(entry, method), "; ".join(properties(spec)), gaps
 
 
 def goal_field(spec):
@@ -84,9 +84,9 @@ def assumed(entry):
     return ", ".join(words)
 
 
-def checked(entry, spec=None):
-    is_sampled = entry.sampling is not None
-    spec = spec or entry.cls.example()
+def checked(entry, method="example"):
+    is_sampled = entry.sampling is not None and method == "example"  # The further scenarios are searched exhaustively.
+    spec = getattr(entry.cls, method)()
     bounds = [plural(len(spec.names), "node")]
     if requests := sum(map(len, (spec.ask or {}).values())):
         bounds.append(plural(requests, "request"))
