@@ -150,7 +150,6 @@ def _own_rules(cls: type) -> Rules | None:
     module = importlib.import_module(f"{PACKAGE}.{stem}")
     variants = [one for one in vars(module).values() if isinstance(one, type) and "broken_rule" in vars(one)]
     mistakes = [_mistake_of(variant, module.RULES) for variant in variants if variant.__module__ == module.__name__]
-    mistakes = [mistake for mistake in mistakes if key_of(mistake.cls) in stored_tokens()]
     mistakes.sort(key=lambda mistake: mistake.rule)
     return Rules(cls, module.RULES, {mistake.name: mistake for mistake in mistakes})
 

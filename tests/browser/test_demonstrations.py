@@ -44,6 +44,25 @@ def test_the_diagram_follows_the_film(tools: ModuleType, chromium: Any, tmp_path
 
 
 @pytest.mark.slow
+def test_the_switch_plays_a_mistake_and_returns(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
+    def wait_for_title(name: str) -> None:
+        tools.wait_for(name, lambda: any(name in one.text for one in chromium.find_elements("css selector", "h2")))
+
+    page = gs.demo(gs.algorithms.TwoPhaseCommit).save(tmp_path / "commit.html")
+    chromium.get(f"{page.as_uri()}#ForgetsDecision")
+    wait_for_title("ForgetsDecision")
+    chromium.find_element("css selector", ".gs-film-next").send_keys(tools.Keys.END)
+    assert chromium.find_element("css selector", ".gs-story b").text.startswith("Violation: ")
+    chromium.find_element("css selector", ".gs-mistakes summary").click()
+    assert "saves the decision" in chromium.find_element("css selector", ".gs-mistakes li[data-broken=true]").text
+    chromium.find_element("css selector", '.gs-mistakes option[value=""]').click()
+    wait_for_title("TwoPhaseCommit")
+    assert len(chromium.find_elements("css selector", ".gs-figure")) == 1
+    assert chromium.find_elements("css selector", ".gs-mistakes li[data-broken=true]") == []
+    assert tools.errors_of(chromium) == []
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("theme", ["light", "dark"])
 def test_it_has_no_serious_fault_of_accessibility(tools: ModuleType, chromium: Any, tmp_path: Path, theme: str) -> None:
     assert AXE.exists(), "run `make front-end` first"

@@ -48,7 +48,10 @@ def test_the_card_of_an_entry_is_its_demonstration(tmp_path, monkeypatch):
     [card] = [card for card in read_cards() if card.name == "causal_broadcast"]
     made = products.products_of(replace(card, subject=replace(card.subject, measure=list)))
     assert made.thumbnail.count("data-node=") == 3
-    assert "gs.demo(gs.algorithms.CausalBroadcast)" in pages.page_of(card, made)
+    page = pages.page_of(card, made)
+    assert "gs.demo(gs.algorithms.CausalBroadcast)" in page
+    assert page.partition("## How it works")[2].count("<li>") == len(gs.rules(gs.algorithms.CausalBroadcast).texts)
+    assert '<a href="films/causal_broadcast.html#OnlyFifo" target="film"' in page
 
 
 def test_a_missing_or_incomplete_script_is_refused(card):

@@ -10,6 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
+import gostore as gs
 from docs.course import ROOT
 from docs.website.gallery.store_subjects import STORE_SUBJECTS
 from docs.website.gallery.subject import Subject
@@ -102,5 +103,5 @@ def _subject_of(entry: Entry, family: str) -> Subject:
         modules=tuple(dict.fromkeys(map(inspect.getmodule, own_classes))),
         class_name=entry.name,
         model_check=checked(entry),
-        mistakes=tuple(inspect.getdoc(mistake).splitlines()[0] for mistake in entry.mistakes),
+        rules=gs.rules(entry.cls),
     )

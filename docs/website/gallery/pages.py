@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import html
 import os
 import re
 import textwrap
@@ -32,13 +33,20 @@ hide-toc: true
 
 {about}
 
-<iframe class="film" src="films/{name}.html" title="Film: {title}"></iframe>
+<iframe class="film" name="film" src="films/{name}.html" title="Film: {title}"></iframe>
 
 <p class="buttons">
 <a class="button" href="films/{name}.html">Open the film alone</a>
 <a class="button" href="films/{name}.html" download>Download the film</a>
 <a class="button" href="scripts/{name}.py" download>Download the script</a>
 </p>
+
+## How it works
+
+{rules}
+```{{eval-rst}}
+{description}
+```
 
 ## The code of the film
 
@@ -49,12 +57,6 @@ Run these lines in a notebook or as a script. They save [the film](/teaching/fil
 
 {code}```
 {demonstration}
-## How it works
-
-```{{eval-rst}}
-{description}
-```
-
 ## Measured cost
 
 **In theory:** {cost}.
@@ -78,13 +80,25 @@ The class [declares its picture and this demonstration](/protocols/explanations.
 ```
 """
 
+_RULES: Final = """\
+{items}
+
+The film's switch **Break a rule** plays the same counterexamples. Each [classic mistake](/protocols/mistakes.md) is a
+class that you can run yourself, as in `from {module} import {name}`.
+
+## About the class
+"""
+
+_MISTAKE: Final = (
+    '<div class="mistake"><b>Mistake <code>{name}</code>:</b> {about} <a href="films/{film}.html#{name}" target="film" '
+    "onclick=\"document.querySelector('iframe.film').scrollIntoView()\">Watch it fail</a></div>"
+)
+
 _MODEL_CHECK: Final = """
 ## Model check
 
 `gs.explore(gs.algorithms.{class_name}.example())` searches a small instance for violations. The search that the tests
-run is **{kind}**: {bounds}. Within the same bounds, it refutes each variant with a classic mistake:
-
-{mistakes}
+run is **{kind}**: {bounds}.
 
 [The library of algorithms](/protocols/algorithms.md) explains these checks, and how to build on the class.
 """
@@ -126,12 +140,30 @@ def page_of(card: Card, products: Products) -> str:
         about=card.about,
         code=card.code,
         demonstration=demonstration if subject.class_name else "",
+        rules=_rules_of(card),
         description=_description_of(subject),
         cost=subject.cost.replace("*", r"\*"),
         cost_rows="\n".join(f"| {' | '.join(row)} |" for row in products.cost_rows),
         model_check=_model_check_of(subject),
         source_code=_source_code_of(subject),
     )
+
+
+def _rules_of(card: Card) -> str:
+    """Return an algorithm's numbered rules. Each mistake stands below its rule, with a link that sets the switch."""
+    rules = card.subject.rules
+    if rules is None:
+        return ""
+    items = []
+    for number, text in enumerate(rules.texts, 1):
+        mistakes = [
+            _MISTAKE.format(name=one.name, about=html.escape(f"{one.summary} {one.consequence}"), film=card.name)
+            for one in rules.breaking(number)
+        ]
+        items.append(f"<li>{html.escape(text)}{''.join(mistakes)}</li>")
+    variant = next(iter(rules.mistakes.values())).cls
+    listing = "\n".join(['<ol class="rules">', *items, "</ol>"])
+    return _RULES.format(items=listing, module=variant.__module__, name=variant.__name__)
 
 
 def _description_of(subject: Subject) -> str:
@@ -154,8 +186,7 @@ def _model_check_of(subject: Subject) -> str:
     if not subject.model_check:
         return ""
     kind, _, bounds = subject.model_check.partition(": ")
-    mistakes = "\n".join(f"- {mistake}" for mistake in subject.mistakes)
-    return _MODEL_CHECK.format(class_name=subject.class_name, kind=kind, bounds=bounds, mistakes=mistakes)
+    return _MODEL_CHECK.format(class_name=subject.class_name, kind=kind, bounds=bounds)
 
 
 def _source_code_of(subject: Subject) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from types import ModuleType
 
+from gostore.entry_rules import Rules
 from tests.algorithms.entry import Cost
 
 
@@ -26,4 +27,4 @@ class Subject:
     """The module that implements it, and then those of its base classes."""
     class_name: str = ""
     model_check: str = ""
-    mistakes: tuple[str, ...] = ()
+    rules: Rules | None = None

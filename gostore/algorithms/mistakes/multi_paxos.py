@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 import gostore as gs
 from gostore.algorithms.multi_paxos import MultiPaxos, Proposal
@@ -51,7 +51,8 @@ class ForgetsVotes(MultiPaxos):
     @classmethod
     def example(cls) -> gs.Specification:
         """Return a failover during which the common acceptor n3 may restart."""
-        return super().example().replace(crashes=1)
+        ask: dict[str, list[Any]] = {"ann": [("n1", "write", 1), ("n2", "read")]}
+        return super().example().replace(ask=ask, crashes=1, timers={"n1": 1, "n2": 1})
 
 
 class DisjointQuorums(MultiPaxos):

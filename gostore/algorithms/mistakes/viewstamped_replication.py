@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 import gostore as gs
 from gostore.algorithms.replica import T
@@ -62,3 +62,9 @@ class ForgetsLog(ViewstampedReplication):
 
     def append(self, entry: T) -> None:
         self.log.append(entry)
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a write, and a read after a view change, during which any replica may restart."""
+        ask: dict[str, list[Any]] = {"ann": [("n1", "write", 1), ("n2", "read")]}
+        return super().example().replace(ask=ask)

@@ -49,6 +49,13 @@ export class MistakeSwitch {
     return this.model.get("films")[name];
   }
 
+  /** Set the switch, if it has a mistake of this name. @param {string} name */
+  set(name) {
+    if (!this.rules.mistakes.some((mistake) => mistake.name === name)) return;
+    this.select.value = name;
+    this.choose();
+  }
+
   /** A saved page has all films. In a notebook, the kernel makes each one when it is first chosen. */
   choose() {
     const name = this.select.value;

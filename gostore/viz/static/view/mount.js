@@ -43,6 +43,10 @@ async function showFilmPage(data, element) {
   element.replaceChildren();
   const view = new View({ get: (name) => traits[name], on: ignore, off: ignore, send: ignore }, element);
   view.start();
+  // A link such as paxos.html#NeverSaves sets the switch of a demonstration.
+  const followLink = () => view.mistakes?.set(location.hash.slice(1));
+  window.addEventListener("hashchange", followLink);
+  followLink();
   view.root.tabIndex = -1;
   if (window === window.top) view.root.focus(); // in a frame, this would scroll the surrounding page
 }

@@ -1,0 +1,164 @@
+"""Every entry has numbered rules, and classic mistakes that its example, its problem and its demonstration refute."""
+
+from __future__ import annotations
+
+import importlib
+import json
+
+import pytest
+
+import gostore as gs
+from gostore.algorithms import Paxos
+from gostore.algorithms.mistakes import paxos
+from gostore.core.errors import BadRequest
+from gostore.entry_rules import TOKENS, key_of
+from gostore.protocol.roles import Role
+from gostore.viz.film.captions import CHARACTERS_MAX
+from tests.algorithms.entries import ENTRIES
+
+RULES = [gs.rules(entry.cls) for entry in ENTRIES]
+MISTAKES = [mistake for rules in RULES for mistake in rules.mistakes.values()]
+
+RUNS = 20_000
+"""Several times as many as any mistake needs. A search ends at its first violation."""
+
+CONTROL_RUNS = 100
+
+
+def each_of(mistakes):
+    return pytest.mark.parametrize("mistake", mistakes, ids=lambda mistake: key_of(mistake.cls))
+
+
+@pytest.mark.parametrize("rules", RULES, ids=lambda rules: rules.entry.__name__)
+def test_an_entry_has_five_to_ten_rules_and_a_mistake_that_breaks_one(rules):
+    assert 5 <= len(rules.texts) <= 10
+    assert all(text.endswith(".") for text in rules.texts)
+    assert rules.mistakes
+    for mistake in rules.mistakes.values():
+        assert mistake.cls.__bases__ == (rules.entry,)
+        assert getattr(importlib.import_module(mistake.cls.__module__), mistake.name) is mistake.cls
+        assert 1 <= mistake.rule <= len(rules.texts)
+        assert mistake.summary.endswith(".")
+        assert 0 < len(mistake.consequence) <= CHARACTERS_MAX, "the consequence is a caption"
+
+
+def test_exactly_the_mistakes_have_a_stored_counterexample():
+    stored = json.loads(TOKENS.read_text("utf-8"))
+    assert sorted(stored) == sorted(key_of(mistake.cls) for mistake in MISTAKES)
+
+
+def test_the_rules_show_each_mistake_below_the_rule_that_it_breaks():
+    rules = gs.rules(Paxos)
+    for text in (" ".join(repr(rules).split()), rules._repr_html_()):
+        places = [text.index(part) for part in (rules.texts[4], "NeverSaves", rules.texts[5])]
+        assert places == sorted(places)
+
+
+class Patient(Paxos):
+    def __init__(self, me):
+        super().__init__(me, timeout_s=2)
+
+
+class PatientAndForgetful(paxos.NeverSaves, Patient):
+    pass
+
+
+def test_a_subclass_has_the_rules_of_its_nearest_entry():
+    assert gs.rules(Patient).entry is gs.rules(paxos.NeverSaves).entry is Paxos
+    assert gs.rules(gs.algorithms.LeaseRaft).entry is gs.algorithms.LeaseRaft
+
+
+@pytest.mark.parametrize("given", [int, "Paxos", gs.role(Paxos), gs.algorithms.DirectLinks, type("Paxos", (), {})])
+def test_anything_else_has_no_rules(given):
+    with pytest.raises(BadRequest, match=r"no rules for .* such as gs.algorithms.Raft"):
+        gs.rules(given)
+
+
+def test_a_demonstration_plays_a_mistake_up_to_its_violation():
+    played = gs.demo(Paxos, mistake="IgnoresPromises")
+    mistake = gs.rules(Paxos).mistakes["IgnoresPromises"]
+    assert played.headlines[0] == f"Rule 3 is broken. {mistake.summary}"
+    assert any("ignores what the acceptors have accepted" in headline for headline in played.headlines)
+    assert played.headlines[-1].startswith("Violation: n")
+    assert played.picture["key"]["name"] == gs.demo(Paxos).picture["key"]["name"], "the entry's picture is used"
+    assert "Accept" in played.diagram.phases
+    assert gs.demo(paxos.IgnoresPromises).headlines == played.headlines
+
+
+def test_the_kernel_makes_a_film_when_the_switch_asks_for_it():
+    played = gs.demo(gs.algorithms.LamportClock, mistake="OnlyCounts")
+    for name in ("OnlyCounts", "Unknown", ["OnlyCounts"]):
+        played._handle_custom_msg({"type": "film", "name": name}, [])
+    assert played.films == {}
+    played._handle_custom_msg({"type": "film", "name": ""}, [])
+    assert played.films[""]["playback"] == gs.demo(gs.algorithms.LamportClock).playback
+
+
+@pytest.mark.parametrize(
+    ("cls", "name", "remedy"),
+    [
+        (Paxos, "Forgets", "the mistakes of Paxos are 'IgnoresPromises', "),
+        (Paxos, ["NeverSaves"], "the mistakes of Paxos are"),
+        (Patient, "NeverSaves", "derive a class from both gostore.algorithms.mistakes.paxos.NeverSaves and Patient"),
+        (int, "NeverSaves", r"use gs.find_bugs\(int\).film\(\)"),
+    ],
+)
+def test_a_demonstration_refuses_a_mistake_that_it_cannot_play(cls, name, remedy):
+    with pytest.raises(BadRequest, match=remedy):
+        gs.demo(cls, mistake=name)
+
+
+@pytest.mark.slow
+def test_a_subclass_has_no_switch_but_can_inherit_a_mistake():
+    class Renamed(Paxos):
+        pass
+
+    assert gs.demo(Renamed).rules is None
+    assert gs.explore(PatientAndForgetful.example()).outcome == "violated"
+
+
+def test_a_counterexample_that_no_longer_applies_is_refused(monkeypatch):
+    monkeypatch.setattr(paxos.IgnoresPromises, "example", Paxos.example)
+    with pytest.raises(BadRequest, match=r"no longer applies to IgnoresPromises.*gs.find_bugs"):
+        gs.rules(Paxos).mistakes["IgnoresPromises"].counterexample()
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_a_variant_fails_on_real_processes_and_in_their_replay():
+    variant = gs.rules(gs.algorithms.LamportClock).mistakes["OnlyCounts"].cls
+    with gs.launch(variant, 2) as cluster:
+        cluster.ask_sync("n1", "tick")
+        sent_at = cluster.ask_sync("n1", "send", "n2", "a")
+        cluster.eventually_sync(lambda nodes: nodes["n2"].time > 0)
+        assert cluster.ask_sync("n2", "tick") <= sent_at
+        recording = cluster.recording()
+    assert gs.replay(recording, gs.problems.specify(variant, 2, progress=None)).outcome == "violated"
+
+
+@pytest.mark.slow
+@each_of(MISTAKES)
+def test_the_stored_counterexample_plays(mistake):
+    """If it does not, run ``python -m tests.algorithms.write_counterexamples``."""
+    played = gs.demo(mistake.cls)
+    assert played.headlines[-1].startswith("Violation: ")
+    assert played.picture["notices"] == []
+
+
+@pytest.mark.slow
+@each_of([mistake for mistake in MISTAKES if "example" in vars(mistake.cls)])
+def test_the_entry_itself_passes_the_example_of_a_mistake(mistake):
+    spec = mistake.cls.example()
+    entry = gs.rules(mistake.cls).entry
+    protocol = gs.role(entry, **spec.protocol.parameters) if isinstance(spec.protocol, Role) else entry
+    result = gs.find_bugs(spec.replace(protocol=protocol), seed=0, runs=CONTROL_RUNS, jobs=1)
+    assert not result.violation, result
+
+
+@pytest.mark.slow
+@each_of(MISTAKES)
+def test_the_problem_catches_a_mistake_from_the_class_alone(mistake):
+    result = gs.find_bugs(mistake.cls, seed=0, runs=RUNS, jobs=1)
+    assert result.outcome == "violated", result
+    assert result.kind != "exception", result
+    assert not result.spec.broken_assumptions
