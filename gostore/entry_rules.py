@@ -148,9 +148,7 @@ def _own_rules(cls: type) -> Rules | None:
     if cls.__module__ != f"{algorithms.__name__}.{stem}" or cls.__name__ in algorithms.STAND_INS:
         return None
     module = importlib.import_module(f"{PACKAGE}.{stem}")
-    variants = [one for one in vars(module).values() if isinstance(one, type) and "broken_rule" in vars(one)]
-    mistakes = [_mistake_of(variant, module.RULES) for variant in variants if variant.__module__ == module.__name__]
-    mistakes.sort(key=lambda mistake: mistake.rule)
+    mistakes = [_mistake_of(variant, module.RULES) for variant in module.MISTAKES]
     return Rules(cls, module.RULES, {mistake.name: mistake for mistake in mistakes})
 
 

@@ -69,3 +69,6 @@ class SkipsWriteBack(ABD):
 
     async def write_back(self, key: str, version: Version) -> None:
         self.me.explain("skips the write-back")
+
+
+MISTAKES: Final = (SkipsWriteQuery, StoresAnyVersion, SkipsWriteBack)

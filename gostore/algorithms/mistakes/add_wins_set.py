@@ -45,3 +45,6 @@ class IgnoresCausalOrder(AddWinsSet):
         """Three replicas, of which one adds an element and another removes it."""
         ask = {"n1": [("add", "x")], "n2": [("remove", "x")]}
         return gs.problems.specify(cls, 3, ask=ask, timers=0, progress=None)
+
+
+MISTAKES: Final = (RemovesEveryTag, IgnoresCausalOrder)

@@ -26,3 +26,6 @@ class SafeWithoutAcks(AlphaSynchronizer):
 
     def is_safe(self) -> bool:
         return True
+
+
+MISTAKES: Final = (SafeWithoutAcks,)

@@ -26,3 +26,6 @@ class TakesFirstOffer(BellmanFord):
 
     def is_improvement(self, distance: float) -> bool:
         return self.distance == math.inf
+
+
+MISTAKES: Final = (TakesFirstOffer,)

@@ -28,3 +28,6 @@ class AlwaysFlips(BenOr):
     def next_estimate(self, ratified: list[int]) -> int:
         self.me.explain("flips a coin in any case")
         return self.me.random.randrange(2)
+
+
+MISTAKES: Final = (AlwaysFlips,)

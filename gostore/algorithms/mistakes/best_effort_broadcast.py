@@ -25,3 +25,6 @@ class ForgetsItself(BestEffortBroadcast):
 
     def deliver_locally(self, value: Any) -> None:
         self.me.explain("sends {} to the others, but does not deliver it", value)
+
+
+MISTAKES: Final = (ForgetsItself,)

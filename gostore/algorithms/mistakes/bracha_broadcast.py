@@ -41,3 +41,6 @@ class NoAmplification(BrachaBroadcast):
 
     def may_be_ready(self, echoes: int, readies: int) -> bool:
         return super().may_be_ready(echoes, 0)
+
+
+MISTAKES: Final = (SmallEchoQuorum, NoAmplification)

@@ -25,3 +25,6 @@ class TakesLatestOffer(BreadthFirstSearch):
 
     def accepts(self, offer: Search) -> bool:
         return not self.is_root
+
+
+MISTAKES: Final = (TakesLatestOffer,)

@@ -26,3 +26,6 @@ class TimeoutTooShort(Bully):
 
     def answer_timeout_s(self) -> float:
         return self.timeout_s / 5
+
+
+MISTAKES: Final = (TimeoutTooShort,)

@@ -44,3 +44,6 @@ class StampsOnlyDelivered(CausalBroadcast):
     def example(cls) -> gs.Specification:
         """Two nodes on channels that reorder, and two values of one origin."""
         return super().example().replace(nodes=2, ask={"n1": [("broadcast", "a"), ("broadcast", "b")]})
+
+
+MISTAKES: Final = (StampsOnlyDelivered, OnlyFifo)

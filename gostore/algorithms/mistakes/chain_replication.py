@@ -62,3 +62,6 @@ class NeverResends(ChainReplication):
     def example(cls) -> gs.Specification:
         """Return a write at the head that must complete, whichever node crashes."""
         return cls.example_progress().replace(ask={"n1": [("write", 1)]})
+
+
+MISTAKES: Final = (RepliesAtHead, ReadsAtHead, NeverResends)

@@ -29,3 +29,6 @@ class TailReadsAlone(ChainWithMaster):
 
     def is_query(self, command: Command) -> bool:
         return Chain.is_query(self, command)
+
+
+MISTAKES: Final = (TailReadsAlone,)

@@ -41,3 +41,6 @@ class RecordsPastMarker(ChandyLamport):
         for snapshot in self.recording.values():
             snapshot.channels[sender].append(value)
             self.me.explain("records {} as in flight", value)
+
+
+MISTAKES: Final = (IgnoresChannels, RecordsPastMarker)

@@ -25,3 +25,6 @@ class PassesEveryLabel(ChangRoberts):
 
     def gives_way_to(self, label: Any) -> bool:
         return True
+
+
+MISTAKES: Final = (PassesEveryLabel,)

@@ -48,3 +48,6 @@ class IgnoresNotify(Chord):
     def example(cls) -> gs.Specification:
         """Two nodes, of which one joins the other's ring."""
         return cls.example_join()
+
+
+MISTAKES: Final = (GivesAwayItsOwnKey, IgnoresNotify)

@@ -28,3 +28,6 @@ class OmitsTheBit(ColeVishkin):
 
     def shorten(self, predecessor: int) -> int:
         return super().shorten(predecessor) // 2
+
+
+MISTAKES: Final = (OmitsTheBit,)

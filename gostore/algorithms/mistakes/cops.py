@@ -46,3 +46,6 @@ class KeepsLastArrival(COPS):
     def example(cls) -> gs.Specification:
         """Return concurrent writes to one key in two data centres."""
         return gs.problems.specify(cls, 2, ask={"n1": [("write", "x", 1)], "n2": [("write", "x", 2)]}, timers=0)
+
+
+MISTAKES: Final = (SendsNoDependencies, KeepsLastArrival)

@@ -26,3 +26,6 @@ class KnowsItself(Cyclon):
 
     def accepts(self, node: str) -> bool:
         return node not in self.view
+
+
+MISTAKES: Final = (KnowsItself,)

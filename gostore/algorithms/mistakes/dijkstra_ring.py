@@ -28,3 +28,6 @@ class BottomNeverWaits(DijkstraRing):
 
     def is_privileged(self, predecessor: int) -> bool:
         return self.is_bottom or super().is_privileged(predecessor)
+
+
+MISTAKES: Final = (BottomNeverWaits,)

@@ -51,4 +51,8 @@ class OneRoundShort(DolevStrong):
     broken_rule = 4
 
     def rounds(self) -> int:
-        return self.faulty_max
+        # A disagreement needs two correct nodes, so only n - 2 Byzantine ones count.
+        return min(self.faulty_max, len(self.me.nodes()) - 2)
+
+
+MISTAKES: Final = (IgnoresChainLength, NeverRelays, OneRoundShort)

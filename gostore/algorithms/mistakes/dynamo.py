@@ -54,3 +54,6 @@ class ReadsOneReplica(Dynamo):
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.r = max(1, self.n - self.w)
+
+
+MISTAKES: Final = (IgnoresContext, ReadsOneReplica)

@@ -25,3 +25,6 @@ class NeverRelays(EagerReliableBroadcast):
 
     def relay(self, message: Relay) -> None:
         self.me.explain("delivers {} without relaying it", message.value)
+
+
+MISTAKES: Final = (NeverRelays,)

@@ -25,3 +25,6 @@ class EchoesEarly(Echo):
 
     def is_complete(self) -> bool:
         return self.heard > 0
+
+
+MISTAKES: Final = (EchoesEarly,)

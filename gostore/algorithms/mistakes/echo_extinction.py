@@ -28,3 +28,6 @@ class CountsSmallerWaves(EchoExtinction):
         self.me.explain("counts the smaller wave {} as an echo", label)
         self.heard += 1
         self.echo_if_complete()
+
+
+MISTAKES: Final = (CountsSmallerWaves,)

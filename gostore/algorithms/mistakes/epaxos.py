@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Final
 
 import gostore as gs
@@ -65,6 +66,18 @@ class ExecutesOnCommit(EPaxos):
         return gs.problems.specify(cls, 3, ask={"n1": [("write", 1)], "n2": [("write", 2)]}, timers=0, progress=None)
 
 
+def commits_agree(nodes: Mapping[str, EPaxos]) -> str | None:
+    """The invariant of agreement: all replicas commit the same value for an instance."""
+    first: dict[InstanceId, tuple[str, Value | None]] = {}
+    for name, node in nodes.items():
+        for instance, record in node.records.items():
+            if record.status == "committed":
+                other, value = first.setdefault(instance, (name, record.value))
+                if value != record.value:
+                    return f"{other} and {name} have committed different values for the instance {instance}"
+    return None
+
+
 class OneBallotVariable(EPaxos):
     """A replica reports the last ballot that it has joined as that of its vote.
 
@@ -83,4 +96,8 @@ class OneBallotVariable(EPaxos):
     @classmethod
     def example(cls) -> gs.Specification:
         """Return one write, which n2 and n3 try to recover in turn."""
-        return gs.problems.specify(cls, 3, ask={"n1": [("write", 1)]}, timers={"n2": 1, "n3": 4}, progress=None)
+        ask = {"n1": [("write", 1)]}
+        return gs.problems.specify(cls, 3, ask=ask, always=commits_agree, timers={"n2": 1, "n3": 3}, progress=None)
+
+
+MISTAKES: Final = (AddsNoDependencies, ExecutesOnCommit, OneBallotVariable)

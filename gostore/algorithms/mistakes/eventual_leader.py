@@ -25,3 +25,6 @@ class KeepsItsLeader(EventualLeader):
 
     def choose(self, suspected: frozenset[str]) -> str:
         return super().choose(suspected) if self.leader in suspected else self.leader
+
+
+MISTAKES: Final = (KeepsItsLeader,)

@@ -25,3 +25,6 @@ class SkipsGaps(FifoBroadcast):
 
     def next_of(self, origin: str) -> tuple[str, int]:
         return min(self.held_back, default=super().next_of(origin))
+
+
+MISTAKES: Final = (SkipsGaps,)

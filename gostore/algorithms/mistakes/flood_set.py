@@ -24,4 +24,8 @@ class OneRoundShort(FloodSet):
     broken_rule = 4
 
     def rounds(self) -> int:
-        return self.faulty_max
+        # A disagreement needs two survivors, so only n - 2 crashes count.
+        return min(self.faulty_max, len(self.me.nodes()) - 2)
+
+
+MISTAKES: Final = (OneRoundShort,)

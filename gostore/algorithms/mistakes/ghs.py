@@ -30,3 +30,6 @@ class AnswersTestAtOnce(GHS):
 
     def must_wait(self, sender: str, message: Message) -> bool:
         return not isinstance(message, Test) and super().must_wait(sender, message)
+
+
+MISTAKES: Final = (AnswersTestAtOnce,)

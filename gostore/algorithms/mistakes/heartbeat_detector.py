@@ -26,3 +26,6 @@ class NeverForgives(HeartbeatDetector):
 
     def restore(self, peer: str) -> None:
         self.me.explain("hears from {} again, but keeps suspecting it", peer)
+
+
+MISTAKES: Final = (NeverForgives,)

@@ -44,3 +44,6 @@ class SmallQuorums(HotStuff):
 
     def quorum_size(self) -> int:
         return self.f + 1
+
+
+MISTAKES: Final = (TrustsCertificates, SmallQuorums)

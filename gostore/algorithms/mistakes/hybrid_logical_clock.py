@@ -26,3 +26,6 @@ class IgnoresSender(HybridLogicalClock):
 
     def merge(self, received: Timestamp) -> Timestamp:
         return self.latest
+
+
+MISTAKES: Final = (IgnoresSender,)

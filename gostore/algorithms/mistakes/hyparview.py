@@ -29,3 +29,6 @@ class EvictsSilently(HyParView):
     def evict(self, node: str) -> None:
         self.me.explain("drops {} without telling it", node)
         self.remove_active(node)
+
+
+MISTAKES: Final = (EvictsSilently,)

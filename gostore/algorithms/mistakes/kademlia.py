@@ -28,3 +28,6 @@ class TrustsItsOwnTable(Kademlia):
 
     def is_finished(self, lookup: Lookup) -> bool:
         return True
+
+
+MISTAKES: Final = (TrustsItsOwnTable,)

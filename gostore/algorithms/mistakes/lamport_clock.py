@@ -26,3 +26,6 @@ class OnlyCounts(LamportClock):
 
     def merge(self, received: int) -> None:
         self.me.explain("ignores the timestamp {}", received)
+
+
+MISTAKES: Final = (OnlyCounts,)

@@ -27,3 +27,6 @@ class TrustsItsQueue(LamportLock):
 
     def has_heard_from_all(self) -> bool:
         return True
+
+
+MISTAKES: Final = (TrustsItsQueue,)

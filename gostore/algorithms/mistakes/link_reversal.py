@@ -36,3 +36,6 @@ class RisesTooLittle(LinkReversal):
         if self.announced != self.height:  # Two nodes would otherwise repeat their heights to each other for ever.
             self.announced = self.height
             super().announce()
+
+
+MISTAKES: Final = (RisesTooLittle,)

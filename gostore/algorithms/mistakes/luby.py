@@ -26,3 +26,6 @@ class NoTieBreak(Luby):
 
     def beats(self, rival: str, marked: Marked) -> bool:
         return len(self.undecided) >= marked.degree
+
+
+MISTAKES: Final = (NoTieBreak,)

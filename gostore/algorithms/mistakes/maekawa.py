@@ -32,8 +32,9 @@ class OvertakesSilently(Maekawa):
 
     @classmethod
     def example(cls) -> gs.Specification:
-        """Seven nodes with quorums of three, which all compete."""
-        return gs.problems.specify(cls, 7, ask={f"n{number}": ["enter", "leave"] for number in range(1, 8)})
+        """Four nodes, three of which compete for the vote of n4."""
+        visit = ["enter", "leave"]
+        return gs.problems.specify(cls, 4, ask={"n1": visit, "n3": visit, "n4": visit})
 
 
 class NeverInquires(Maekawa):
@@ -46,3 +47,6 @@ class NeverInquires(Maekawa):
 
     def inquire(self, vote: Claim) -> None:
         self.me.explain("leaves its vote with {}, although an earlier request has arrived", vote.node)
+
+
+MISTAKES: Final = (OvertakesSilently, NeverInquires)

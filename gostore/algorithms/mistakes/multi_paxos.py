@@ -65,3 +65,6 @@ class DisjointQuorums(MultiPaxos):
 
     def is_phase2_quorum(self, acceptors: set[str]) -> bool:
         return len(acceptors) >= self.q2 - 1
+
+
+MISTAKES: Final = (IgnoresPromises, ForgetsVotes, DisjointQuorums)

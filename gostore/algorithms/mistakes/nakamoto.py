@@ -30,3 +30,6 @@ class TrustsOneBlock(Nakamoto):
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.confirmations = 1
+
+
+MISTAKES: Final = (TrustsOneBlock,)

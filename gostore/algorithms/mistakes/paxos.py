@@ -57,3 +57,6 @@ class NeverSaves(Paxos):
 
     def save(self) -> None:
         pass
+
+
+MISTAKES: Final = (IgnoresPromises, BreaksPromise, NeverSaves)

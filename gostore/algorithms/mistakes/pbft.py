@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 import gostore as gs
-from gostore.algorithms.pbft import PBFT
+from gostore.algorithms.pbft import PBFT, logs_agree
 from gostore.algorithms.pbft_messages import PrePrepare, ViewChange
 
 RULES: Final = (
@@ -64,6 +64,10 @@ class ForgetsPrepared(PBFT):
 
     @classmethod
     def example(cls) -> gs.Specification:
-        """Return a write among four correct replicas, whose timeouts may cause a view change."""
-        ask = {"n1": [("write", 1)], "n2": [("write", 2)]}
-        return gs.problems.specify(cls, 4, ask=ask, timers=8, progress=None)
+        """Return a write among three correct replicas, whose timeouts may cause a view change. n4 is cut off."""
+        ask = {"n1": [("write", 1)]}
+        timers = {"n2": 2, "n3": 2}
+        return gs.problems.specify(cls, 4, ask=ask, always=logs_agree, timers=timers, partition=[["n4"]], progress=None)
+
+
+MISTAKES: Final = (SmallQuorums, SkipsCommitPhase, ForgetsPrepared)

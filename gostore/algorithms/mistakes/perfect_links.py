@@ -37,3 +37,6 @@ class KeepsDuplicates(PerfectLinks):
 
     def is_duplicate(self, sender: str, number: int) -> bool:
         return False
+
+
+MISTAKES: Final = (NeverRetransmits, KeepsDuplicates)

@@ -25,3 +25,6 @@ class OneKingShort(PhaseKing):
 
     def kings(self) -> tuple[str, ...]:
         return super().kings()[:-1]
+
+
+MISTAKES: Final = (OneKingShort,)

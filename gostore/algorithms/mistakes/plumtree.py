@@ -25,3 +25,6 @@ class NeverGrafts(Plumtree):
 
     def on_announcement(self, sender: str, missing: MessageId) -> None:
         self.me.explain("ignores the announcement of {}", sender)
+
+
+MISTAKES: Final = (NeverGrafts,)

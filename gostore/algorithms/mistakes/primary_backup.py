@@ -58,3 +58,6 @@ class PromotesEarly(PrimaryBackup):
         """Return four nodes, of which the view service may replace first the backup and then the primary."""
         ask: dict[str, list[Any]] = {"ann": [("n2", "write", 1), ("n4", "read")]}
         return gs.problems.specify(cls, 4, ask=ask, timers={"n1": 2}, progress=None)
+
+
+MISTAKES: Final = (PrimaryReadsAlone, PromotesEarly)

@@ -27,3 +27,6 @@ class KeepsItsWeight(PushSum):
     def split(self) -> Share:
         self.total /= 2
         return Share(self.total, self.weight / 2)
+
+
+MISTAKES: Final = (KeepsItsWeight,)

@@ -112,7 +112,10 @@ class CommitsOldTerms(Raft):
     @classmethod
     def example(cls) -> gs.Specification:
         """Return four terms: n1 and n2 cannot talk to each other, and lead in turn with the vote of n3."""
-        ask = {"n1": [("write", 1)], "n2": [("write", 2)]}
+        ask = {"n3": [("write", 1)], "n2": [("write", 2)]}
         return gs.problems.specify(
-            cls, 3, ask=ask, timers={"n1": 3, "n2": 4}, partition=[["n1"], ["n2"]], progress=None
+            cls, 3, ask=ask, timers={"n1": 2, "n2": 4}, partition=[["n1"], ["n2"]], progress=None
         )
+
+
+MISTAKES: Final = (VotesTwice, VotesForAnyLog, ForgetsVote, ChecksOnlyLength, CommitsOldTerms)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+import gostore as gs
 from gostore.algorithms.raft_deployed import DeployedRaft
 
 RULES: Final = (
@@ -29,3 +30,12 @@ class LeaseNeverEnds(DeployedRaft):
 
     def has_lease(self) -> bool:
         return self.lease_end_s is not None
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a write at a new leader, and a read at its predecessor, which has not heard of it."""
+        ask = {"ann": [("n2", "write", 1), ("n1", "read")]}
+        return gs.problems.specify(cls, 3, ask=ask, clock_drift=0, timers=20, partition=[["n1"], ["n2"]], progress=None)
+
+
+MISTAKES: Final = (LeaseNeverEnds,)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+import gostore as gs
 from gostore.algorithms.raft_lease import LeaseRaft
 
 RULES: Final = (
@@ -29,6 +30,12 @@ class VotesDuringLease(LeaseRaft):
     def has_live_leader(self) -> bool:
         return False
 
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a write at a new leader, and a read at its predecessor, which has not heard of it."""
+        ask = {"ann": [("n2", "write", 1), ("n1", "read")]}
+        return gs.problems.specify(cls, 3, ask=ask, clock_drift=0, timers=20, partition=[["n1"], ["n2"]], progress=None)
+
 
 class LeaseCountsFromAnswers(LeaseRaft):
     """The lease counts from the arrival of the answers.
@@ -41,3 +48,12 @@ class LeaseCountsFromAnswers(LeaseRaft):
     def complete_round(self, number: int) -> None:
         self.round_starts_s[number] = self.me.now()
         super().complete_round(number)
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a write at a new leader, and a read at its predecessor, which has not heard of it."""
+        ask = {"ann": [("n2", "write", 1), ("n1", "read")]}
+        return gs.problems.specify(cls, 3, ask=ask, clock_drift=0, timers=20, partition=[["n1"], ["n2"]], progress=None)
+
+
+MISTAKES: Final = (VotesDuringLease, LeaseCountsFromAnswers)

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from gostore.algorithms.raft_membership import ReconfigurableRaft
+import gostore as gs
+from gostore.algorithms.raft_membership import REMOVE, ReconfigurableRaft
 
 RULES: Final = (
     "The rules of Raft apply. The set of members, the configuration, is changed by an entry of the log.",
@@ -29,6 +30,12 @@ class FormerMembersCount(ReconfigurableRaft):
     def is_quorum(self, servers: Collection[str]) -> bool:
         return self.is_majority(len(servers))
 
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a leader that removes n4 and then gets a write, while n2 competes for the lead."""
+        ask = {"n1": [(REMOVE, "n4"), ("write", 1)], "n2": [("write", 2)]}
+        return super().example().replace(ask=ask)
+
 
 class ChangesBeforeFirstCommit(ReconfigurableRaft):
     """A new leader changes the members before it has committed an entry of its term.
@@ -41,3 +48,6 @@ class ChangesBeforeFirstCommit(ReconfigurableRaft):
 
     def may_reconfigure(self) -> bool:
         return max(self.configurations) <= self.commit_index
+
+
+MISTAKES: Final = (FormerMembersCount, ChangesBeforeFirstCommit)

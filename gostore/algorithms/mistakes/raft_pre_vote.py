@@ -32,3 +32,6 @@ class PreVotesCountAsVotes(PreVoteRaft):
         for voter in voters:
             if not self.is_leader:
                 self.on_vote(voter)
+
+
+MISTAKES: Final = (PreVotesCountAsVotes,)

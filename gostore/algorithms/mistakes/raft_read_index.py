@@ -51,3 +51,6 @@ class ReusesEarlierRound(ReadIndexRaft):
         return gs.problems.specify(
             cls, 3, ask=ask, timers={"n1": 1, "n2": 2}, partition=[["n1"], ["n2"]], progress=None
         )
+
+
+MISTAKES: Final = (ReadsBeforeFirstCommit, ReusesEarlierRound)

@@ -32,3 +32,12 @@ class ForgetsSessions(SnapshotRaft):
 
     def restore_results(self, results: list[list[Any]], sessions: list[list[Any]]) -> None:
         pass
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a write at a follower, whose leader may restart from its snapshot."""
+        protocol = gs.role(cls, snapshot_interval=1)
+        return gs.problems.specify(protocol, 2, ask={"n2": [("write", 1)]}, timers={"n1": 2}, crashes=1, progress=None)
+
+
+MISTAKES: Final = (ForgetsSessions,)

@@ -27,3 +27,6 @@ class DoesNotAskAgain(Raymond):
     def assign_privilege(self) -> None:
         super().assign_privilege()
         self.has_asked = bool(self.queue)
+
+
+MISTAKES: Final = (DoesNotAskAgain,)

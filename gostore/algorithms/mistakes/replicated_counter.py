@@ -45,3 +45,6 @@ class AppliesDuplicates(ReplicatedCounter):
                 self.apply(update)
                 self.announce()
         super().on_updates(updates)
+
+
+MISTAKES: Final = (ForgetsOnRestart, AppliesDuplicates)

@@ -28,3 +28,6 @@ class InsertsRightAfterAnchor(RGA):
 
     def skip_later_insertions(self, index: int, timestamp: tuple[int, str]) -> int:
         return index
+
+
+MISTAKES: Final = (InsertsRightAfterAnchor,)

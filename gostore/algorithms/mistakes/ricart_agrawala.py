@@ -26,3 +26,6 @@ class NoTieBreak(RicartAgrawala):
 
     def has_priority_over(self, rival: str, number: int) -> bool:
         return self.claim is not None and self.claim < number
+
+
+MISTAKES: Final = (NoTieBreak,)

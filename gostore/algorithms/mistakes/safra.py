@@ -27,3 +27,6 @@ class OnlyCounts(Safra):
 
     def blacken(self) -> None:
         pass
+
+
+MISTAKES: Final = (OnlyCounts,)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
+import gostore as gs
+from gostore.algorithms.multi_paxos import MultiPaxos
 from gostore.algorithms.spanner import Spanner
 from gostore.algorithms.tablet import Prepared, Tablet, Values
 
@@ -28,6 +30,12 @@ class TabletWithoutLocks(Tablet):
         return False
 
 
+def with_one_shard(cls: type, ask: dict[str, list[Any]]) -> gs.Specification:
+    """Return two nodes with these requests, and one shard whose only replica is n1."""
+    protocol = gs.role(cls, shards=1, replicas=1, log=gs.role(MultiPaxos, leader="n1"))
+    return gs.problems.specify(protocol, 2, ask=ask, clock_drift=0, timers=6, progress=None)
+
+
 class IgnoresLocks(Spanner):
     """Transactions prepare without regard to each other's locks.
 
@@ -36,6 +44,12 @@ class IgnoresLocks(Spanner):
 
     broken_rule = 3
     tablet = TabletWithoutLocks
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return two concurrent transactions that each read a list and append to it."""
+        ask = {f"n{number}": [("txn", [["r", "x", None], ["append", "x", number]])] for number in (1, 2)}
+        return with_one_shard(cls, ask)
 
 
 class SkipsCommitWait(Spanner):
@@ -48,6 +62,11 @@ class SkipsCommitWait(Spanner):
 
     async def commit_wait(self, timestamp: float) -> None:
         self.me.explain("does not wait for the commit timestamp to pass")
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a write at n1, and a later read at n2."""
+        return with_one_shard(cls, {"ann": [("n1", "txn", [["append", "x", 1]]), ("n2", "txn", [["r", "x", None]])]})
 
 
 class TabletWithoutSafeTime(Tablet):
@@ -66,3 +85,11 @@ class ReadsBeforeSafeTime(Spanner):
 
     broken_rule = 8
     tablet = TabletWithoutSafeTime
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a write at n2, and a later read at n1."""
+        return with_one_shard(cls, {"ann": [("n2", "txn", [["append", "x", 1]]), ("n1", "txn", [["r", "x", None]])]})
+
+
+MISTAKES: Final = (IgnoresLocks, SkipsCommitWait, ReadsBeforeSafeTime)

@@ -50,6 +50,11 @@ class FinalizesAtOnce(Streamlet):
 
     @classmethod
     def example(cls) -> gs.Specification:
-        """Return two writes among four correct nodes, whose messages may miss their epochs."""
-        ask = {"n1": [("write", 1)], "n2": [("write", 2)]}
-        return gs.problems.specify(cls, 4, ask=ask, always=common_prefix, timers=30, progress=None)
+        """Return a write among four correct nodes, whose messages may miss their epochs."""
+        timers = {"n1": 2, "n2": 2, "n3": 2}
+        return gs.problems.specify(
+            cls, 4, ask={"n4": [("write", 1)]}, always=common_prefix, timers=timers, progress=None
+        )
+
+
+MISTAKES: Final = (SmallQuorums, FinalizesAtOnce)

@@ -28,3 +28,6 @@ class ForgetsWaitingNodes(SuzukiKasami):
 
     def queue_outstanding(self, token: Privilege) -> None:
         pass
+
+
+MISTAKES: Final = (ForgetsWaitingNodes,)

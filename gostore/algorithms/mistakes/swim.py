@@ -26,3 +26,6 @@ class NeverRefutes(SWIM):
 
     def refutation_of(self, status: Status) -> Status:
         return status
+
+
+MISTAKES: Final = (NeverRefutes,)

@@ -29,3 +29,6 @@ class SkipsPrecommit(ThreePhaseCommit):
     def when_unanimous(self) -> None:
         self.me.explain("has all votes, and commits without a Precommit")
         self.announce("commit")
+
+
+MISTAKES: Final = (SkipsPrecommit,)

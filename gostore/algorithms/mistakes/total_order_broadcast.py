@@ -28,3 +28,6 @@ class DeliversOwnProposal(TotalOrderBroadcast):
         values = self.unordered | batch.values
         fresh = {key: value for key, value in values.items() if key not in self.delivered}
         super().deliver_batch(Batch(batch.slot, fresh))
+
+
+MISTAKES: Final = (DeliversOwnProposal,)

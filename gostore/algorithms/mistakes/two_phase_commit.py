@@ -56,3 +56,6 @@ class AbortsWhenUncertain(TwoPhaseCommit):
     def when_uncertain(self) -> None:
         self.me.explain("does not wait for the answer, and aborts")
         self.decide("abort")
+
+
+MISTAKES: Final = (CommitsOnTimeout, ForgetsDecision, AbortsWhenUncertain)

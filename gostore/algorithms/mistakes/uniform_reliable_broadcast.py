@@ -27,3 +27,6 @@ class DeliversAtOnce(UniformReliableBroadcast):
 
     def quorum(self) -> int:
         return 1
+
+
+MISTAKES: Final = (DeliversAtOnce,)

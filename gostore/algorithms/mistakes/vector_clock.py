@@ -41,3 +41,6 @@ class TakesReceivedEntries(VectorClock):
     def merge(self, received: Mapping[str, int]) -> None:
         self.me.explain("replaces its vector with {}", received)
         self.vector = dict(received)
+
+
+MISTAKES: Final = (CountsForAll, TakesReceivedEntries)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 import gostore as gs
-from gostore.algorithms.replica import T
+from gostore.algorithms.state_machines import Command
 from gostore.algorithms.viewstamped_replication import DoViewChange, ViewstampedReplication
 
 RULES: Final = (
@@ -49,7 +49,7 @@ class TakesLongestLog(ViewstampedReplication):
     def example(cls) -> gs.Specification:
         """Return three views, in the last of which the first primary's log competes with a later one."""
         ask = {"n1": [("write", 1)], "ann": [("n1", "write", 3)], "n2": [("write", 2)]}
-        return gs.problems.specify(cls, 3, ask=ask, timers={"n2": 1, "n3": 2}, progress=None)
+        return gs.problems.specify(cls, 3, ask=ask, timers={"n2": 1, "n3": 1}, progress=None)
 
 
 class ForgetsLog(ViewstampedReplication):
@@ -60,7 +60,7 @@ class ForgetsLog(ViewstampedReplication):
 
     broken_rule = 8
 
-    def append(self, entry: T) -> None:
+    def append(self, entry: Command | None) -> None:
         self.log.append(entry)
 
     @classmethod
@@ -68,3 +68,6 @@ class ForgetsLog(ViewstampedReplication):
         """Return a write, and a read after a view change, during which any replica may restart."""
         ask: dict[str, list[Any]] = {"ann": [("n1", "write", 1), ("n2", "read")]}
         return super().example().replace(ask=ask)
+
+
+MISTAKES: Final = (KeepsOwnLog, TakesLongestLog, ForgetsLog)

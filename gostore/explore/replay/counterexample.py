@@ -137,8 +137,12 @@ class CounterexampleReplay(ReplayResult):
         director.perform()
         return CounterexampleReplay(director)
 
-    def _clusters_by_step(self) -> Iterator[SimProtocolCluster]:
-        """Replay the counterexample once more, and yield its cluster after the start and after each step."""
+    def clusters_by_step(self) -> Iterator[SimProtocolCluster]:
+        """Replay the counterexample once more, and pause after the start and after each step.
+
+        Returns:
+            An iterator that yields the paused cluster. It is the same one each time, and stops after the last step.
+        """
         director = Director(self.token, self._director.found, self._director.seed, self.step)
         try:
             for _ in director.perform_stepwise():

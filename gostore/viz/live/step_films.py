@@ -204,7 +204,7 @@ def film_counterexample(replay: Any, encodings: Encodings, **options: Any) -> Fi
     film = Film(is_stepwise=True)
     camera = Camera()
     previous = None
-    for step, cluster in enumerate(replay._clusters_by_step()):
+    for step, cluster in enumerate(replay.clusters_by_step()):
         watch = ProtocolWatch(cluster, encodings)
         watch.adopt_choices(style)
         rows = [row for row in run.rows if row.step == step]
