@@ -58,7 +58,7 @@ class Demonstration(FilmPlayer):
 
     figure = traitlets.Unicode().tag(sync=True)
     autoplay = traitlets.Bool(default_value=True).tag(sync=True)
-    rules: Any = traitlets.Dict(None, allow_none=True).tag(sync=True)
+    rules: Any = traitlets.Dict().tag(sync=True)
     films: Any = traitlets.Dict().tag(sync=True)
 
     def __init__(self, film: Film, diagram: MessageDiagram | None, rules: Rules | None = None, first: str = "") -> None:

@@ -62,6 +62,19 @@ def test_the_switch_plays_a_mistake_and_returns(tools: ModuleType, chromium: Any
     assert tools.errors_of(chromium) == []
 
 
+class Silent:
+    def on_start(self) -> None:
+        pass
+
+
+@pytest.mark.slow
+def test_a_class_without_rules_plays_without_a_switch(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
+    chromium.get(gs.demo(Silent).save(tmp_path / "silent.html").as_uri())
+    tools.wait_for("the player", lambda: chromium.find_elements("css selector", ".gs-film-next"))
+    assert chromium.find_elements("css selector", ".gs-mistakes") == []
+    assert tools.errors_of(chromium) == []
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("theme", ["light", "dark"])
 def test_it_has_no_serious_fault_of_accessibility(tools: ModuleType, chromium: Any, tmp_path: Path, theme: str) -> None:

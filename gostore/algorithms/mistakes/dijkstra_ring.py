@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
-from gostore.algorithms.dijkstra_ring import DijkstraRing
+import gostore as gs
+from gostore.algorithms.dijkstra_ring import DijkstraRing, one_is_privileged
 
 RULES: Final = (
     "Each node holds one of K values, and periodically sends it to its successor on the ring.",
@@ -29,5 +30,23 @@ class BottomNeverWaits(DijkstraRing):
     def is_privileged(self, predecessor: int) -> bool:
         return self.is_bottom or super().is_privileged(predecessor)
 
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """A ring of three nodes with three values, none of which is corrupted."""
+        return gs.problems.specify(gs.role(cls, states=3), 3, ask=None, timers=0, eventually_always=one_is_privileged)
 
-MISTAKES: Final = (BottomNeverWaits,)
+
+class NoBottomNode(DijkstraRing):
+    """The first node copies its predecessor's value, like all others.
+
+    Nothing breaks the ring's symmetry. Once all values are equal, no node is ever privileged again.
+    """
+
+    broken_rule = 2
+
+    def __init__(self, me: gs.Me, **parameters: Any) -> None:
+        super().__init__(me, **parameters)
+        self.is_bottom = False
+
+
+MISTAKES: Final = (BottomNeverWaits, NoBottomNode)
