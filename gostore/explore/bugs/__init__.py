@@ -48,7 +48,7 @@ def find_bugs(
     Args:
         subject: A ``gs.Specification``, whose nodes, requests and faults every run keeps. Or a class that declares its
             problem with ``gs.solves``, or a role of one. Its runs have several sizes, random workloads, and the faults
-            that its ``gs.assumes`` tolerates.
+            that its ``gs.assumes`` tolerates. Some have clients that retry, if the problem has ``exactly_once=True``.
         limit_s: The time after which no further run begins. The default is 30 s, or no limit if ``runs`` is given.
         seed: The seed of the random runs, 0 by default.
         runs: The number of random runs. With it, the result is the same on every machine and for any number of
