@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 
     from gostore.protocol.layer_views import Hide
     from gostore.public_types import ClusterView, Diagram, DiagramOptions, PlotOptions, Report, SpaceTime
+    from gostore.testbed.base import Cluster
 
 
 class ClusterViews(ClusterQueries):
@@ -177,7 +178,8 @@ class ClusterViews(ClusterQueries):
         self.watch_sync(*SEEN)
         self.events.idle_filter = idle_filter
         if self.backend == "simulation" and not (self._running or self._stopped):
-            self.start_sync()  # unlike real processes, a simulation that nobody stops costs nothing
+            # Unlike real processes, a simulation that nobody stops costs nothing.
+            cast("Cluster", self).start_sync()
         view: ClusterView = load_view("ClusterView", "view")(
             self, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout, show=show, hide=hide,
             figure=figure, dock=dock, update_s=update_s,

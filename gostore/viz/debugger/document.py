@@ -48,6 +48,7 @@ from gostore.viz.spacetime.labels import (
     state_after,
 )
 from gostore.viz.spacetime.model import natural_sort_key
+from gostore.viz.spacetime.plain_rows import has_own_reasons
 from gostore.viz.spacetime.run import Run
 from gostore.viz.spacetime.timeline import Row
 
@@ -355,7 +356,8 @@ class Document:
 
         Each is [row, node, splices, removed, lines, timer, whether it precedes the rows], and may be followed by the
         texts of large messages and of ``me.explain``. ``known`` is the number of rows whose state is known, and
-        ``gaps`` maps a node to the first row in which its state is unknown, and the reason.
+        ``gaps`` maps a node to the first row in which its state is unknown, and the reason. ``explains`` says whether
+        the rows are worded for a reader.
         """
         self._encode_changes()
         history = self._run.history
@@ -367,6 +369,7 @@ class Document:
 
         return {
             "start": start, "changes": self._changes[start:], "complete": is_complete,
+            "explains": has_own_reasons(history.changes),
             "known": len(self) if is_complete else row_at(history.inputs[history.replayed].time_s),
             "gaps": {self._nodes[node]: (row_at(time_s), reason) for node, (time_s, reason) in history.gaps.items()},
         }  # fmt: skip

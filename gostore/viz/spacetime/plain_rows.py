@@ -7,6 +7,7 @@ only when a diagram is rendered. The debugger's panels keep every value complete
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -16,6 +17,7 @@ from gostore.protocol.message_labels import LARGE_BYTES
 from gostore.protocol.plain_text import plain_text
 from gostore.protocol.presentation import presentation_of_run
 from gostore.protocol.values import short
+from gostore.testbed.state_history import StateChange
 from gostore.viz.messages.fields import MessageFields, join_fields, parts_of
 from gostore.viz.spacetime.labels import PROTOCOL, describe_diagram_event, label_of
 from gostore.viz.spacetime.run import Run
@@ -32,10 +34,15 @@ FIELD_CHARACTERS: Final = 24
 
 
 def explains_itself(run: Run) -> bool:
-    """Return whether the protocol of a run gives reasons."""
+    """Return whether the protocol of a run gives reasons. This repeats its first steps."""
     history = run.history
     history.advance(max(PROBED_STEPS - history.replayed, 0))
-    return any(change.reason for change in history.changes[:PROBED_STEPS])
+    return has_own_reasons(history.changes)
+
+
+def has_own_reasons(changes: Sequence[StateChange]) -> bool:
+    """Return whether the outermost class gives reasons. Those of a layer do not tell what its owner's messages mean."""
+    return any(change.reason and not change.reason_layer for change in changes[:PROBED_STEPS])
 
 
 def plain_rows(run: Run, rows: tuple[DiagramRow, ...]) -> tuple[DiagramRow, ...]:
@@ -57,7 +64,7 @@ def _reasons_by_event(run: Run, until_s: float) -> dict[int, tuple[int, str]]:
     """Map the ``id`` of each event of an explained callback to the callback's row in the run, and to its reason."""
     last_inputs = run.history.inputs[EXPLAINED_STEPS_MAX : EXPLAINED_STEPS_MAX + 1]
     changes = run.changes_until(min([until_s, *(step.time_s for step in last_inputs)]))
-    reasons = {}
+    reasons: dict[int, tuple[int, str]] = {}
     # A timer publishes no event. If its actions wait for a save, the row of that save gets its reason.
     untold: dict[str, str] = {}
     for index, row in enumerate(run.rows):

@@ -72,3 +72,22 @@ def test_only_the_beginning_of_a_run_without_reasons_is_repeated(monkeypatch):
     diagram = diagram_of(Silent, "go")
     diagram.svg()
     assert diagram.run.history.replayed == 2
+
+
+class Owner:
+    def on_start(self):
+        self.broadcast = self.me.use(gs.algorithms.CausalBroadcast, on_deliver=self.take)
+
+    def on_request(self, request):
+        self.broadcast.broadcast("hello")
+        return "sent"
+
+    def take(self, *delivery):
+        pass
+
+
+def test_the_reasons_of_a_layer_do_not_shorten_the_messages_of_its_owner():
+    diagram = diagram_of(Owner, "go")
+    text = diagram.text()
+    assert any(change.reason for change in diagram.run.history.changes)
+    assert all(row.words in text for row in diagram.rows)

@@ -91,13 +91,12 @@ class Trace {
   }
 
   // Take a portion of state changes. It may overlap what is known, if another view has asked for it.
-  addStates({ start, changes, complete, known, gaps }) {
+  addStates({ start, changes, complete, known, gaps, explains }) {
     if (start > this.changeCount || known < this.states.known) return;
     for (const [row, node, splices, removed, lines, timer, isInitial, large = [], reason = ""] of changes.slice(this.changeCount - start)) {
       const change = { row, splices, removed, lines, timer, reason };
       this.changes[node].push(change);
       this.changeCount++;
-      if (reason) this.hasReasons = true; // the rows are then worded for a reader, and the panels keep the complete values
       for (const [message, text] of large) {
         this.messages.text[message] = this.texts.push(text) - 1;
         this.haystacks[this.arrivedIn[message]] = undefined;
@@ -109,6 +108,7 @@ class Trace {
       if (Object.keys(removed).length) this.removals++;
     }
     this.states = { complete, known, gaps };
+    this.hasReasons ||= explains; // the rows are then worded for a reader, and the panels keep the complete values
   }
 
   isStart(row) {
