@@ -109,7 +109,6 @@ class Blockchain(SignedReplica):
         if chain:
             self.final = block
             self.executed += chain
-            self.me.explain("executes up to height {}", self.heights[block.id])
             self.commit([command for each in chain for command in each.commands])
 
     def newest_block(self) -> Block:

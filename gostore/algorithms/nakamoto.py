@@ -177,6 +177,7 @@ class Nakamoto(Blockchain):
             self.roll_back()
             chain = self.chain_to(self.tip, 0)
         if len(chain) >= self.confirmations:
+            self.me.explain("executes up to height {}", self.height - self.confirmations + 1)
             self.finalize(chain[-self.confirmations])
 
     def roll_back(self) -> None:

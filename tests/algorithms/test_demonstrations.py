@@ -58,6 +58,7 @@ def test_a_demonstration_tells_its_story_in_plain_words(cls):
     pictures = [frame["picture"] for frame in frames_in(played.playback)]
     assert len({picture["caption"] for picture in pictures} - {""}) >= 4
     assert [notice for picture in pictures for notice in picture["notices"]] == []
+    assert not any(table["conflicts"] for picture in pictures for table in picture["logs"]) or cls.__name__ == "Raft"
     figures = {figure["text"] for picture in pictures for figure in picture["figures"] or ()}
     assert figures or cls.__name__ in RINGS
     fields = {flight["fields"] for picture in pictures for flight in picture["motion"]["flights"]}

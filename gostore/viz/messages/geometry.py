@@ -70,7 +70,7 @@ def measure(selection: Selection, columns: Columns, headings: Sequence[Heading])
     free: dict[str, float] = {}  # the position of each lane's next step
     for column, heading in enumerate(headings):
         left = geometry.edges[-1]
-        right = left + (BREAK_PX if column in columns.breaks else _least_width(heading))
+        right = left + (BREAK_PX if column in columns.breaks and not heading.reasons else _least_width(heading))
         for step in by_column.get(column, ()):
             x = max(left, free.get(step.lane, left))
             if columns.of_step[step] == column:

@@ -51,8 +51,6 @@ _SYMBOLS: Final = {
     "stretch": "▬ one step",
 }
 
-REASON_PX_MIN: Final = 64
-"""Below a narrower column, words would be broken."""
 _RECORD: Final = re.compile(r"\w+\((?=\w+=)")
 _FIELD_NAME: Final = re.compile(r"\b\w+=")
 
@@ -218,7 +216,7 @@ class _Painter:
             left, right = self._edges(column)
             y = top_y
             for sentence, time_s in heading.reasons:
-                lines = wrap(f"{sentence}.", max(right - left - 10, REASON_PX_MIN))
+                lines = wrap(f"{sentence}.", right - left - 10)
                 texts = (_text(left + 5, y + LINE_PX * index, line, ink("ink")) for index, line in enumerate(lines))
                 parts.append(self._timed(time_s, "".join(texts)))
                 y += LINE_PX * len(lines) + 6

@@ -124,6 +124,9 @@ class Encodings:
             errors["show"] = f"show: {type(error).__name__}: {error}"
         for channel, selectors in self.channels.items():
             if channel in self.declared and class_name not in self.declaring_classes:
+                # An attribute with the name of a declared function would be taken for that function's result.
+                functions = {name for name, selector in selectors.items() if callable(selector)}
+                fields = {path: one for path, one in fields.items() if path not in functions}
                 continue
             for name, selector in selectors.items():
                 try:
