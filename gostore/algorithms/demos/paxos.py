@@ -32,7 +32,10 @@ def figure(node: Any) -> Any:
 
 picture = {
     "color": {"promised to": lambda node: node.promised.proposer or None},
-    "label": {"decided": lambda node: node.decision and node.decision.value},
+    "label": {
+        "promised": lambda node: plain_text(node.promised) if node.promised.number else None,
+        "decided": lambda node: node.decision and node.decision.value,
+    },
     "edges": False,
     "figure": figure,
     "requests": [("propose", "a")],

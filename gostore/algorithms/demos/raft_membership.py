@@ -15,9 +15,10 @@ def members(node: Any) -> str:
 
 def log(node: Any) -> Any:
     cells = raft.log(node)
-    for index, configuration in node.configurations.items():
-        if index > len(cells) - len(list(node.log)):  # the entry is not discarded
-            cells[index - 1] = (cells[index - 1][0], " ".join(configuration.members))
+    kept = list(node.log)
+    for position, entry in enumerate(kept, len(cells) - len(kept)):
+        if hasattr(entry, "configuration"):
+            cells[position] = (entry.term, " ".join(entry.configuration.members))
     return cells
 
 
