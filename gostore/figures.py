@@ -204,7 +204,7 @@ def elements_in(value: object) -> tuple[Element, ...]:
     for one in listed:
         if one is not None and not isinstance(one, Element):
             raise TypeError(f"expected a Tally, Row, Tree or Ring of gs.figures, or a list of them, got {one!r:.40}")
-    return tuple(one for one in listed if one is not None)
+    return tuple(one for one in listed if isinstance(one, Element))
 
 
 def _last(items: Collection[T]) -> list[T]:

@@ -7,8 +7,8 @@ ring.
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.chord import IDENTIFIER_BITS, IDENTIFIERS
 from gostore.algorithms.demos import Cluster, expire, send
+from gostore.algorithms.overlays import IDENTIFIER_BITS, IDENTIFIERS
 
 
 def percent(identifier: Any) -> Any:
@@ -61,8 +61,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "or after it, clockwise."
     )
     view.caption(
-        "A node knows its next successors, and has fingers: the first nodes beyond 1/2, 1/4, 1/8, … of the ring "
-        "from itself."
+        "A node knows its next successors, and has fingers: the first nodes beyond half of the ring from itself, "
+        "a quarter, an eighth, and so on."
     )
     send(cluster, "n1", "lookup", "pear")
     view.step(0.05)

@@ -14,8 +14,8 @@ def figure(node: Any) -> Any:
     cells = {
         peer: f"{silence} of {node.patience.get(peer, node.first_patience)}" for peer, silence in node.silence.items()
     }
-    cells = dict.fromkeys(node.me.nodes()) | cells | dict.fromkeys(node.suspected, "suspect")
-    return gs.figures.Row("Silent periods, of those tolerated", cells, marked=node.suspected)
+    row = dict.fromkeys(node.me.nodes()) | cells | dict.fromkeys(node.suspected, "suspect")
+    return gs.figures.Row("Silent periods, of those tolerated", row, marked=node.suspected)
 
 
 picture = {"color": False, "edges": "suspected", "label": False, "log": False, "figure": figure}
