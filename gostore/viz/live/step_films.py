@@ -229,7 +229,8 @@ def film_counterexample(replay: Any, encodings: Encodings, **options: Any) -> Fi
     if run.is_violation or replay.token.what:
         last = film.frames[-1]
         story = {"head": f"Violation: {diagram.title}", "more": last.picture["story"]["head"]}
-        film.add_picture(Position(replay.step, 1), last.picture | {"story": story, "actor": ""}, last.ring)
+        ending = {"story": story, "actor": "", "is_routine": False}
+        film.add_picture(Position(replay.step, 1), last.picture | ending, last.ring)
     return film
 
 
