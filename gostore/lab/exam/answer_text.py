@@ -21,8 +21,8 @@ HINTS: Final = {
     AnswerType.STEPS: "one step in each line, or steps with semicolons between them",
 }
 
-_BETWEEN_STEPS: Final = re.compile(r"[;\n]|,(?![^()]*\))")
-"""A comma separates steps too, unless it is within the parentheses of a message."""
+_BETWEEN_STEPS: Final = re.compile(r"[;\n]|,(?![^()]*(?:\([^()]*\)[^()]*)*\))")
+"""A comma separates steps too, unless it is within the parentheses of a message, which may contain further ones."""
 
 
 def words_of(text: str) -> list[str]:
@@ -59,6 +59,8 @@ def matching_step(written: str, names: Sequence[str]) -> str:
     Raises :class:`BadRequest` if no name fits, or several.
     """
     words = [word for word in words_of(written) if word != "to"]
+    if len(words) < 2:
+        raise BadRequest("it names no step; write the node and what it does, or a sender, a receiver and a type")
     fitting = [name for name in names if words_of(name)[: len(words)] == words]
     if len(fitting) == 1:
         return fitting[0]

@@ -14,7 +14,7 @@ from gostore.explore.model.global_state import GlobalState
 from gostore.explore.model.step import StepKind
 from gostore.lab.exam.executions import StateGraph, enabled_steps, graph_of, message_parts, setup_of
 from gostore.lab.exam.figures import Arrow, LocalStep, sequence_figure
-from gostore.lab.exam.puzzles import Puzzle
+from gostore.lab.exam.puzzles import NAMES, Puzzle, renamed
 from gostore.lab.exam.questions import AnswerType, Figure, Part, Question, Scenario, listed
 
 POINTS: Final = 4
@@ -26,9 +26,9 @@ LUCK_MAX: Final = 0.5
 Path = tuple[str, ...]
 
 _NOTATION: Final = (
-    "Write the arrival of a message with its sender, receiver and type, as in “{0} → {1} Type”; its fields are needed "
-    "only if two such messages are in flight. No message arrives twice. Each other step may happen once in "
-    "the whole execution: {others}."
+    "Write the arrival of a message with its sender, receiver and type, as in “{0} → {2} Type”; its fields are needed "
+    "only if two such messages are in flight. No message arrives twice. The other possible steps follow, and each may "
+    "happen at most once in the whole execution: {others}."
 )
 
 
@@ -74,14 +74,19 @@ def _solver_of(puzzle: Puzzle, roles: tuple[str, ...]) -> _Solver:
 
 
 def draw_counterexample(puzzle: Puzzle, rng: Random) -> Question:
-    """Draw the nodes' roles and the first steps of an execution, and ask for its continuation up to a violation."""
+    """Draw the nodes' names and roles and the first steps of an execution, and ask for its continuation."""
+    names = rng.sample(NAMES, 3)
+
+    def named(*texts: str) -> tuple[str, ...]:
+        return tuple(renamed(text, names) for text in texts)
+
     roles = rng.choice(puzzle.algorithm.casts)
     solver = _solver_of(puzzle, roles)
     prefix, state = rng.choice(solver.starts)
     answer = solver.shortest(state)
     assert answer is not None
     algorithm = puzzle.algorithm
-    why = (
+    why = named(
         "Any execution that reaches the goal is right. This is a shortest one, with the node's state after each step:",
         *_narrate(puzzle, solver.graph, state, answer, len(prefix)),
         f"Now {algorithm.goal}.",
@@ -89,19 +94,21 @@ def draw_counterexample(puzzle: Puzzle, rng: Random) -> Question:
     part = Part(
         f"Continue the execution until {algorithm.goal}. It takes at least {len(answer)} more steps.",
         AnswerType.STEPS,
-        "; ".join(answer),
+        "; ".join(named(*answer)),
         why,
         points=POINTS,
-        scenario=Scenario(puzzle.name, roles, prefix),
+        scenario=Scenario(puzzle.name, named(*roles), named(*prefix)),
     )
     groups = step_groups(setup_of(puzzle.name, roles).spec)
     others = "; ".join(map(_group_text, groups))
-    text = (
+    text = named(
         f"{algorithm.setting.format(*roles)} The correct algorithm has these rules:",
-        _NOTATION.format(*sorted(roles), others=others),
+        _NOTATION.format(*roles, others=others),
     )
-    figure = _figure(solver.graph, prefix)
-    return Question(f"Break {algorithm.title}", text, figure, (part,), algorithm.rules, f"The mistake: {puzzle.change}")
+    svg, description = _figure(solver.graph, prefix)
+    figure = Figure(renamed(svg, names), named(*description))
+    rules = named(*algorithm.rules)
+    return Question(f"Break {algorithm.title}", text, figure, (part,), rules, f"The mistake: {puzzle.change}")
 
 
 def step_groups(spec: Specification) -> list[list[str]]:

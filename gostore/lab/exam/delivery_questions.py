@@ -48,7 +48,7 @@ def draw_delivery_orders(rng: Random) -> Question:
         why_total = f"All nodes deliver {common} in this order." if not_total is None else _sentence(not_total.text)
         parts = (
             choice_part("Which is the strongest order that the deliveries satisfy?", CHOICES, CHOICES[level], *why),
-            yes_no_part("Do they satisfy total order, that is, do all nodes deliver alike?", is_total, why_total),
+            yes_no_part("Do all nodes deliver the values in the same order (total order)?", is_total, why_total),
         )
         return Question("Orders of broadcast", (_TEXT,), delivery_figure(actions), parts)
 

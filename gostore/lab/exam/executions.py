@@ -19,7 +19,7 @@ from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search_config import Setup, setup_for
 from gostore.lab.exam.answer_text import matching_step
 from gostore.lab.exam.message_text import message_text
-from gostore.lab.exam.puzzles import PUZZLES
+from gostore.lab.exam.puzzles import PUZZLES, cast_of, renamed
 from gostore.lab.exam.questions import Scenario
 from gostore.protocol.values import unpack
 
@@ -120,14 +120,15 @@ def reaches_violation(scenario: Scenario, steps: Iterable[str]) -> bool:
 
     Raises :class:`BadRequest` at a step that cannot be taken.
     """
-    graph = graph_of(scenario.puzzle, scenario.roles)
+    graph = graph_of(scenario.puzzle, cast_of(scenario.roles))
     state = graph.first
     for number, written in enumerate([*scenario.prefix, *steps], 1):
+        successors = {renamed(name, scenario.roles): after for name, after in graph.successors[state].items()}
         try:
-            name = matching_step(written, list(graph.successors[state]))
+            name = matching_step(written, list(successors))
         except BadRequest as error:
             raise BadRequest(f"step {number} is {written!r:.60}, but {error.message}") from None
-        after = graph.successors[state][name]
+        after = successors[name]
         if after is None:
             return True
         state = after

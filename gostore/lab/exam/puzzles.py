@@ -6,7 +6,8 @@ imported only when a puzzle is used, because the students' wheel may omit them.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Sequence
 from importlib import import_module
 from itertools import permutations
 from typing import Any, Final, NamedTuple
@@ -16,13 +17,15 @@ from gostore.check.specification import Specification
 from gostore.lab.exam.message_text import value_text
 
 NODES: Final = ("n1", "n2", "n3")
+NAMES: Final = tuple(f"n{number}" for number in range(1, 10))
+"""The names of which a question uses three, so that the steps of one student do not fit the question of another."""
 
 
 class Algorithm(NamedTuple):
     """An entry of the library in a small scenario. In its texts, ``{0}`` to ``{2}`` are the nodes in the three roles.
 
     ``specify`` receives the class and these nodes. ``describe`` gives the state of a node's object.
-    ``casts`` has the possible assignments of nodes to the roles.
+    ``casts`` has the possible assignments of :data:`NODES` to the roles.
     """
 
     entry: str
@@ -55,9 +58,23 @@ class Puzzle(NamedTuple):
         return spec.replace(crashes=self.crashes, deadlock=False)
 
 
-def _specify_paxos(cls: type, one: str, other: str, _: str) -> Specification:
+def renamed(text: str, names: Sequence[str]) -> str:
+    """Replace :data:`NODES` in a text by ``names`` in their sorted order.
+
+    The algorithms only compare names, so one search with :data:`NODES` serves all names that are in the same order.
+    """
+    return re.sub(r"\bn[123]\b", lambda match: sorted(names)[NODES.index(match[0])], text)
+
+
+def cast_of(roles: Sequence[str]) -> tuple[str, ...]:
+    """Return the assignment of :data:`NODES` to the roles that :func:`renamed` turns into ``roles``."""
+    return tuple(NODES[sorted(roles).index(node)] for node in roles)
+
+
+def _specify_paxos(cls: type, *nodes: str) -> Specification:
+    one, other, _ = nodes
     ask = {one: [("propose", "x")], other: [("propose", "y")]}
-    return Specification(cls, NODES, ask=ask, timers=0, partition=[[one], [other]], check="consensus")
+    return Specification(cls, sorted(nodes), ask=ask, timers=0, partition=[[one], [other]], check="consensus")
 
 
 def _describe_paxos(node: Any) -> str:
@@ -66,8 +83,10 @@ def _describe_paxos(node: Any) -> str:
     return f"promised {promised}, accepted {value_text(node.accepted)}, decided {decided}"
 
 
-def _specify_raft(cls: type, one: str, other: str, _: str) -> Specification:
-    return Specification(cls, NODES, timers={one: 1, other: 1}, partition=[[one], [other]], always=_one_leader_per_term)
+def _specify_raft(cls: type, *nodes: str) -> Specification:
+    one, other, _ = nodes
+    timers = {one: 1, other: 1}
+    return Specification(cls, sorted(nodes), timers=timers, partition=[[one], [other]], always=_one_leader_per_term)
 
 
 def _one_leader_per_term(nodes: dict[str, Any]) -> str | None:
@@ -92,7 +111,7 @@ def _specify_causal(cls: type, *nodes: str) -> Specification:
 
     protocol = gs.role(cls, below=gs.role(gs.algorithms.BestEffortBroadcast, links=DirectLinks))
     ask = {node: [("broadcast", value)] for node, value in zip(nodes, "xyz", strict=True)}
-    return Specification(protocol, NODES, channels="reliable", ask=ask, timers=0, check="causal")
+    return Specification(protocol, sorted(nodes), channels="reliable", ask=ask, timers=0, check="causal")
 
 
 def _describe_causal(node: Any) -> str:
@@ -103,7 +122,7 @@ def _specify_snapshot(cls: type, starter: str, sender: str, receiver: str) -> Sp
     from gostore.algorithms.chandy_lamport import no_message_is_missing
 
     ask: dict[str, list[Any]] = {starter: ["snapshot"], sender: [("send", receiver, "x")]}
-    return Specification(cls, NODES, ask=ask, timers=0, always=no_message_is_missing)
+    return Specification(cls, sorted([starter, sender, receiver]), ask=ask, timers=0, always=no_message_is_missing)
 
 
 def _describe_snapshot(node: Any) -> str:
@@ -171,8 +190,7 @@ COMMIT: Final = Algorithm(
     "both commit and abort have been decided, at any nodes",
     _specify_commit,
     _describe_commit,
-    # The coordinator is the node with the lowest name.
-    tuple((f"n{first}", f"n{first + 1}", f"n{first + 2}") for first in range(1, 7)),
+    (NODES,),  # The coordinator is the node with the lowest name.
 )
 CAUSAL: Final = Algorithm(
     "CausalBroadcast",

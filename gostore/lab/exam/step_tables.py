@@ -6,6 +6,7 @@ scenario without its property. It therefore holds neither a violation nor a path
 
 from __future__ import annotations
 
+import json
 from functools import cache
 from typing import Any
 
@@ -13,18 +14,23 @@ from gostore.explore.model.network import Network
 from gostore.explore.search_config import setup_for
 from gostore.lab.exam.counterexample_questions import step_groups
 from gostore.lab.exam.executions import enabled_steps, message_name, state_graph
-from gostore.lab.exam.puzzles import PUZZLES
+from gostore.lab.exam.puzzles import PUZZLES, cast_of, renamed
 from gostore.protocol.values import unpack
 
 
-@cache
 def step_table(puzzle: str, roles: tuple[str, ...]) -> dict[str, Any]:
     """Return the table as plain data for ``static/page.js``.
 
     ``states`` has each local state's text and its moves, by the name of the step. A move is the next state, the names
     of the messages sent, and the delivered values. ``first`` has each node's first state.
     """
-    spec = PUZZLES[puzzle].specification(roles).replace(check=None, always=None)
+    table: dict[str, Any] = json.loads(renamed(json.dumps(_table_of(puzzle, cast_of(roles))), roles))
+    return table
+
+
+@cache
+def _table_of(puzzle: str, cast: tuple[str, ...]) -> dict[str, Any]:
+    spec = PUZZLES[puzzle].specification(cast).replace(check=None, always=None)
     graph = state_graph(setup_for(spec))
     rules = graph.rules
     outcomes: dict[int, dict[str, Any]] = {number: {} for state in graph.successors for number in state.nodes}

@@ -20,8 +20,7 @@ class Model:
     def __init__(self, text, facts):
         allowed = text.partition("the whole execution:")[2]
         self.groups = [re.findall("“(.*?)”", group) for group in allowed.split(";")]
-        lowest = int(re.search(r"“n(\d) → ", text)[1])
-        self.nodes = {f"n{number}": self.fresh() for number in range(lowest, lowest + 3)}
+        self.nodes = {node: self.fresh() for node in sorted(set(re.findall(r"\bn\d\b", text)))}
         self.apart = re.findall(r"No message passes between (n\d) and (n\d)", text)
         self.in_flight = []
         self.decided = set()

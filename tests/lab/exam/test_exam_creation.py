@@ -80,7 +80,7 @@ def test_every_exam_covers_the_topics_and_kinds_that_it_can():
         (["--topics", "paxos", "--kinds", "clocks"], {}, "its kinds are next-step, counterexample"),
         (["--topics", "paxos", "--kinds", "next-step,clocks"], {}, "its topics are logical-time"),
         (["--topics", "paxos,raft", "--questions", "1"], {}, "raise --questions"),
-        (["--topics", "paxos", "--kinds", "counterexample"], {"roster": roster_of(40)}, "too few different questions"),
+        (["--topics", "atomic-commit", "--kinds", "counterexample"], {"roster": roster_of(200)}, "too few different"),
         ([], {"roster": roster_of(5001)}, "split it"),
         ([], {"secret": "1234"}, "at least 16 characters"),
         ([], {"title": " "}, "cannot be the title"),
@@ -110,10 +110,10 @@ def test_pages_and_sheets_do_not_depend_on_the_keys():
 
 def test_the_table_of_a_page_does_not_depend_on_the_property(monkeypatch):
     arguments = "BreaksPromise", ("n1", "n2", "n3")
-    table = json.dumps(step_tables.step_table(*arguments))
+    table = json.dumps(step_tables._table_of(*arguments))
     specification = Puzzle.specification
     monkeypatch.setattr(Puzzle, "specification", lambda *given: specification(*given).replace(always=lambda _: False))
-    assert json.dumps(step_tables.step_table.__wrapped__(*arguments)) == table
+    assert json.dumps(step_tables._table_of.__wrapped__(*arguments)) == table
 
 
 def test_no_file_holds_the_secret_and_a_page_names_only_its_student(tmp_path):

@@ -4,15 +4,18 @@ import re
 from collections import Counter
 from dataclasses import replace
 from functools import cache
+from itertools import permutations
 from random import Random
 from xml.etree import ElementTree
 
 import pytest
 
-from gostore.core.errors import NotSupported
-from gostore.lab.exam.answer_text import steps_in
+from gostore.core.errors import BadRequest, NotSupported
+from gostore.lab.exam.answer_text import matching_step, steps_in
 from gostore.lab.exam.catalog import FORMS
+from gostore.lab.exam.executions import graph_of
 from gostore.lab.exam.marking import mark_part
+from gostore.lab.exam.puzzles import cast_of, renamed
 from gostore.lab.exam.questions import COUNTEREXAMPLE, AnswerType, Part, choice_part
 from tests.lab.exam.brute_force import solve
 from tests.lab.exam.puzzle_models import model_of, on_paper
@@ -127,7 +130,31 @@ def test_an_execution_may_be_written_in_the_ways_of_paper():
 
 def test_an_abbreviation_that_fits_two_steps_is_not_guessed():
     (part,) = drawn("ForgetsDecision", 1)[0].parts
-    assert "it could mean" in mark_part(part, part.scenario.roles[0]).remark
+    for vague in (part.scenario.roles[0], "to"):
+        assert "it names no step" in mark_part(part, vague).remark
+    with pytest.raises(BadRequest, match="it could mean"):
+        matching_step("n1 -> n2 Decision", ["n1 → n2 Decision(abort)", "n1 → n2 Decision(commit)"])
+
+
+def test_a_comma_within_nested_parentheses_does_not_end_a_step():
+    steps = ["n3 → n2 Promise(1.n2, (1.n1, x))", "n3 restart", "n2 → n3 Accept(1.n2, x)"]
+    assert steps_in(", ".join(steps)) == steps
+
+
+def test_the_execution_of_one_student_hardly_ever_fits_the_question_of_another():
+    parts = [question.parts[0] for question in drawn("ForgetsDecision", 40)]
+    copies = [mark_part(own, other.key).points > 0 for own, other in permutations(parts, 2)]
+    assert sum(copies) / len(copies) < 0.02
+
+
+def test_other_names_in_the_same_order_change_no_execution():
+    for name in PUZZLES:
+        (part,) = drawn(name, 1)[0].parts
+        roles = part.scenario.roles
+        searched = graph_of(name, cast_of(roles)).successors.values()
+        expected = [[(renamed(step, roles), after is None) for step, after in steps.items()] for steps in searched]
+        direct = graph_of(name, roles).successors.values()
+        assert [[(step, after is None) for step, after in steps.items()] for steps in direct] == expected
 
 
 def test_marking_stops_if_the_algorithm_no_longer_fits_the_key():

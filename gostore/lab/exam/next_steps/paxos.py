@@ -16,7 +16,7 @@ VALUES: Final = ("x", "y", "z")
 OWN_VALUE: Final = "w"
 
 _NOTATION: Final = (
-    "Five nodes run single-decree Paxos, and each is a proposer and an acceptor. The figure shows all that happens to "
+    "Five nodes run Paxos for one value, and each is a proposer and an acceptor. The figure shows all that happens to "
     "n1, but not what n1 sends. The ballot 4.n2 has the number 4 and belongs to n2."
 )
 

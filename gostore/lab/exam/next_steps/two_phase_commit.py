@@ -58,7 +58,7 @@ def draw_coordinator_step(rng: Random) -> Question:
 
     text = (
         "On the request, n1 votes yes itself, sends Prepare to the others, and starts its timer. It announces its "
-        "decision once, and repeats it only for an Inquiry."
+        "decision once, and repeats it only for an Inquiry. It ignores an Inquiry until it has decided."
     )
     return _draw_step(rng, "the coordinator", _node("n1", "commit"), draw_inputs, _COORDINATOR_CASES, text)
 
@@ -75,7 +75,10 @@ def draw_participant_step(rng: Random) -> Question:
             inputs[-1] = Receipt("n1", Decision(rng.choice(DECISIONS[1:]) if has_voted_yes else "abort"))
         return inputs
 
-    text = "n2 votes yes unless it has received the request to refuse before its vote. It saves that request to disk."
+    text = (
+        "n2 votes yes unless it has received the request to refuse before its first vote. It saves that request to "
+        "disk. Until it has decided, it answers every Prepare."
+    )
     return _draw_step(rng, "a participant", _node("n2", "refuse"), draw_inputs, _PARTICIPANT_CASES, text)
 
 
