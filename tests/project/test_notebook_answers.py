@@ -16,10 +16,13 @@ import pytest
 
 import gostore as gs
 from docs.pictures.notebooks import execute
+from gostore.algorithms.mistakes.raft import ForgetsVote
+from gostore.algorithms.raft import Raft, RequestVote
 from gostore.client.objects import DbHandle
 from gostore.experiments.lessons import find, run_scenario
 from gostore.experiments.simulation import run_seed
 from gostore.faults import Step
+from gostore.lab.exam.lone_node import RESTART, LoneNode, Receipt
 
 NOTEBOOKS = Path(__file__).parents[2] / "notebooks"
 DEFINITIONS = (ast.Import, ast.ImportFrom, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
@@ -354,3 +357,9 @@ def test_23_a_second_successor_only_makes_the_counterexample_longer(notebook):
     longer = search_chord(book, book.Chord)
     assert longer.outcome == "violated"
     assert len(longer.steps) > len(shorter.steps)
+
+
+def test_37_a_correct_server_refuses_the_second_candidate_after_a_restart():
+    inputs = [Receipt("n2", RequestVote(1, 0, 0)), RESTART, Receipt("n3", RequestVote(1, 0, 0))]
+    correct, broken = ([len(step.sent) for step in LoneNode(cls, 3).run(inputs)] for cls in (Raft, ForgetsVote))
+    assert (correct, broken) == ([1, 0, 0], [1, 0, 1])

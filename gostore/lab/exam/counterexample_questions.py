@@ -123,7 +123,8 @@ def step_groups(spec: Specification) -> list[list[str]]:
         groups.append([f"{node} timeout" for node in spec.names])
     if spec.crash_budget:
         groups.append([f"{node} restart" for node in spec.names])
-    return sorted(groups)
+    # Single steps come first, so that a sheet's "only one of" cannot be read as covering them.
+    return sorted(groups, key=lambda group: (len(group), group))
 
 
 def _group_text(group: Sequence[str]) -> str:
