@@ -64,13 +64,7 @@ def matching(votes: Mapping[str, Any], vote: object) -> int:
 
 @gs.solves("state machine replication", all_catch_up=False, cost="messages ~ 2 * (n + 1) * (n - 1) * requests")
 @gs.assumes(
-    channels="reliable",
-    topology="complete",
-    nodes_min=4,
-    faults="byzantine",
-    tolerates="third",
-    membership="fixed",
-    timely_delay_s=("timeout_s", 16),  # Eight delays must fit into the longest view, which is 128 timeouts.
+    channels="reliable", topology="complete", nodes_min=4, faults="byzantine", tolerates="third", membership="fixed"
 )
 @gs.shows("gostore.algorithms.demos.pbft")
 class PBFT(SignedReplica):

@@ -18,6 +18,8 @@ from tests.algorithms.entry import sent
 
 REGIONS = list(FIVE_REGIONS)
 
+QUEUES_COUNT_AS_DELAYS = pytest.mark.filterwarnings("ignore:EPaxos assumes delays of at most")
+
 
 class Bank:
     reads = ("balance",)
@@ -209,6 +211,7 @@ def test_pruning_bounds_the_latency_under_a_stream_of_conflicts():
 @pytest.mark.slow
 @pytest.mark.parametrize("write", [own_key, one_key])
 @pytest.mark.parametrize("batch_size", [1, 4])
+@QUEUES_COUNT_AS_DELAYS
 def test_overload_keeps_the_throughput_and_causes_no_recovery(write, batch_size):
     def throughput(clients):
         protocol = gs.role(EPaxos, batch_size=batch_size)
@@ -227,6 +230,7 @@ class EPaxosWithSilentBursts(EPaxos):
 
 
 @pytest.mark.slow
+@QUEUES_COUNT_AS_DELAYS
 def test_a_burst_that_lasts_several_timeouts_causes_no_recovery():
     def recoveries(cls):
         with gs.simulate(gs.role(cls, timeout_s=0.1), 3, seed=1, latency=0.002, service_time=0.001) as cluster:

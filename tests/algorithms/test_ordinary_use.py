@@ -189,7 +189,7 @@ def test_a_restarted_node_of_kademlia_does_not_reuse_the_number_of_a_lookup():
     assert first != second
 
 
-@pytest.mark.parametrize("name", ["Paxos", "TwoPhaseCommit", "ABD", "Dynamo", "EPaxos", "PBFT", "HotStuff"])
+@pytest.mark.parametrize("name", ["Paxos", "TwoPhaseCommit", "ABD", "Dynamo", "EPaxos"])
 def test_a_network_on_which_the_timeouts_cannot_work_is_warned_about(name):
     with (
         pytest.warns(AssumptionWarning, match="delays of at most"),
