@@ -37,8 +37,8 @@ export class FilmControls {
   /** @param {KeyboardEvent} event */
   onKey(event) {
     const target = /** @type {Element} */ (event.target);
-    const isTaken = target.closest(".gs-node, .gs-side, .gs-mistakes") || event.altKey || event.metaKey || event.ctrlKey;
-    if (isTaken) return;
+    const hasModifier = event.altKey || event.metaKey || event.ctrlKey;
+    if (hasModifier || target.closest(".gs-node, .gs-side, .gs-mistakes")) return;
     if (event.key in KEY_FRAMES) this.move(KEY_FRAMES[event.key]);
     else if (event.key === " " && !target.closest("button, [role=button]")) this.bar.playButton.click();
     else return;
