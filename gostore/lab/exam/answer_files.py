@@ -34,11 +34,15 @@ ARCHIVE_DEPTH_MAX: Final = 2
 
 
 class Answers(NamedTuple):
-    """A student's answers by label. ``saved_ms`` is the time on the student's computer, or None for paper."""
+    """A student's answers by label. ``saved_ms`` is the time on the student's computer, or None for paper.
+
+    ``sender`` identifies the account that has handed the file in to a platform, even if the roster lacks it.
+    """
 
     source: str
     by_label: dict[str, str]
     saved_ms: float | None
+    sender: str = ""
 
 
 class _File(NamedTuple):
@@ -109,7 +113,8 @@ class AnswerCollection:
             raise BadRequest(f"{submitter_id} has handed it in, but it answers the sheet of {owner.id}")
         if unknown := sorted(content["answers"].keys() - set(labels_of(sheet))):
             raise BadRequest(f"it answers the part {unknown[0]!r:.20}, which the sheet of {owner.id} does not have")
-        self._found[owner].append(Answers(file.shown, content["answers"], content["saved_ms"]))
+        sender = platform_key(file.handed_in)
+        self._found[owner].append(Answers(file.shown, content["answers"], content["saved_ms"], sender))
 
     def add_paper(self, table: Path) -> None:
         """Read the table into which paper sheets were typed. Raises :class:`BadRequest` if it lacks a column."""
@@ -139,7 +144,8 @@ class AnswerCollection:
     def settle(self) -> tuple[dict[Student, Answers], list[str]]:
         """Return the answers that count for each student, and a note on each duplicate that they replace.
 
-        Of different files, the last saved one counts, never the best one. If none is the last, that is a problem.
+        Of different files, the last saved one counts, never the best one. It is a problem if none is the last, or if
+        they have different senders: nobody may replace the answers of another student.
         """
         counted = {}
         notes = []
@@ -164,7 +170,7 @@ def _given(answers: Answers) -> dict[str, str]:
 
 def _replaces(last: Answers, other: Answers) -> bool:
     is_later = last.saved_ms is not None and other.saved_ms is not None and last.saved_ms > other.saved_ms
-    return is_later or _given(last) == _given(other)
+    return (is_later and last.sender == other.sender) or _given(last) == _given(other)
 
 
 def _files_in(path: Path) -> list[Path]:

@@ -111,6 +111,19 @@ def test_a_platform_s_download_reveals_a_file_of_another_student(exam, tmp_path,
     assert problem.endswith(f"{names[1]}: 1013 has handed it in, but it answers the sheet of 1012")
 
 
+@pytest.mark.parametrize(
+    "names", [(MOODLE[0], "Not Enrolled_59_assignsubmission_file/a.json"), (CANVAS[0], "studenttest_2999_9009_a.json")]
+)
+def test_a_sender_whom_the_roster_lacks_cannot_replace_a_student_s_answers(exam, tmp_path, names):
+    own, foreign = names
+    later = answer_file(exam, 0, saved_ms=2000, answers={})
+    result = mark(exam, hand_in(tmp_path / "foreign", {own: answer_file(exam, 0), foreign: later}), status=1)
+    assert result["shares"] == {}
+    assert result["problems"][0].startswith("007 has different answers")
+    again = {own: answer_file(exam, 0), own.replace("a.json", "b.json"): later}
+    assert mark(exam, hand_in(tmp_path / "own", again))["shares"] == {"007": 0}
+
+
 def test_archives_are_read_within_limits(exam, tmp_path):
     zipped(tmp_path / "own.zip", {"a.json": answer_file(exam, 0), "__MACOSX/._a.json": "", "../out.json": "{}"})
     inbox = hand_in(tmp_path / "inbox", {"torn.zip": b"PK\x03\x04 torn"})
