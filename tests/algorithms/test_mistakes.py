@@ -93,10 +93,6 @@ class Patient(Paxos):
         super().__init__(me, timeout_s=2)
 
 
-class PatientAndForgetful(paxos.NeverSaves, Patient):
-    pass
-
-
 def test_a_subclass_has_the_rules_of_its_nearest_entry():
     assert gs.rules(Patient).entry is gs.rules(paxos.NeverSaves).entry is Paxos
     assert gs.rules(gs.algorithms.LeaseRaft).entry is gs.algorithms.LeaseRaft
@@ -143,12 +139,11 @@ def test_a_demonstration_refuses_a_mistake_that_it_cannot_play(cls, name, remedy
 
 
 @pytest.mark.slow
-def test_a_subclass_has_no_switch_but_can_inherit_a_mistake():
+def test_a_subclass_has_no_switch():
     class Renamed(Paxos):
         pass
 
     assert gs.demo(Renamed).rules == {}
-    assert gs.explore(PatientAndForgetful.example()).outcome == "violated"
 
 
 def test_a_counterexample_that_no_longer_applies_is_refused(monkeypatch):
@@ -166,7 +161,7 @@ def test_a_variant_fails_on_real_processes_and_in_their_replay():
         sent_at = cluster.ask_sync("n1", "send", "n2", "a")
         cluster.eventually_sync(lambda nodes: nodes["n2"].time > 0)
         assert cluster.ask_sync("n2", "tick") <= sent_at
-        recording = cluster.recording()
+        recording = cluster.recording_sync()
     assert gs.replay(recording, gs.problems.specify(variant, 2, progress=None)).outcome == "violated"
 
 

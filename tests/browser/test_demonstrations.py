@@ -62,14 +62,15 @@ def test_the_switch_plays_a_mistake_and_returns(tools: ModuleType, chromium: Any
     assert tools.errors_of(chromium) == []
 
 
-class Silent:
-    def on_start(self) -> None:
-        pass
+@gs.shows(requests=["greet"])
+class Greeter:
+    def on_request(self, request: gs.Request) -> str:
+        return "hello"
 
 
 @pytest.mark.slow
 def test_a_class_without_rules_plays_without_a_switch(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
-    chromium.get(gs.demo(Silent).save(tmp_path / "silent.html").as_uri())
+    chromium.get(gs.demo(Greeter).save(tmp_path / "greeter.html").as_uri())
     tools.wait_for("the player", lambda: chromium.find_elements("css selector", ".gs-film-next"))
     assert chromium.find_elements("css selector", ".gs-mistakes") == []
     assert tools.errors_of(chromium) == []
