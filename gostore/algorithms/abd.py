@@ -102,7 +102,7 @@ class ABD(QuorumRegister):
     async def write(self, key: str, value: Any, write_id: Hashable) -> None:
         latest = await self.query(key)
         version = Version(Tag(latest.tag.number + 1, str(write_id)), value)
-        self.me.explain("stores {} at a majority with the next timestamp, {}", value, version.tag.number)
+        self.me.explain("asks a majority to store {} with the next timestamp, {}", value, version.tag.number)
         await self.gather(key, Store(key, version), self.quorum_size())
         self.me.explain("completes the write: a majority stores it")
 

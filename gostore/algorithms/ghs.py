@@ -221,7 +221,7 @@ class GHS:
         if sender == self.tested:
             self.test_next_edge()  # the two tests have crossed, and each serves as the other's rejection
         else:
-            self.me.explain("is in the same fragment as {}, so their edge would close a cycle", sender)
+            self.me.explain("is in the same fragment as {}, so their edge is not outgoing", sender)
             self.me.send(sender, Reject())
 
     def consider(self, peer: str, weight: Weight) -> None:

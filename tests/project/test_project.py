@@ -49,7 +49,7 @@ def test_no_module_takes_the_place_of_a_public_name() -> None:
     assert modules & {*gostore.__all__} == set()
     packages = {file.parent.name for file in (ROOT / "gostore").glob("*/__init__.py")} & {*gostore.__all__}
     assert packages
-    for name in packages - {"algorithms", "problems"}:  # these names mean the packages themselves
+    for name in packages - {"algorithms", "figures", "problems"}:  # these names mean the packages themselves
         __import__(f"gostore.{name}")
         assert callable(getattr(gostore, name)), name
 

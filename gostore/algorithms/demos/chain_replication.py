@@ -67,14 +67,14 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     assert cluster.ask_sync("n4", "read") == 1
     cluster.faults.kill_sync("n3")
     view.caption(
-        "n3 crashes, and the write is lost with it. A perfect failure detector tells all. n4 reports what it has, "
-        "and its new predecessor sends the rest."
+        "n3 crashes before the write reaches it. A failure detector that never errs tells all. n4 reports what it "
+        "has, and its new predecessor sends the rest."
     )
     cluster.wait_settled_sync()
     cluster.faults.kill_sync("n4")
     view.caption(
-        "If the tail crashes, its predecessor becomes the tail. It has all that the tail had. A crashed head is "
-        "likewise replaced by its successor."
+        "If the tail crashes, its predecessor becomes the tail. It has all that the tail had, and commits its "
+        "pending writes. A crashed head is likewise replaced by its successor."
     )
     cluster.wait_settled_sync()
     assert cluster.ask_sync("n2", "read") == 2

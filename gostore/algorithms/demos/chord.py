@@ -84,8 +84,12 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     successor = cluster.instances()["n17"].successors[0]
     predecessor = cluster.instances()[successor].predecessor
     view.caption(
-        f"n17 joins before its successor {successor}, which does not know it yet. Every node stabilizes "
-        "periodically: it asks its successor for that node's predecessor, and notifies it."
+        "n17 joins. A new node finds its successor by a lookup of its own identifier, and owns that node's keys up "
+        f"to this identifier. Here that is {successor}."
+    )
+    view.caption(
+        "Nobody knows n17 yet. Every node stabilizes periodically: it asks its successor for that node's "
+        "predecessor, notifies the successor, and refreshes one finger by a lookup."
     )
     run_stabilization(cluster, view, "n17")
     cluster.eventually_sync(lambda nodes: nodes[successor].predecessor == "n17")

@@ -54,8 +54,12 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
-        "The nodes build the minimum spanning tree. The lightest edge that leaves a fragment belongs to it. Each "
-        "node begins as a fragment of level 0, and connects over its lightest edge."
+        "The nodes seek the minimum spanning tree: the lightest set of edges that connects them. All weights "
+        "differ. A fragment is a part of that tree, and the lightest edge that leaves it belongs to the tree."
+    )
+    view.caption(
+        "Each node begins as a fragment of level 0, and connects over its lightest edge. A Connect waits until the "
+        "other side has chosen the same edge, or has a higher level."
     )
     view.step(0.5)
     view.caption(
@@ -67,7 +71,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.step(1)
     view.caption(
         "Each node tests its lightest unused edge. The neighbour rejects it if it is in the same fragment, and "
-        "else accepts. It delays its answer while its own level is lower."
+        "else accepts. While its level is lower, its name may be out of date, so it waits."
     )
     cluster.eventually_sync(lambda nodes: nodes["n2"].best_weight[0] == 5)
     view.caption(
@@ -81,8 +85,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     cluster.eventually_sync(lambda nodes: any(node.level == 2 for node in nodes.values()))
     view.caption(
-        "The new name spreads along the branches, and the search begins again. The remaining edges lie within the "
-        "fragment, and are rejected."
+        "The new name spreads along the branches, and the search begins again. The tests on the remaining edges "
+        "cross with equal names, so both ends give these edges up."
     )
     cluster.wait_settled_sync()
     view.caption(

@@ -26,7 +26,7 @@ def figure(node: Any) -> Any:
     degree = len(node.undecided) if node.is_member is None else None
     chance = None if degree is None else f"1/{2 * degree}" if degree else "1"
     cells = {"state": state(node), "degree": degree, "chance": chance}
-    return gs.figures.Row("Undecided neighbours", cells, marked=["state"] if node.is_member else [])
+    return gs.figures.Row("Degrees among the undecided", cells, marked=["state"] if node.is_member else [])
 
 
 picture = {"color": state, "label": False, "figure": figure, "fields": ["degree"]}
@@ -41,7 +41,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "The nodes seek a maximal independent set: no two members are neighbours, and every other node is next to "
         "a member. They work in phases of three synchronous rounds."
     )
-    view.caption("Round 1: a node with d undecided neighbours marks itself with probability 1 / 2d.")  # thumbnail
+    view.caption("Round 1: a node with d undecided neighbours marks itself with chance 1 in 2d.")  # thumbnail
     assert any(all(cluster.instances()[f"n{end}"].is_marked for end in edge) for edge in graph.edges)
     view.caption(
         "A marked node tells its neighbours its degree d. Of two marked neighbours, the lower degree gives way, "

@@ -23,7 +23,7 @@ def figure(node: Any) -> Any:
     recent = range(max(len(node.log) - 4, 0), len(node.log))
     chosen = {slot: command_text(node.log[slot]) or "no-op" for slot in recent}
     accepted = {slot: vote(proposal) for slot, proposal in node.accepted.items()}
-    yield gs.figures.Row("Slots", chosen | accepted, marked=chosen, note="filled: chosen; else accepted in ⟨ballot⟩")
+    yield gs.figures.Row("Slots", chosen | accepted, marked=chosen, note="filled: known to be chosen; else accepted")
     size = len(node.me.nodes())
     if node.is_candidate or node.is_leader:
         yield gs.figures.Tally(f"Phase 1: promises for {plain_text(node.promised)}", node.promises, node.q1, among=size)
@@ -59,15 +59,16 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     view.step(0.01)
     view.caption(
-        "An acceptor promises to reject all lower ballots, and reports what it has accepted. With the promises of "
-        "a majority, the node leads."
+        "A ballot is ⟨number, name⟩, so ballots are unique and ordered. An acceptor promises to reject all lower "
+        "ones, and reports what it has accepted. With the promises of a majority, the node leads."
     )
     cluster.eventually_sync(lambda nodes: all(node.leader for node in nodes.values()))
     view.caption("Each command then needs only phase 2: the leader proposes it for the next slot.")  # thumbnail
     send(cluster, "n1", "write", 1)
     view.step(0.01)
     view.caption(
-        "An acceptor accepts unless it has promised a higher ballot. With the votes of a majority, the slot is chosen."
+        "An acceptor accepts unless it has promised a higher ballot. It saves each promise and vote before it "
+        "replies. With the votes of a majority, the slot is chosen."
     )
     cluster.eventually_sync(lambda nodes: len(nodes["n1"].log) == 1)
     view.caption(

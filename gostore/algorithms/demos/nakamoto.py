@@ -40,19 +40,27 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
-        "The nodes keep one log without any votes. They mine: a lottery, which stands for proof of work, lets a "
-        "random node create the next block now and then."
+        "The nodes keep one log without any votes. To add a block, a node needs a proof of work: the solution of a "
+        "puzzle that takes many random tries, and that anybody can check at once."
+    )
+    view.caption(
+        "Here a lottery stands for that puzzle. A node's chance is its share of the mining power, which is the "
+        "computing power. The first block, genesis, is fixed."
     )
     mine(cluster, view, "n2")
     view.caption(
         "A block names its parent, and goes to all nodes. Each node follows the longest chain that it knows, and "
         "mines on its tip."
     )
+    view.caption(
+        "In a real network, that name is the parent's hash, and nodes reject an invalid block or proof. So whoever "
+        "changes an old block must redo the work of all later ones."
+    )
     mine(cluster, view, "n3")
     cluster.faults.partition_sync(["n1"])
     view.caption(
-        "n1 is cut off. It gets a write, which waits in its pool, and puts it into its next block. It does not "
-        "execute the write yet."
+        "n1 is cut off, so its messages wait. It gets a write, and puts it into its next block. Nodes execute only "
+        "blocks that are at least three deep, so the write must wait."
     )
     send(cluster, "n1", "write", 1)
     view.step(0.01)

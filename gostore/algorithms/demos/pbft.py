@@ -95,8 +95,12 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
-        "Of 3f + 1 = 4 replicas, f = 1 may lie. Pre-prepare: the primary of the view, n1, gives a signed request "
-        "the next sequence number."
+        "Of 3f + 1 = 4 replicas, f = 1 may be Byzantine: it may lie. A view is a numbered period with one primary, "
+        "and the replicas take turns. n1 is the primary of view 0."
+    )
+    view.caption(
+        "Pre-prepare: the primary gives a signed request the next sequence number, and sends that to the other "
+        "replicas, the backups."
     )
     send(cluster, "n1", "write", 1)
     view.step(0.025)
@@ -110,7 +114,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     view.step(0.05)
     view.caption(
-        "Every replica sends its result. f + 1 equal results prove it, because one of them is from a correct replica."
+        "The asked replica has executed the request itself, and answers. One that had not would trust f + 1 equal "
+        "results of the others, because one of them is from a correct replica."
     )
     view.step(0.05)
     view.caption("Now the primary lies. It tells n2 that number 2 is the next write, and tells n3 that it is a no-op.")
@@ -123,15 +128,22 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.step(0.3)
     assert all(len(cluster.instances()[node].log) == 1 for node in ("n2", "n3", "n4"))
     view.caption(
-        "A backup that waits too long leaves the view. It sends a signed view change, with the proof of each "
-        "request that it has prepared."
+        "A backup that waits too long leaves the view. It sends a signed view change, with a proof for each "
+        "request that it has prepared: the 2f signed prepares."
     )
     cluster.eventually_sync(lambda nodes: not any(nodes[node].is_active for node in ("n2", "n3", "n4")))
     view.caption(
-        "The next primary, n2, starts the new view with 2f + 1 of these. Prepared requests keep their numbers, and "
-        "the three phases run again."
+        "The next primary, n2, announces the new view with 2f + 1 view changes. Each number gets the request that "
+        "was prepared in the highest view, and a gap gets a no-op."
+    )
+    view.caption(
+        "Each backup derives the same from those view changes, so n2 cannot cheat. These numbers are prepared and "
+        "committed again, for any replica that has missed them. None is executed twice."
     )
     cluster.eventually_sync(lambda nodes: all(len(nodes[node].log) == 2 for node in ("n2", "n3", "n4")))
     view.step(0.06)
     view.caption("The correct replicas have executed both writes in the same order, despite the liar.")
+    view.caption(
+        "Now and then, 2f + 1 replicas sign a checkpoint of their log. The messages before it can then be discarded."
+    )
     assert cluster.instances()["n3"].leader == "n2"

@@ -61,8 +61,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     cluster.eventually_sync(lambda nodes: any(node.term for node in nodes.values()))
     view.caption(
-        "A server gives one vote per term. The votes of a majority make a leader, so a term has at most one. Its "
-        "heartbeats restart the followers' timers."
+        "A server gives one vote per term, and saves its term, vote and log before it replies. The votes of a "
+        "majority make a leader, so a term has at most one. Its heartbeats restart the timers."
     )
     cluster.eventually_sync(lambda nodes: all(node.leader for node in nodes.values()))
     old = cluster.instances()["n1"].leader
@@ -86,8 +86,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.step(0.06)
     assert not cluster.instances()[behind].is_leader
     view.caption(
-        f"{new} times out, and wins. A leader counts copies only for entries of its own term, so it appends a "
-        "no-op, which commits the older entry too."
+        f"{new} times out, and wins. Copies of an older term's entry prove nothing: a rival with a later entry "
+        f"could still win and replace it. So {new} appends an empty entry of its own term, a no-op."
     )
     expire(cluster, new, "heartbeat")
     cluster.eventually_sync(lambda nodes: nodes[new].is_leader)
@@ -102,5 +102,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "conflicting, uncommitted one."
     )
     cluster.eventually_sync(lambda nodes: [entry.term for entry in nodes[old].log][:2] == [1, 3])
-    view.caption("The logs agree again, and the committed write has survived the change of leaders.")
+    view.caption(
+        "The conflict is gone, and the committed write has survived. Committing an entry commits all before it, "
+        "and every server executes them in the order of the log."
+    )
     assert all(node.log[0].command.args == (1,) for node in cluster.instances().values())

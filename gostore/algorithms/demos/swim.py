@@ -72,6 +72,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("Now n4 really crashes, and becomes a suspect again.")  # thumbnail
     cluster.eventually_sync(lambda nodes: any(belief(node) == "suspect" for node in nodes.values()))
     view.caption(
-        "A suspect that does not refute within a timeout is declared failed, and that news spreads in the same way."
+        "A suspect that does not refute within a timeout is declared failed. In one incarnation, suspect overrides "
+        "alive, and failed overrides both. Each piece of news is repeated O(log n) times."
     )
     cluster.eventually_sync(lambda nodes: all(node.suspected == {"n4"} for node in nodes.values()))

@@ -61,6 +61,10 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.faults.heal_sync()
     cluster.faults.restart_sync("n1")
     view.caption("n1 restarts, reads the decision from its disk, and answers the next inquiries with it.")
+    view.caption(
+        "Had it found no decision there, nobody could have committed, and it could still abort. A participant that "
+        "restarts with a saved yes vote asks for the decision."
+    )
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node)[-1:] == ["commit"] for node in cluster.nodes)
     view.caption("All have committed. The price of this agreement is that one crashed coordinator blocks everybody.")
