@@ -128,3 +128,9 @@ def witness_of(predicate: object) -> str:
     """Return what a goal of a problem has missed when it was last false, or ""."""
     evaluator = _evaluator_of(predicate)
     return "" if evaluator is None else evaluator.witness
+
+
+def describe_witness(goal: object) -> str:
+    """Return a sentence on what a problem's ``goal`` has missed in its latest evaluation, or ""."""
+    witness = witness_of(goal)
+    return witness and f"What is missing: {witness}."

@@ -58,8 +58,11 @@ def confirm(config: Setup, findings: Findings) -> Findings:
         return findings.with_approximation(Cause.NOT_REPRODUCED, _describe_mismatch(failure.what, trace))
     # The check of a complete history gives the best description.
     is_of_history = kind in (FailureKind.CHECK, FailureKind.MISSING_DELIVERY)
+    # The replay of a stall adds the witness of a problem's goal.
+    adds_witness = kind is FailureKind.LIVENESS and text.startswith(failure.what)
+    description = text if is_of_history or adds_witness else failure.what
     name = _violated_property(config, kind, failure)
-    return replace(findings, violation=Violation(kind, name, str(text if is_of_history else failure.what), trace))
+    return replace(findings, violation=Violation(kind, name, str(description), trace))
 
 
 def confirm_witness(config: Setup, findings: Findings, rules: Rules, failure: Failure) -> Findings:

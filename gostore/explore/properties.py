@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from gostore.check.deliveries import is_delivery_check
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.observed_properties import witness_of
+from gostore.check.observed_properties import describe_witness
 from gostore.check.predicates import (
     EVENTUALLY,
     EVENTUALLY_ALWAYS,
@@ -342,12 +342,6 @@ def _with_exact_times(
         ):
             return exact_rules, Failure(stall.describe(predicate.subject), exact.kind, exact.steps)
     return None
-
-
-def describe_witness(goal: object) -> str:
-    """Return a sentence on what a problem's ``goal`` has missed in its latest evaluation, or ""."""
-    witness = witness_of(goal)
-    return witness and f"What is missing: {witness}."
 
 
 def describe_undecided(goal: Predicate, cause: str) -> str:

@@ -150,7 +150,8 @@ class _Report:
         ``reason`` says why the result is inconclusive, or is "".
         """
         if (violation := self._parts[-1].violation) is not None:
-            return f"{self._violated(violation)} {violation.hint}".rstrip()
+            line = self._violated(violation)
+            return line if violation.hint in line else f"{line} {violation.hint}"
         sentences = [self._verdict(reason, f" ({self._scope()})")]
         if reason:
             sentences.append(f"Bounds: {self._scope()}.")

@@ -99,6 +99,23 @@ def test_a_search_requires_an_execution_that_commits(cls):
     assert gs.explore(gs.problems.specify(cls, 2, timers=1, without="non_triviality"))
 
 
+@pytest.mark.parametrize("options", [{}, {"mode": "random", "seed": 1, "runs": 200}], ids=["exhaustive", "random"])
+def test_the_violation_of_a_goal_names_the_goal_and_the_node(options):
+    @gs.solves("broadcast")
+    @gs.assumes(channels="reliable", faults="none")
+    class TellsNobody:
+        def on_request(self, request):
+            self.me.deliver((self.me.name, request.args[0]))
+            request.reply()
+
+    found = gs.explore(gs.problems.specify(TellsNobody, 2, ask={"n1": [("broadcast", "a")]}), **options)
+    assert found.violation.startswith("problem_is_solved stays false for ever")
+    assert "n2 has not" in found.violation
+    assert "(goal " in found.violation
+    assert found.summary.count("What is missing") == 1
+    assert gs.replay(found.token, found.spec).violation == found.violation
+
+
 @pytest.mark.slow
 def test_random_runs_without_timeouts_must_commit():
     assert "nothing has failed" in gs.find_bugs(AlwaysAborts, runs=3000, seed=0, jobs=1).violation

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 from gostore.check.deliveries import agreement
 from gostore.check.history import Operation
 from gostore.check.inconclusive_reasons import correct_nodes
+from gostore.check.observed_properties import describe_witness
 from gostore.check.planned_requests import PlannedRequest
 from gostore.check.predicates import Predicate, argument_of, name_of, subject_of
 from gostore.check.specification import PREDICATES
@@ -231,4 +232,5 @@ class CounterexampleRun(SpecifiedRun):
         goal, stall = self.stalled
         argument = argument_of(goal)  # "eventually" or "eventually_always"
         if not self.checks.is_satisfied(argument, goal):
-            self.fail("eventually", name_of(goal), stall.describe(subject_of(argument, goal)))
+            sentences = [stall.describe(subject_of(argument, goal)), describe_witness(goal).removesuffix(".")]
+            self.fail("eventually", name_of(goal), ". ".join(filter(None, sentences)))

@@ -7,6 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
+from gostore.check.observed_properties import describe_witness
 from gostore.check.predicates import functions_in, name_of, subject_of
 from gostore.check.specification import Specification
 from gostore.core.plural import plural
@@ -16,7 +17,7 @@ from gostore.explore.findings import FailureKind, Findings
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.global_state import Budget, ViolationFound
-from gostore.explore.properties import NewLimits, describe_witness, with_goal, with_predicate
+from gostore.explore.properties import NewLimits, with_goal, with_predicate
 from gostore.explore.sampling.exact_sampler import ExactSampler
 from gostore.explore.sampling.fault_sampler import FaultSampler
 from gostore.explore.sampling.live_nodes import can_run_live
