@@ -99,7 +99,9 @@ def test_a_search_requires_an_execution_that_commits(cls):
     assert gs.explore(gs.problems.specify(cls, 2, timers=1, without="non_triviality"))
 
 
-@pytest.mark.parametrize("options", [{}, {"mode": "random", "seed": 1, "runs": 200}], ids=["exhaustive", "random"])
+@pytest.mark.parametrize(
+    "options", [{}, {"mode": "random", "seed": 1, "max_states": 5000}], ids=["exhaustive", "random"]
+)
 def test_the_violation_of_a_goal_names_the_goal_and_the_node(options):
     @gs.solves("broadcast")
     @gs.assumes(channels="reliable", faults="none")
