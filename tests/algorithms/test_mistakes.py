@@ -28,25 +28,21 @@ RUNS = 20_000
 """Many times as many as a confirmed mistake needs. A search ends at its first violation."""
 
 UNCONFIRMED = """
-    bracha_broadcast.NoAmplification bracha_broadcast.SmallEchoQuorum bully.TimeoutTooShort
-    chain_replication.NeverResends chain_with_master.TailReadsAlone cops.KeepsLastArrival cops.SendsNoDependencies
-    dijkstra_ring.BottomNeverWaits dijkstra_ring.NoBottomNode dolev_strong.IgnoresChainLength dolev_strong.OneRoundShort
-    epaxos.AddsNoDependencies epaxos.OneBallotVariable eventual_leader.KeepsItsLeader hotstuff.SmallQuorums
-    hotstuff.TrustsCertificates hybrid_logical_clock.IgnoresSender hyparview.EvictsSilently maekawa.OvertakesSilently
-    multi_paxos.DisjointQuorums multi_paxos.ForgetsVotes multi_paxos.IgnoresPromises nakamoto.TrustsOneBlock
-    pbft.ForgetsPrepared pbft.SkipsCommitPhase pbft.SmallQuorums phase_king.OneKingShort push_sum.KeepsItsWeight
-    raft.ChecksOnlyLength raft.CommitsOldTerms raft.ForgetsVote raft.VotesForAnyLog raft.VotesTwice
-    raft_deployed.LeaseNeverEnds raft_lease.LeaseCountsFromAnswers raft_lease.VotesDuringLease
+    bracha_broadcast.NoAmplification bracha_broadcast.SmallEchoQuorum chain_replication.NeverResends
+    chain_with_master.TailReadsAlone cops.KeepsLastArrival cops.SendsNoDependencies dolev_strong.IgnoresChainLength
+    dolev_strong.OneRoundShort epaxos.AddsNoDependencies epaxos.OneBallotVariable eventual_leader.KeepsItsLeader
+    hotstuff.SmallQuorums hotstuff.TrustsCertificates hybrid_logical_clock.IgnoresSender hyparview.EvictsSilently
+    maekawa.OvertakesSilently multi_paxos.DisjointQuorums multi_paxos.ForgetsVotes multi_paxos.IgnoresPromises
+    nakamoto.TrustsOneBlock pbft.ForgetsPrepared pbft.SkipsCommitPhase pbft.SmallQuorums phase_king.OneKingShort
+    push_sum.KeepsItsWeight raft.ChecksOnlyLength raft.CommitsOldTerms raft.ForgetsVote raft.VotesForAnyLog
+    raft.VotesTwice raft_deployed.LeaseNeverEnds raft_lease.LeaseCountsFromAnswers raft_lease.VotesDuringLease
     raft_membership.ChangesBeforeFirstCommit raft_membership.FormerMembersCount raft_pre_vote.PreVotesCountAsVotes
     raft_read_index.ReadsBeforeFirstCommit raft_read_index.ReusesEarlierRound raft_snapshots.ForgetsSessions
-    raymond.DoesNotAskAgain replicated_counter.AppliesDuplicates replicated_counter.ForgetsOnRestart
-    rga.InsertsRightAfterAnchor ricart_agrawala.NoTieBreak safra.OnlyCounts spanner.IgnoresLocks
-    spanner.ReadsBeforeSafeTime spanner.SkipsCommitWait streamlet.FinalizesAtOnce streamlet.SmallQuorums
-    suzuki_kasami.ForgetsWaitingNodes swim.NeverRefutes three_phase_commit.SkipsPrecommit
-    total_order_broadcast.DeliversOwnProposal two_phase_commit.AbortsWhenUncertain two_phase_commit.CommitsOnTimeout
-    two_phase_commit.ForgetsDecision uniform_reliable_broadcast.DeliversAtOnce vector_clock.CountsForAll
-    vector_clock.TakesReceivedEntries viewstamped_replication.ForgetsLog viewstamped_replication.KeepsOwnLog
-    viewstamped_replication.TakesLongestLog
+    replicated_counter.AppliesDuplicates replicated_counter.ForgetsOnRestart rga.InsertsRightAfterAnchor
+    safra.OnlyCounts spanner.IgnoresLocks spanner.ReadsBeforeSafeTime spanner.SkipsCommitWait streamlet.FinalizesAtOnce
+    streamlet.SmallQuorums swim.NeverRefutes three_phase_commit.SkipsPrecommit total_order_broadcast.DeliversOwnProposal
+    uniform_reliable_broadcast.DeliversAtOnce vector_clock.CountsForAll viewstamped_replication.ForgetsLog
+    viewstamped_replication.KeepsOwnLog viewstamped_replication.TakesLongestLog
 """
 """The mistakes that a search of a few CPU seconds has not caught from the class alone."""
 
