@@ -32,7 +32,7 @@ PURPOSES: Final = {
     "explore": "model checker", "play": "game", "workloads": "Maelstrom", "viz": "live view, debugger",
     "launch": "real processes", "sim": "simulator", "testbed": "cluster interface",
     "check": "history checkers", "client": "files and objects", "faults": "fault injection",
-    "replay": "record and replay",
+    "replay": "record and replay", "figures": "tallies, trees",
     "trace": "event journal", "node": "composes a node", "services": "membership, db, fs",
     "consensus": "Raft", "comm": "RPC", "cluster": "ring, views", "storage": "log, chunks",
     "env": "clock, disk, tasks", "config": "settings", "usercode": "loads users' classes",
