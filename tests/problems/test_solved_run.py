@@ -1,12 +1,14 @@
 """``gs.run``: its results beside those of networkx, its verdicts, its arguments and its display."""
 
 import asyncio
+from contextlib import nullcontext
 
 import networkx as nx
 import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
+from gostore.protocol.assumptions import AssumptionWarning
 
 library = gs.algorithms
 
@@ -126,7 +128,8 @@ def test_random_runs_without_timeouts_must_commit():
 
 @pytest.mark.parametrize("cause", [{"latency": 2}, {"timeout_s": 1e-5}, {"ask": {"n2": ["refuse", "commit"]}}])
 def test_an_atomic_commit_may_abort_after_a_timeout_or_a_refusal(cause):
-    run = gs.run(library.TwoPhaseCommit, 3, **cause)
+    with nullcontext() if "ask" in cause else pytest.warns(AssumptionWarning, match="delays of at most"):
+        run = gs.run(library.TwoPhaseCommit, 3, **cause)
     assert run, run
     assert run.result == "abort"
 
