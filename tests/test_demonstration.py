@@ -10,7 +10,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
-from tests.support.saved_films import frames_in_html
+from tests.support.saved_films import frames_in, frames_in_html
 
 
 class Plain:
@@ -120,6 +120,39 @@ def test_a_script_is_played_with_its_reasons_beside_its_diagram(tmp_path):
     frames = frames_in_html(played.save(tmp_path / "demo.html").read_text(encoding="utf-8"))
     assert frames[1]["picture"]["story"]["more"] == "n1 asks for help."
     assert [flight["fields"] for flight in frames[1]["picture"]["motion"]["flights"]] == ["value 4"]
+
+
+class Listener:
+    def on_request(self, request):
+        self.me.explain("tells n2")
+        self.me.send("n2", "news")
+        self.me.timer("later", 60)  # the run has not finished
+        return "told"
+
+    def on_message(self, sender, message):
+        pass
+
+    def on_timer(self, name):
+        pass
+
+
+def test_a_caption_is_not_paired_with_a_routine_step_or_with_the_next_fault():
+    def two_chapters(cluster, view):
+        view.caption("first")
+        cluster.ask_sync("n1", "tell")
+        cluster.faults.kill_sync("n3")
+        view.caption("second")
+        cluster.sleep_sync(2)
+
+    declare = gs.shows(simulation=lambda cls: gs.simulate(cls, 3, latency=1), script=two_chapters)
+    pictures = [frame["picture"] for frame in frames_in(gs.demo(declare(Listener)).playback)]
+    assert [(one["caption"], *one["story"].values()) for one in pictures][:5] == [
+        ("first", "", ""),
+        ("", "n1 tells n2.", "first"),
+        ("", "n3 is killed.", ""),
+        ("second", "", ""),
+        ("second", "", ""),
+    ]
 
 
 def test_a_subclass_that_departs_from_the_script_is_shown_up_to_there():

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from gostore.trace.export import TESTBED
 from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.captions import PAUSE_S, Caption
@@ -95,7 +96,7 @@ def shots_of(film: Film) -> list[Shot]:
 def _narrated(shots: Sequence[Shot]) -> Iterator[Shot]:
     """Move each caption below the steps' headlines after its own shot. A step that says nothing new passes quickly."""
     head = ""
-    for shot in shots:
+    for index, shot in enumerate(shots):
         picture = shot.frame.picture | {"chapter": shot.frame.picture["caption"]}
         duration_s = shot.duration_s
         if shot.caption is not None:
@@ -103,12 +104,26 @@ def _narrated(shots: Sequence[Shot]) -> Iterator[Shot]:
             if shot.caption.pause_s == PAUSE_S:
                 duration_s = max(PAUSE_S, len(shot.caption.text) / CAPTION_CHARACTERS_PER_S)
             picture["story"] = {"head": "", "more": ""}
+        elif not head and picture["caption"] and picture.get("is_routine"):
+            duration_s = ROUTINE_S  # the caption stays until a step has something to say
+            picture["story"] = {"head": "", "more": ""}
         else:
             own_head = head if head and picture.get("is_routine") else picture["story"]["head"].removeprefix(FINISHED)
             duration_s = ROUTINE_S if own_head == head else _reading_s(own_head)
             head = own_head
-            picture |= {"caption": "", "story": {"head": head, "more": picture["caption"] or picture["story"]["more"]}}
+            more = "" if _begins_next_chapter(shots, index) else picture["caption"] or picture["story"]["more"]
+            picture |= {"caption": "", "story": {"head": head, "more": more}}
         yield replace(shot, frame=replace(shot.frame, picture=picture), duration_s=duration_s)
+
+
+def _begins_next_chapter(shots: Sequence[Shot], index: int) -> bool:
+    """Return whether only faults lie between this shot and a caption. The previous caption is not about them."""
+    for shot in shots[index:]:
+        if shot.caption is not None:
+            return True
+        if shot.frame.picture.get("actor") != TESTBED:
+            break
+    return False
 
 
 def _own_shots(frame: Frame, duration_s: float) -> Iterator[Shot]:

@@ -6,8 +6,9 @@ nodes is seen in flight. The end of a disk write joins the current wave, and so 
 A fault, a caption and a change of an invariant's verdict each end a wave.
 
 The frame of a wave is that of its last step, with a headline for all steps. Nodes that do the same share a sentence.
-If the headline would be too long, it counts the sentences that differ from a shown one only in names and numbers. A
-sentence of a new kind is never left out: it begins the next frame.
+What a node does next follows after "Then", so that it does not seem to wait and to proceed at once. If the headline
+would be too long, it counts the sentences that differ from a shown one only in names and numbers. A sentence of a new
+kind is never left out: it begins the next frame.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import math
 import re
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from gostore.core.plural import plural
 from gostore.protocol.reasons import subject_of
@@ -34,44 +35,69 @@ HEADLINE_CHARACTERS: Final = 160
 _WORD: Final = re.compile(r"[\w.-]*\w")
 
 
+class _Statement(NamedTuple):
+    """What one sentence says of its nodes. A node that does another kind of thing enters a later ``stage``."""
+
+    stage: int
+    predicate: str
+
+
 class _Sentences:
     """What the nodes of a wave do, with the nodes that do each thing, in the order of the steps."""
 
     def __init__(self, names: Container[str]) -> None:
         self._names = names
-        self._nodes: dict[str, set[str]] = {}
-        self._first_of_kind: dict[str, str] = {}
+        self._nodes: dict[_Statement, set[str]] = {}
+        self._first_of_kind: dict[str, _Statement] = {}
+        self._latest_of_node: dict[str, _Statement] = {}
+        self._stages: dict[str, int] = {}
+        """The latest stage in which each predicate occurs."""
 
     def __bool__(self) -> bool:
         return bool(self._nodes)
 
     def add(self, node: str, predicate: str) -> None:
+        kind = self._kind_of(predicate)
+        stage = self._stages.get(predicate, 0)
+        if (earlier := self._latest_of_node.get(node)) is not None:
+            is_other_kind = self._kind_of(earlier.predicate) != kind
+            stage = max(stage, earlier.stage + is_other_kind)
+        self._stages[predicate] = stage
+        statement = self._latest_of_node[node] = _Statement(stage, predicate)
         # A sentence stands at its last step, so that a count such as "2 of 3 votes" follows every "1 of 3".
-        self._nodes[predicate] = self._nodes.pop(predicate, set())
-        self._nodes[predicate].add(node)
-        self._first_of_kind.setdefault(self._kind_of(predicate), predicate)
+        self._nodes[statement] = self._nodes.pop(statement, set())
+        self._nodes[statement].add(node)
+        self._first_of_kind.setdefault(kind, statement)
 
     def has_room_for(self, node: str, predicate: str) -> bool:
         if not self._nodes or self._kind_of(predicate) in self._first_of_kind:
             return True
-        needed = sum(len(self._sentence(first)) + 1 for first in self._first_of_kind.values())
-        return needed + len(node) + len(predicate) < HEADLINE_CHARACTERS
+        needed = len(self._joined(set(self._first_of_kind.values())))
+        return needed + len(node) + len(predicate) + 1 < HEADLINE_CHARACTERS
 
     def text(self) -> str:
         """Return one sentence of each kind, and as many others as fit."""
-        sentences = {predicate: self._sentence(predicate) for predicate in self._nodes}
         shown = set(self._first_of_kind.values())
-        length = sum(len(sentences[predicate]) + 1 for predicate in shown)
-        for predicate in [other for other in sentences if other not in shown]:
-            length += len(sentences[predicate]) + 1
-            if length <= HEADLINE_CHARACTERS:
-                shown.add(predicate)
-        text = " ".join(sentence for predicate, sentence in sentences.items() if predicate in shown)
-        left_out = sum(len(nodes) for predicate, nodes in self._nodes.items() if predicate not in shown)
+        for statement in [other for other in self._nodes if other not in shown]:
+            if len(self._joined(shown | {statement})) > HEADLINE_CHARACTERS:
+                break
+            shown.add(statement)
+        text = self._joined(shown)
+        left_out = sum(len(nodes) for statement, nodes in self._nodes.items() if statement not in shown)
         return f"{text} And {plural(left_out, 'similar step')}." if left_out else text
 
-    def _sentence(self, predicate: str) -> str:
-        return f"{subject_of(sorted(self._nodes[predicate], key=natural_sort_key))}{predicate.removesuffix('.')}."
+    def _joined(self, shown: Container[_Statement]) -> str:
+        """Return the sentences of some statements. "Then" begins each later stage."""
+        statements = sorted(
+            (statement for statement in self._nodes if statement in shown), key=lambda statement: statement.stage
+        )
+        sentences = []
+        for index, statement in enumerate(statements):
+            subject = subject_of(sorted(self._nodes[statement], key=natural_sort_key))
+            if index and statement.stage > statements[index - 1].stage:
+                subject = f"Then {subject.replace('Each of ', 'each of ')}"
+            sentences.append(f"{subject}{statement.predicate.removesuffix('.')}.")
+        return " ".join(sentences)
 
     def _kind_of(self, predicate: str) -> str:
         def mask(word: re.Match[str]) -> str:

@@ -67,8 +67,26 @@ def test_every_step_has_a_frame_on_request():
 def test_the_headline_joins_the_reasons_in_their_order():
     assert film_of(ExplainedPoll, 4).headlines[1:] == [
         "Each of n2, n3, n4 answers n1.",
-        "Finished. Last step: n1 has 1 of 3 answers. n1 has 2 of 3 answers. n1 has all answers.",
+        "Finished. Last step: n1 has 1 of 3 answers. n1 has 2 of 3 answers. Then n1 has all answers.",
     ]
+
+
+class Waiter:
+    """n2 gets two messages at once, and n3 gets one."""
+
+    def on_start(self):
+        self.is_waiting = False
+        if self.me.name == "n1":
+            for node in ("n2", "n2", "n3"):
+                self.me.send(node, "permission")
+
+    def on_message(self, sender, message):
+        self.me.explain("enters" if self.is_waiting else "waits")
+        self.is_waiting = True
+
+
+def test_a_node_does_not_seem_to_wait_and_to_proceed_at_once():
+    assert film_of(Waiter, 3).headlines[-1].endswith("Each of n2, n3 waits. Then n2 enters.")
 
 
 def test_a_long_headline_counts_similar_steps_and_keeps_each_kind():
@@ -126,6 +144,7 @@ def test_headlines_and_values_call_the_nodes_by_their_labels():
             [*view.film().headlines, view.picture["story"]["head"], str(view.picture["nodes"][1]["labels"])]
         )
         told += " ".join(re.findall(">([^<]+)</t(?:ext|span)>", cluster.message_diagram().svg()))
+        told += cluster.space_time().text() + cluster.space_time().svg()
         assert [name for name in cluster.nodes if name in told] == []
     assert "Each of Zürich, 10.0.0.1 takes 東京" in told
 
