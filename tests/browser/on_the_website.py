@@ -182,22 +182,27 @@ def test_a_blocking_method_is_mentioned_with_its_coroutine(pages: dict[Path, Pag
     assert "ask_sync" in (SITE / "reference" / "api-protocol-clusters.html").read_text(encoding="utf-8")
 
 
+def enter_frame(chromium: Any, query: str) -> None:
+    """Scroll to an ``iframe`` and switch to it. Chromium does not draw a local file's frame that is out of sight."""
+    frame = chromium.find_element("css selector", query)
+    chromium.execute_script("arguments[0].scrollIntoView({ behavior: 'instant' })", frame)
+    chromium.switch_to.frame(frame)
+
+
 def test_the_front_page_opens_with_a_film_and_its_diagram(tools: ModuleType, chromium: Any) -> None:
     chromium.get((SITE / "index.html").as_uri())
-    first = chromium.find_element("css selector", "iframe")
-    assert first.get_dom_attribute("class") == "film"
-    chromium.switch_to.frame(first)
+    assert chromium.find_element("css selector", "iframe").get_dom_attribute("class") == "film"
+    enter_frame(chromium, "iframe.film")
     tools.wait_for("the diagram", lambda: chromium.find_elements("css selector", ".gs-figure svg"))
-    tools.wait_for(
-        "the film to play", lambda: not chromium.find_element("css selector", ".gs-clock").text.startswith("1 /")
-    )
+    clock = chromium.find_element("css selector", ".gs-clock")
+    tools.wait_for("the film to play", lambda: re.search(r"\b(?!1 )\d+ / ", clock.text))
 
 
 def test_a_visitor_steps_through_the_counterexample(tools: ModuleType, chromium: Any) -> None:
     chromium.get((SITE / "index.html").as_uri())
     course = chromium.find_element("css selector", "a.button.primary").get_dom_attribute("href")
     assert course == ("tab/index.html" if (SITE / "tab").is_dir() else "start/tab.html")
-    chromium.switch_to.frame(chromium.find_element("css selector", "iframe.debugger"))
+    enter_frame(chromium, "iframe.debugger")
     debugger = DebuggerPage(tools, chromium)
     assert debugger.step == 1
     for _ in range(5):
@@ -259,7 +264,7 @@ def test_a_visitor_plays_a_film_and_copies_its_code(tools: ModuleType, chromium:
     copied = tools.wait_for("the copy", lambda: chromium.execute_script("return window.copied"))
     assert copied.strip() == next(card.code for card in read_cards() if card.name == "raft").strip()
 
-    chromium.switch_to.frame(chromium.find_element("css selector", "iframe.film"))
+    enter_frame(chromium, "iframe.film")
     [next_frame] = tools.wait_for("the player", lambda: chromium.find_elements("css selector", ".gs-film-next"))
     next_frame.send_keys(tools.Keys.ENTER)
     tools.wait_for("the second frame", lambda: "2 / " in chromium.find_element("css selector", ".gs-clock").text)
