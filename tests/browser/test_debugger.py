@@ -7,6 +7,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+import networkx as nx
 import pytest
 from selenium.webdriver.common.keys import Keys
 
@@ -68,6 +69,26 @@ def test_rows_and_code_show_the_values_at_laptop_width(tools: ModuleType, chromi
     cut = "return [...document.querySelectorAll(arguments[0])].filter((e) => e.scrollWidth > e.clientWidth).length"
     assert 'else "nobody"' in page.text(".gd-code")
     assert chromium.execute_script(cut, ".gd-lead, .gd-rest, .gd-panel") == 0
+
+
+class Greeter:
+    def on_start(self) -> None:
+        self.links = self.me.use(gs.algorithms.BestEffortBroadcast, on_deliver=self.take)
+        self.links.broadcast("hello")
+
+    def take(self, *delivery: Any) -> None:
+        pass
+
+
+def test_rows_have_labels_and_no_path_of_layers(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
+    with gs.simulate(Greeter, nx.path_graph(["10.0.0.1", "10.0.0.2"]), seed=1) as cluster:
+        cluster.sleep_sync(1)
+    chromium.get(cluster.space_time().save(tmp_path / "run.html").as_uri())
+    page = DebuggerPage(tools, chromium)
+    told = " ".join(page.texts(".gd-lead, .gd-rest, .gd-says"))
+    assert "receives Data 0 hello from 10.0.0.1" in told
+    assert "/" not in told
+    assert "n10_" not in f"{told} {page.texts('[data-act=node]')}"
 
 
 def test_a_saved_page_works_alone_and_keeps_text_as_text(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:

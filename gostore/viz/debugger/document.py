@@ -9,6 +9,7 @@ to build and to parse. Texts and names are stored once and referred to by index.
 - ``lost`` and ``altered`` map a message to the reason for its loss, and to the text that arrived instead.
 - ``outcomes``: the texts that describe what a client or the application sees, with which a row begins.
 - ``plain``: the text of a delivery without its classes, for the rows of a protocol that gives reasons.
+- ``labels``: the text that is shown in the place of each derived name of a node.
 - ``bands``: (node, look, first row, last row, label) for faults and critical sections.
 - ``states``: the first portion of the nodes' state changes; see :meth:`Document.states`.
 """
@@ -103,6 +104,7 @@ class Document:
         """The ``send`` event and the number of each message."""
         self._outcomes: set[int] = set()
         self._plain: dict[int, str] = {}
+        self._labels: dict[str, str] = {}
         self._large: dict[tuple[str, int], deque[int]] = {}
         self._changes: list[list[Any]] = []
         # The part that was added last, whose changes may still be incomplete:
@@ -124,6 +126,7 @@ class Document:
         if len(self):
             self._encode_changes()
         self._run = run
+        self._labels |= run.labels
         self._start = len(self)
         self._row_of_input = {}
         self._rows_of_node = {}
@@ -390,7 +393,7 @@ class Document:
             "lost": self._lost, "altered": self._altered, "bands": self._bands, "marks": self.marks,
             "selection": self._selection, "states": states, "sources": sources, "outcomes": sorted(self._outcomes),
             "sourceOf": {node: sources.index(source) for node, source in self._sources.items()}, "plain": self._plain,
-            **more,
+            "labels": self._labels, **more,
         }  # fmt: skip
 
 

@@ -23,7 +23,6 @@ from gostore.protocol.values import short
 from gostore.system.gc_tuning import collection_paused
 from gostore.trace import Causality, Journal
 from gostore.viz import static_image
-from gostore.viz.cluster.node_names import shown_names
 from gostore.viz.messages.columns import assign_columns
 from gostore.viz.messages.fields import MessageFields
 from gostore.viz.messages.geometry import measure
@@ -277,7 +276,7 @@ def _node_names(run: Run, steps: Iterable[Step], wanted: Iterable[Hashable] | No
         if unknown := [node for node in chosen if node not in nodes]:
             raise BadRequest(f"nodes: {unknown[0]!r:.60} is not in this run; it has {short(', '.join(nodes), 200)}")
         nodes = list(dict.fromkeys(chosen))
-    names = shown_names(getattr(run.owner, "topology", None))
+    names = run.labels
     return {node: short(names.get(node, node), NAME_CHARACTERS_MAX) for node in nodes}
 
 

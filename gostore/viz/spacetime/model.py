@@ -31,6 +31,7 @@ from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
 from gostore.trace.journal import select_indexes
 from gostore.viz import static_image
+from gostore.viz.cluster.node_names import with_labels
 from gostore.viz.cluster.recent_events import DEADLY
 from gostore.viz.spacetime.bands import BOTH, Band, bands_of
 from gostore.viz.spacetime.event_selection import select_explanation
@@ -120,6 +121,10 @@ class SpaceTime:
         """Return the run that the debugger shows. A diagram that was built by hand has only its own rows."""
         return self.run or Run(Causality(row.event for row in self.rows))
 
+    def node_label(self, node: str) -> str:
+        """Return the label from which a node's name was derived, or else its name."""
+        return node if self.run is None else self.run.labels.get(node, node)
+
     def steps(self) -> list[int | None]:
         """Return the step number, as in the debugger and in hints, for the first row of each step; else None.
 
@@ -139,13 +144,18 @@ class SpaceTime:
         return labels
 
     def _as_shown(self) -> SpaceTime:
-        """Return the diagram with the reasons of its steps, if its protocol gives any."""
+        """Return the diagram worded for a reader: with the nodes' labels, and with the reasons of its steps."""
         from gostore.viz.spacetime.plain_rows import explains_itself, plain_rows
 
-        if self.run is None or not self.rows or not explains_itself(self.run):
+        if self.run is None or not self.rows:
             return self
-        width_px = EXPLAINED_WIDTH_PX if self.width_px == WIDTH_PX else self.width_px
-        return replace(self, rows=plain_rows(self.run, self.rows), width_px=width_px)
+        is_explained = explains_itself(self.run)
+        return replace(
+            self,
+            title=with_labels(self.title, self.run.labels),
+            rows=plain_rows(self.run, self.rows, is_explained=is_explained),
+            width_px=EXPLAINED_WIDTH_PX if is_explained and self.width_px == WIDTH_PX else self.width_px,
+        )
 
     def svg(self) -> str:
         """Return the diagram as a self-contained SVG document that follows the reader's light or dark theme."""

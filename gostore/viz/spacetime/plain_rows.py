@@ -1,23 +1,26 @@
-"""Words the space-time diagram of a protocol that explains itself for a reader, instead of for its programmer.
+"""Words the space-time diagram of a protocol for a reader, instead of for its programmer.
 
 The reason of a step (``me.explain``) begins its first row. A message has its type and its declared or first fields,
 without the classes of its layers and values. The reasons come from repeating the nodes' callbacks, so this is done
 only when a diagram is rendered. The debugger's panels keep every value complete.
+
+A protocol without reasons keeps its own messages and values complete, and only those of the library lose their classes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.events import Event
 from gostore.protocol.layer_messages import own_label, payload_of
-from gostore.protocol.message_labels import LARGE_BYTES
+from gostore.protocol.message_labels import CHARACTERS, LARGE_BYTES
 from gostore.protocol.plain_text import plain_text
 from gostore.protocol.presentation import presentation_of_run
 from gostore.protocol.values import short
 from gostore.testbed.state_history import StateChange
+from gostore.viz.cluster.node_names import with_labels
 from gostore.viz.messages.fields import MessageFields, join_fields, parts_of
 from gostore.viz.spacetime.labels import PROTOCOL, describe_diagram_event, label_of
 from gostore.viz.spacetime.run import Run
@@ -31,6 +34,7 @@ EXPLAINED_STEPS_MAX: Final = 20_000
 """Later steps are shown without their reasons, because repeating all earlier ones would take too long."""
 FIELDS_MAX: Final = 3
 FIELD_CHARACTERS: Final = 24
+LIBRARY: Final = "gostore.algorithms."
 
 
 def explains_itself(run: Run) -> bool:
@@ -45,10 +49,10 @@ def has_own_reasons(changes: Sequence[StateChange]) -> bool:
     return any(change.reason and not change.reason_layer for change in changes[:PROBED_STEPS])
 
 
-def plain_rows(run: Run, rows: tuple[DiagramRow, ...]) -> tuple[DiagramRow, ...]:
+def plain_rows(run: Run, rows: tuple[DiagramRow, ...], *, is_explained: bool) -> tuple[DiagramRow, ...]:
     """Return the rows with their reasons, and with plain texts for their messages and values."""
-    reasons = _reasons_by_event(run, max(row.event.time_s for row in rows))
-    fields = MessageFields.of(presentation_of_run(run.owner).fields)
+    reasons = _reasons_by_event(run, max(row.event.time_s for row in rows)) if is_explained else {}
+    fields = MessageFields.of(presentation_of_run(run.owner).fields) if is_explained else None
     worded = []
     told = set()
     for row in rows:
@@ -56,7 +60,8 @@ def plain_rows(run: Run, rows: tuple[DiagramRow, ...]) -> tuple[DiagramRow, ...]
         step, reason = reasons.get(id(row.event), (-1, ""))
         reason = "" if step in told else reason
         told.add(step)
-        worded.append(replace(row, words=f"{reason} · {words}" if reason else words, label=label, reason=reason))
+        words = with_labels(f"{reason} · {words}" if reason else words, run.labels)
+        worded.append(replace(row, words=words, label=label, reason=reason))
     return tuple(worded)
 
 
@@ -79,25 +84,39 @@ def _reasons_by_event(run: Run, until_s: float) -> dict[int, tuple[int, str]]:
     return reasons
 
 
-def _plain_words(run: Run, row: DiagramRow, fields: MessageFields) -> tuple[str, str]:
-    """Return the words of a row, and the label of its arrow. Words that the diagram's author has chosen stay."""
+def _plain_words(run: Run, row: DiagramRow, fields: MessageFields | None) -> tuple[str, str]:
+    """Return the words of a row, and the label of its arrow. Words that the diagram's author has chosen stay.
+
+    ``fields`` is None for a protocol without reasons.
+    """
     event = row.event
     send = event if event.kind == "send" else run.causality.cause(event) if event.kind in ("recv", "drop") else None
     if send is not None and send.data.get("service") == PROTOCOL and row.arrived is None:
-        label = own_label(send.data["function"])
-        text = f"{label} {_describe_fields(run, send, fields)}".strip()
+        label = own_label(send.data.get("function", ""))
+        message = _message_of(run, send)
+        if fields is not None:
+            text = f"{label} {_describe_fields(send, message, fields)}".strip()
+        elif type(payload_of(message)).__module__.startswith(LIBRARY):
+            texts = {name: plain_text(part) for name, part in parts_of(payload_of(message)).items()}
+            text = short(f"{label} {', '.join(join_fields(texts))}".strip(), CHARACTERS)
+        else:
+            return row.words, ""
         return row.words.replace(f'"{label_of(send)}"', f'"{text}"', 1), label
-    if event.kind == "deliver":
+    if event.kind == "deliver" and fields is not None:
         return row.words.replace(describe_diagram_event(event), f"delivers {plain_text(event.data['value'])}", 1), ""
     if event.kind == "saved" and "file" not in event.data:
         return row.words.replace(describe_diagram_event(event), "has saved its state", 1), ""
     return row.words, ""
 
 
-def _describe_fields(run: Run, send: Event, fields: MessageFields) -> str:
-    if send.data["bytes"] > LARGE_BYTES and id(send) not in run.contents:  # the journal has only its description
-        return ""
-    message = run.read_message(run.contents.get(id(send), send.data.get("content", b"")))
+def _message_of(run: Run, send: Event) -> Any:
+    """Return a copy of a sent message, or None if it is unknown."""
+    if send.data.get("bytes", 0) > LARGE_BYTES and id(send) not in run.contents:  # the journal has only its description
+        return None
+    return run.read_message(run.contents.get(id(send), send.data.get("content", b"")))
+
+
+def _describe_fields(send: Event, message: Any, fields: MessageFields) -> str:
     if message is None:
         return ""
     texts = fields.texts(send.data["function"], message)

@@ -12,6 +12,7 @@ from gostore.core.events import Event
 from gostore.protocol.values import unpack, unpack_foreign
 from gostore.testbed.state_history import StateChange, StateHistory
 from gostore.trace import Causality, Journal
+from gostore.viz.cluster.node_names import shown_names
 from gostore.viz.spacetime.bands import injected_faults
 from gostore.viz.spacetime.timeline import NO_STEP, Row, build_timeline
 from gostore.viz.spacetime.value_origins import ValueOrigin
@@ -98,6 +99,11 @@ class Run:
         """The callbacks and faults of the run, with their step numbers."""
         history = self.history  # reading it may limit ``until_s``
         return build_timeline(self.causality.events, history, self.until_s)
+
+    @cached_property
+    def labels(self) -> dict[str, str]:
+        """The text that a reader sees in the place of each derived name, such as 10.0.0.1 for ``n10_0_0_1``."""
+        return shown_names(getattr(self.owner, "topology", None))
 
     @cached_property
     def faults(self) -> list[Event]:

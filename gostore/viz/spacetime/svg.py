@@ -9,6 +9,7 @@ from xml.sax.saxutils import escape, quoteattr
 
 from gostore.core.events import Event
 from gostore.trace.export import TESTBED
+from gostore.viz.cluster.node_names import with_labels
 from gostore.viz.cluster.recent_events import affected_nodes
 from gostore.viz.spacetime.bands import BOTH, DISK, DOWN, INSIDE, NETWORK, PAUSED
 from gostore.viz.spacetime.labels import label_of, short
@@ -77,7 +78,8 @@ class Layout:
         # With many nodes and a small width, widen the diagram rather than lose the labels.
         self.width = max(diagram.width_px, round(self.labels + min(words, 200) + MARGIN_PX))
         self.columns = {node: self.left + self.pitch * (i + 0.5) for i, node in enumerate(diagram.nodes)}
-        longest = max((len(node) for node in diagram.nodes), default=0)
+        self.node_label = diagram.node_label
+        longest = max((len(self.node_label(node)) for node in diagram.nodes), default=0)
         self.slanted = longest * 7.6 > self.pitch - 4
         self.characters = int((self.width - MARGIN_PX - self.labels) / CHARACTER_PX)
         legend_rows = _legend_lines(diagram, self.width)
@@ -112,7 +114,7 @@ def width_for_labels(diagram: SpaceTime) -> int:
 
 
 def _longest_label_px(diagram: SpaceTime) -> float:
-    longest = max((len(f"{row.event.node} {row.words}") for row in diagram.rows), default=0)
+    longest = max((len(f"{diagram.node_label(row.event.node)} {row.words}") for row in diagram.rows), default=0)
     return (longest + 2) * CHARACTER_PX / 0.92
 
 
@@ -122,7 +124,7 @@ def svg_of(diagram: SpaceTime, *, follows_reader: bool = True) -> str:
     If ``follows_reader`` is true, the colours follow the reader's light or dark theme. Otherwise they are always light.
     """
     layout = Layout(diagram)
-    words = f"{diagram.title}. {diagram.note}. Nodes: {', '.join(diagram.nodes)}"
+    words = f"{diagram.title}. {diagram.note}. Nodes: {', '.join(map(diagram.node_label, diagram.nodes))}"
     parts = [
         *(_text(MARGIN_PX, MARGIN_PX + 14 + TITLE_PX * i, line, "title") for i, line in enumerate(layout.title)),
         _text(MARGIN_PX, layout.note_y, _cut(diagram.note, int(layout.width / 6.9)), "muted"),
@@ -250,7 +252,8 @@ def _lifelines(diagram: SpaceTime, layout: Layout) -> list[str]:
         held = band.look in (INSIDE, BOTH)
         start = layout.top if band.first == 0 and not held else first
         wide = HELD_PX if held else min(BAND_PX, layout.pitch - 6)
-        out.append(_band(x - wide / 2, start, wide, max(end - start, 3), band.look, f"{band.node}: {band.label}"))
+        title = f"{diagram.node_label(band.node)}: {band.label}"
+        out.append(_band(x - wide / 2, start, wide, max(end - start, 3), band.look, title))
     return out
 
 
@@ -270,7 +273,8 @@ def _node_names(layout: Layout) -> list[str]:
     out = []
     for y in layout.names:
         for node, x in layout.columns.items():
-            text = short(node, NAME_CHARACTERS) if layout.slanted else node
+            label = layout.node_label(node)
+            text = short(label, NAME_CHARACTERS) if layout.slanted else label
             wide = len(text) * 7.6 + 4
             left = x if layout.slanted else x - wide / 2
             name = (
@@ -328,6 +332,7 @@ def _times(diagram: SpaceTime, layout: Layout) -> list[str]:
 def _arrows(diagram: SpaceTime, layout: Layout) -> list[str]:
     out: list[str] = []
     names = _ArrowLabels(diagram, layout)
+    labels = {} if diagram.run is None else diagram.run.labels
     stubs = _stubs(diagram)
     for index, (row, y) in enumerate(zip(diagram.rows, layout.ys, strict=True)):
         x = layout.columns.get(row.event.node)
@@ -338,7 +343,7 @@ def _arrows(diagram: SpaceTime, layout: Layout) -> list[str]:
             if send.node in layout.columns:
                 begin = (layout.columns[send.node], layout.ys[row.source])
                 out.append(_of_row(index, _arrow(*begin, x, y, "message", gap=4, about=row.words)))
-                names.put(index, *begin, x, y, row.arrived or row.label or label_of(send))
+                names.put(index, *begin, x, y, row.arrived or row.label or with_labels(label_of(send), labels))
         elif index in stubs:
             out.append(_of_row(index, _stub(row.event, x, y, layout)))
     return out + names.out  # labels come last, so that they are drawn over all arrows
@@ -394,7 +399,8 @@ def _marks(diagram: SpaceTime, layout: Layout) -> list[str]:
     for index, (row, y) in enumerate(zip(diagram.rows, layout.ys, strict=True)):
         event = row.event
         x = layout.columns.get(row.event.node)
-        about = f"{event.node}, {event.time_s - diagram.origin_s:.6f} s: {row.words} (event {event.seq})"
+        who = diagram.node_label(event.node)
+        about = f"{who}, {event.time_s - diagram.origin_s:.6f} s: {row.words} (event {event.seq})"
         tooltip = f"<title>{escape(about)}</title>"
         out.append(f'<g data-row="{index}">{tooltip}')
         if event.kind == "fault":
@@ -441,7 +447,7 @@ def _labels(diagram: SpaceTime, layout: Layout) -> list[str]:
 
 def _label(row: DiagramRow, y: float, layout: Layout, *, focus: bool) -> str:
     event = row.event
-    who = "" if event.node == TESTBED else short(event.node, NAME_CHARACTERS)
+    who = "" if event.node == TESTBED else short(layout.node_label(event.node), NAME_CHARACTERS)
     room = layout.characters - len(who) - 1
     quiet = event.kind in ("send", "recv") and not (focus or row.reason)
     if quiet:

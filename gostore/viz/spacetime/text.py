@@ -28,7 +28,7 @@ def text_diagram(diagram: SpaceTime) -> str:
     """Render a space-time diagram as text, with a column for each node and an arrow for each message that arrives."""
     columns = {node: CELL // 2 + CELL * index for index, node in enumerate(diagram.nodes)}
     width = CELL * len(columns)
-    header = "".join(short(node, CELL - 1).center(CELL) for node in diagram.nodes)
+    header = "".join(short(diagram.node_label(node), CELL - 1).center(CELL) for node in diagram.nodes)
     steps = diagram.steps()
     dividers = diagram.dividers()
     has_steps = diagram.clock == "seconds" and any(step is not None for step in steps)
@@ -44,7 +44,7 @@ def text_diagram(diagram: SpaceTime) -> str:
         now = f"{row.event.time_s - diagram.origin_s:.6f}"
         track = _track(diagram, index, columns, width)
         focus = ">>" if index in (diagram.focus, *diagram.marked) else "  "
-        label = row.words if row.event.kind == "fault" else f"{row.event.node} {row.words}"
+        label = row.words if row.event.kind == "fault" else f"{diagram.node_label(row.event.node)} {row.words}"
         is_new = has_steps and steps[index] is not None
         step = f"{steps[index] if is_new else '':>{6 * has_steps}}"
         lines.append(f"{focus}{step}{now if now != before else '':>10}  {track}  {label}".rstrip())

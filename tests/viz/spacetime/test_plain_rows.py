@@ -64,7 +64,10 @@ def test_a_reason_begins_the_first_row_of_its_step_also_after_a_save():
 
 
 def test_a_protocol_without_reasons_keeps_its_complete_rows():
-    assert rows_in(diagram_of(Silent, "go"))[1] == 'n1 sends "offer price: 3, item: tea" to n2'
+    assert rows_in(diagram_of(Silent, "go"))[:2] == [
+        "n1 has saved its state",
+        'n1 sends "offer price: 3, item: tea" to n2',
+    ]
 
 
 def test_only_the_beginning_of_a_run_without_reasons_is_repeated(monkeypatch):
@@ -86,8 +89,9 @@ class Owner:
         pass
 
 
-def test_the_reasons_of_a_layer_do_not_shorten_the_messages_of_its_owner():
+def test_the_reasons_of_a_layer_leave_the_values_of_its_owner_in_its_messages():
     diagram = diagram_of(Owner, "go")
     text = diagram.text()
     assert any(change.reason for change in diagram.run.history.changes)
-    assert all(row.words in text for row in diagram.rows)
+    assert INTERNAL.findall(text) == []
+    assert re.search('sends "Data number 0, value ⟨n1, .*hello', text)

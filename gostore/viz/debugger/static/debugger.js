@@ -281,8 +281,8 @@ class Debugger {
     return message < 0 ? this.colors.muted : this.colorOf(this.trace.messages.type[message]);
   }
 
-  typeLabel(type) {
-    return make("span", { class: "gd-type", style: `color: ${this.colorOf(type)}` }, this.trace.types[type]);
+  typeLabel(type, text = this.trace.types[type]) {
+    return make("span", { class: "gd-type", style: `color: ${this.colorOf(type)}` }, text);
   }
 
   sentenceOf(row) {
@@ -290,7 +290,7 @@ class Debugger {
   }
 
   elementsOf(parts) {
-    return parts.map(([text, look, type]) => (look === "type" ? this.typeLabel(type) : make("span", look ? { class: `gd-${look}` } : {}, text.slice(0, 500))));
+    return parts.map(([text, look, type]) => (look === "type" ? this.typeLabel(type, text) : make("span", look ? { class: `gd-${look}` } : {}, this.trace.labelled(text.slice(0, 500)))));
   }
 
   // Draw everything, after a change of the run, the filters, the theme or the size.
@@ -340,7 +340,7 @@ class Debugger {
       else this.goToMatch(-1);
     }));
     const types = [...trace.types.keys()].sort((one, other) => (trace.types.length > CHIPS_MAX ? trace.typeCounts[other] - trace.typeCounts[one] : 0));
-    const filters = [...toggles("node", this.hiddenNodes, trace.lanes, (node) => trace.nodes[node]), ...toggles("type", this.hiddenTypes, types, (type) => this.typeLabel(type))];
+    const filters = [...toggles("node", this.hiddenNodes, trace.lanes, (node) => trace.nameOf(node)), ...toggles("type", this.hiddenTypes, types, (type) => this.typeLabel(type))];
     this.chips.replaceChildren(make("span", { class: "gd-group gd-toggles" }, ...filters), make("span", { class: "gd-group gd-places" }, ...clues, ...places));
     if (focused >= 0) (this.chips.querySelectorAll("button")[focused] ?? this.root).focus({ preventScroll: true });
   }

@@ -228,7 +228,7 @@ class Diagram {
     Object.assign(context, { fillStyle: app.colors.ink, textAlign: "center", font: `600 ${context.font}` });
     const every = Math.ceil(16 / this.pitch);
     [...this.x].forEach(([node, x], lane) => {
-      const [name, fitting] = [app.trace.nodes[node], Math.max(Math.floor((this.pitch * every) / 6.2), 3)];
+      const [name, fitting] = [app.trace.nameOf(node), Math.max(Math.floor((this.pitch * every) / 6.2), 3)];
       if (lane % every === 0) context.fillText(name.length > fitting ? `${name.slice(0, fitting - 2)}…${name.at(-1)}` : name, x, 15, this.pitch * every - 3);
     });
   }

@@ -45,13 +45,13 @@ class Moves {
   drawOptions() {
     const { app } = this;
     const { game, nodes } = app.trace;
-    const columns = nodes.map((name, node) => make("div", { "data-node": node, role: "group", "aria-label": name }, make("b", {}, name), make("div")));
+    const columns = nodes.map((name) => app.trace.labelled(name)).map((name, node) => make("div", { "data-node": node, role: "group", "aria-label": name }, make("b", {}, name), make("div")));
     const lines = new Map(); // a move -> its line, to which its variants are added
     game.options.forEach(([node, kind, words, off], option) => {
       const [sign, meaning] = VARIANTS[kind] ?? (kind === "message" ? [game.buttons[option], `deliver ${words}`] : [words, words]);
       const key = `${node} ${game.subjects[option]} ${words}`;
       const title = game.hints[option] || meaning;
-      const button = make("button", { "data-option": option, "data-kind": kind, title: off || title, "aria-label": VARIANTS[kind] ? `${title}: ${words}` : title }, sign);
+      const button = make("button", { "data-option": option, "data-kind": kind, title: off || title, "aria-label": VARIANTS[kind] ? `${title}: ${words}` : title }, app.trace.labelled(sign));
       button.disabled = Boolean(off);
       button.onclick = () => app.pending || app.request({ type: "act", option });
       if (VARIANTS[kind]) lines.get(key)?.append(button);

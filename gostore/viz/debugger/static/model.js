@@ -44,6 +44,8 @@ function applySplices(attributes, splices) {
 class Trace {
   constructor(data) {
     Object.assign(this, data);
+    this.labels = new Map(Object.entries(data.labels ?? {}));
+    this.title = this.labelled(this.title);
     this.outcomes = new Set(data.outcomes);
     const { node, first } = this.rows;
     this.length = node.length;
@@ -111,6 +113,15 @@ class Trace {
     this.hasReasons ||= explains; // the rows are then worded for a reader, and the panels keep the complete values
   }
 
+  // Return a text in which the nodes' derived names are replaced by their labels, as in viz/cluster/node_names.py.
+  labelled(text) {
+    return this.labels.size ? text.replace(/\w+(?:[.-]\w+)*/g, (word) => this.labels.get(word) ?? word) : text;
+  }
+
+  nameOf(node) {
+    return this.labelled(this.nodes[node]);
+  }
+
   isStart(row) {
     return this.texts[this.rows.kind[row]] === "node_started";
   }
@@ -175,8 +186,9 @@ class Trace {
     const [inputs, outcomes, sent] = [[], [], new Map()];
     const label = (message, asArrived) => {
       const type = messages.type[message];
-      const values = withFields ? (this.hasReasons ? shortFieldsOf : valuesOf)(this.textOf(message, asArrived), types[type]) : "";
-      const name = withFields && !this.hasReasons ? types[type] : types[type].replace(/^([A-Z_]\w*\/)+/, ""); // a headline omits the layers
+      const name = types[type].replace(/^([A-Z_]\w*\/)+/, ""); // only the panel shows the layers, and the classes of their values
+      const describe = this.hasReasons ? shortFieldsOf : name === types[type] ? valuesOf : plainValuesOf;
+      const values = withFields ? describe(this.textOf(message, asArrived), types[type]) : "";
       return [[name, "type", type], ...(values ? [[` ${values}`, "values"]] : [])];
     };
     if (kind === "timer") inputs.push([[`timer ${change?.timer && !change.reason ? `${change.timer} ` : ""}expires`]]);
@@ -186,7 +198,7 @@ class Trace {
         const key = withFields ? `${messages.type[ref]} ${messages.text[ref]}` : messages.type[ref];
         (sent.get(key) ?? sent.set(key, [ref, new Set()]).get(key))[1].add(texts[messages.to[ref]]);
       } else if (this.hasReasons && ref in this.plain && what === VALUE) list.push([[this.plain[ref]]]);
-      else if (this.hasReasons && what === TEXT && kind === "saved" && !inputs.length && !this.outcomes.has(ref)) list.push([["has saved its state"]]);
+      else if ((this.hasReasons || !change?.timer) && what === TEXT && kind === "saved" && texts[ref].startsWith("persists ")) list.push([["has saved its state"]]);
       else if (what === TEXT && kind === "saved" && change?.timer && !inputs.length) list.push([["persists "], [brief(change.timer), "values"]]);
       else if (what === TEXT) list.push([[texts[ref], /^(failed|loses|stops)/.test(texts[ref]) || node < 0 ? "bad" : ""]]);
       else if (what === VALUE) list.push([[texts[ref].replace(/(?<=^receives.*)\n\((.*?),?\)$/s, (_, values) => values && `(${values})`).replace("\n", " ")]]);
@@ -263,7 +275,7 @@ class Trace {
 
   haystack(row) {
     let text = "";
-    for (const [part] of this.sentence(row)) text += part;
+    for (const [part] of this.sentence(row)) text += this.labelled(part);
     for (const [what, ref] of this.itemsOf(row)) if (what <= RECEIVE) text += `\n${this.textOf(ref, what === RECEIVE)}${what === SEND && ref in this.lost ? "\nlost" : ""}`;
     for (const [name, , , middle] of this.changeIn.get(row)?.splices ?? []) text += `\n${name} = ${middle}`;
     return (this.haystacks[row] = searchable(text));

@@ -108,7 +108,7 @@ class Inspector {
     const { trace } = this.app;
     const row = trace.arrivedIn[message];
     const lost = message in trace.lost ? make("span", { class: "gd-bad" }, `lost: ${trace.texts[trace.lost[message]]}`) : make("span", { class: "gd-key" }, "in flight");
-    return this.messageTree([`to ${trace.texts[trace.messages.to[message]]}, `, row < 0 ? lost : this.jump(`arrival ${message}`, "arrives in", row)], message, false);
+    return this.messageTree([`to ${trace.labelled(trace.texts[trace.messages.to[message]])}, `, row < 0 ? lost : this.jump(`arrival ${message}`, "arrives in", row)], message, false);
   }
 
   changed(row) {
@@ -143,14 +143,14 @@ class Inspector {
     const from = Math.max(0, Math.min(wanted.indexOf(active) - COLUMNS_MAX / 2, wanted.length - COLUMNS_MAX));
     const nodes = wanted.slice(from, from + COLUMNS_MAX);
     const isUnknown = (node) => last >= (trace.states.gaps[node]?.[0] ?? Infinity);
-    const notices = nodes.filter(isUnknown).map((node) => notice(`The state of ${trace.nodes[node]} is unknown here: ${trace.states.gaps[node][1]}.`));
+    const notices = nodes.filter(isUnknown).map((node) => notice(`The state of ${trace.nameOf(node)} is unknown here: ${trace.states.gaps[node][1]}.`));
     if (wanted.length > nodes.length) notices.push(notice(`${nodes.length} of ${wanted.length} nodes are shown: those next to the node that takes this step.`));
     const after = nodes.map((node) => (isUnknown(node) ? new Map() : trace.stateAfter(node, last)));
     const before = nodes.map((node, column) => (first && !isUnknown(node) ? trace.stateAfter(node, first - 1) : after[column]));
     const names = [...new Set([...after, ...before].flatMap((attributes) => [...attributes.keys()]))];
     names.sort((one, other) => one.startsWith("me.") - other.startsWith("me."));
     if (!trace.changeCount && !notices.length) notices.push(notice("This run has no node states. They are recorded for a protocol class on up to 100 nodes, but not in a saved journal."));
-    this.columns = nodes.map((node) => ({ node, name: trace.nodes[node], status: trace.statusOf(node, last), isActive: node === active }));
+    this.columns = nodes.map((node) => ({ node, name: trace.nameOf(node), status: trace.statusOf(node, last), isActive: node === active }));
     this.grid = make("div", { class: "gd-state", style: `grid-template-columns: max-content repeat(${nodes.length}, minmax(54px, 1fr))` });
     this.grid.append(make("div", { class: "gd-head" }), ...this.columns.map(({ name, status, isActive }) => make("div", { class: "gd-head", "data-active": isActive, "data-status": status, title: name }, name, " ", make("small", {}, status))));
     this.scrolls = [];
@@ -237,7 +237,7 @@ class Inspector {
     const isWanted = (node) => (only === undefined ? !hiddenNodes.has(node) : node === only);
     for (let row = way < 0 ? this.rows[0] - 1 : this.rows[1] + 1; row >= 0 && row < trace.length; row += way)
       if (isWanted(trace.rows.node[row]) && trace.changeIn.get(row)?.splices.some(([changed]) => changed === name)) return this.app.go(row);
-    this.app.say(`${name}${only === undefined ? "" : ` of ${trace.nodes[only]}`} does not change ${way < 0 ? "before" : "after"} this step.`);
+    this.app.say(`${name}${only === undefined ? "" : ` of ${trace.nameOf(only)}`} does not change ${way < 0 ? "before" : "after"} this step.`);
   }
 
   // -- the code

@@ -54,10 +54,10 @@ function fieldsOf(text, type) {
 }
 
 // Return only the values of a message's fields, for a place without room for their names.
-function valuesOf(text, type) {
+function valuesOf(text, type, textOf = (value) => value) {
   const parts = partsOf(text.length > 2000 ? `${text.slice(0, 2000)}…` : text);
   if (!parts) return fieldsOf(text, type);
-  return brief(parts.items.filter((item, index) => !isTypeField(item, index, type)).map(([, value]) => value).join(" "), 60);
+  return brief(parts.items.filter((item, index) => !isTypeField(item, index, type)).map(([, value]) => textOf(value)).join(" "), 60);
 }
 
 // Return a value without the names of its classes and fields: ⟨2, n3⟩ for Ballot(round=2, node='n3').
@@ -69,6 +69,11 @@ function plainOf(text, depth = 3) {
   if (parts.kind === "object" && items.length === 1) return items[0];
   const [open, close] = { list: "[]", tuple: "()", object: "⟨⟩" }[parts.kind] ?? "{}";
   return `${open}${items.join(", ")}${parts.items.length > 8 ? ", …" : ""}${close}`;
+}
+
+// Return the values of a message, as valuesOf does, but without the names of their classes and fields.
+function plainValuesOf(text, type) {
+  return valuesOf(text, type, (value) => plainOf(value, 5));
 }
 
 // Return a message's first short fields with their names, such as "term 2, index 5".
