@@ -288,7 +288,7 @@ class _NodeReplay:
                 return None
         # A later TIMER step has only a key, under which the timer's name must be found again.
         for action in actions:
-            if type(action) is SetTimer:
+            if isinstance(action, SetTimer):  # also the timer by which the engine reports a crash
                 self._timers |= dict.fromkeys(recorder.keys_of_timer(action.name), action.name)
         return actions
 
