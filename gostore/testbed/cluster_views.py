@@ -156,9 +156,10 @@ class ClusterViews(ClusterQueries):
                 the last 24 entries. The default is a list such as ``log``, which is not compared.
             chart: A number that is plotted over time. The default is the number of the colour scale.
             figure: A function of a node's object that returns elements of ``gs.figures``, such as a tally of votes.
-            layout: The positions of the nodes. It is ``"ring"``, ``"line"``, ``"grid"``, ``"spring"``, ``"tree"`` (of
-                the arrows), a layout function of networkx, or its result. A value of the nodes orders them on a ring,
-                or places them if it is a pair of numbers. The default is the graph's ``pos``, or ``"spring"``.
+            layout: The positions of the nodes. It is ``"ring"``, ``"left-to-right"``, ``"grid"``, ``"spring"``,
+                ``"tree"`` (of the arrows), a layout function of networkx, or its result. A value of the nodes orders
+                them on a ring, or places them if it is a pair of numbers. The default is the graph's ``pos``, or
+                ``"spring"``.
             show: The attributes from which the view chooses whatever you do not specify; by default all. It is a list
                 of names, or a function of a node's object that returns a dictionary of values or a role.
             hide: The class of a layer whose messages, timers and attributes are left out, or a list of such classes.

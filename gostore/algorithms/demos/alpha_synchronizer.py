@@ -34,7 +34,7 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.encode(layout="line")
+    view.encode(layout="left-to-right")
     view.caption(
         "The nodes simulate synchronous rounds on an asynchronous network. A node sends its values of a round, and "
         "each is acknowledged. Here only n0 has one, on a slow link."

@@ -32,7 +32,7 @@ picture: dict[str, Any] = {
     "color": place,
     "edges": "successor",
     "label": {"committed": "commit_index"},
-    "layout": "line",
+    "layout": "left-to-right",
     "log": log,
     "figure": figure,
     "requests": [("write", 1), "read"],

@@ -68,7 +68,7 @@ class NodeLayout:
             given = "ring" if is_complete else "spring"
         if given == "spring":
             return NodePositions("free", stress_layout(names, edges))
-        if given == "line":
+        if given == "left-to-right":
             return NodePositions("line", {name: (place, 0) for place, name in enumerate(names)})
         if given == "tree":
             return _tree(names, edges)
