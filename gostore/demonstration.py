@@ -34,13 +34,17 @@ from gostore.viz.film.playback import player_data, shots_of
 from gostore.viz.live.film_player import FilmPlayer
 from gostore.viz.live.step_films import film_counterexample
 from gostore.viz.live.widget import ClusterView, film_of
-from gostore.viz.messages.diagram import MessageDiagram, UnreadableDiagram, message_diagram
+from gostore.viz.messages.diagram import MessageDiagram, message_diagram
 from gostore.viz.protocol_state.encodings import Encodings
 
 DIAGRAM_NODES_MAX: Final = 7
 """The diagram of more nodes would not fit beside the film."""
 DIAGRAM_WIDTH_PX_MAX: Final = 12_000
 """The diagram scrolls with the film, so it may be much wider than a figure."""
+NO_DIAGRAM: Final = (
+    "A message diagram of these {} nodes would not fit here. In your own run, select some of them with "
+    "cluster.message_diagram(nodes=[...])."
+)
 
 LATENCY_S: Final = 0.005
 """The latency of an undeclared simulation. It is constant, so that the messages of a phase arrive together."""
@@ -219,7 +223,10 @@ def _play_script(cls: type) -> tuple[Film, MessageDiagram | None]:
             (declared.script or partial(_send_requests, declared, scenario))(cluster, view)
         except (AssertionError, GoStoreError) as error:
             _report_deviation(cls, view, error)
-        return film_of(view), _diagram_of(cluster, partial(message_diagram, cluster.events))
+        diagram = _diagram_of(cluster, partial(message_diagram, cluster.events))
+        if diagram is None and len(cluster.nodes) > DIAGRAM_NODES_MAX:
+            view.caption(NO_DIAGRAM.format(len(cluster.nodes)))
+        return film_of(view), diagram
 
 
 def _scenario_of(cls: type) -> Specification | None:
@@ -260,10 +267,14 @@ def _report_deviation(cls: type, view: ClusterView, error: Exception) -> None:
 
 
 def _diagram_of(cluster: SimProtocolCluster, draw: Callable[..., MessageDiagram]) -> MessageDiagram | None:
+    """Return the diagram of the run, or of its first request if it has many nodes. None if that is unreadable."""
     if len(cluster.nodes) > DIAGRAM_NODES_MAX:
-        return None
+        if not cluster.history.operations:
+            return None
+        draw = partial(draw, request=0, title="Only the first request, and the nodes that it reaches")
     try:
         diagram = draw(width_px_max=DIAGRAM_WIDTH_PX_MAX)
-    except UnreadableDiagram:
+    except BadRequest:  # it is unreadable, or the request has reached no node
         return None
-    return diagram if diagram.messages else None
+    nodes = {node for message in diagram.messages for node in (message.sender, message.receiver)}
+    return diagram if 0 < len(nodes) <= DIAGRAM_NODES_MAX else None

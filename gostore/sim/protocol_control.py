@@ -50,6 +50,8 @@ class InFlight(NamedTuple):
     sent_s: float
     arrives_s: float
     stamp: int = 0
+    is_held: bool = False
+    """Whether it cannot leave its sender, because the link of its reliable channel is cut."""
 
     @property
     def id(self) -> str:
@@ -134,11 +136,10 @@ class ProtocolControl:
         with self.lock:
             found = [message for message, _ in self._datagrams()]
             if isinstance(carrier := self.cluster.mail.carrier, ReliableChannels):
-                found += [
-                    _message(queue.source.name, queue.target.name, data, arrives_s)
-                    for queue in carrier._queues
-                    for arrives_s, data in queue.messages
-                ]
+                for queue in carrier._queues:
+                    ends = queue.source.name, queue.target.name
+                    queued = (_message(*ends, data, arrives_s) for arrives_s, data in queue.messages)
+                    found += [message._replace(is_held=carrier._is_cut(queue)) for message in queued]
             if (rounds := self.cluster.mail.rounds) is not None:
                 found += [_message(a.name, b.name, data, rounds.ends_s) for a, b, data in rounds.waiting()]
             # A message on a link that has failed is lost, although it is discarded only when it arrives.

@@ -9,6 +9,7 @@ from random import Random
 import pytest
 
 import gostore as gs
+from gostore.algorithms.demos import send
 from gostore.core.errors import BadRequest
 from gostore.figures import Ring, Row, Tally, Tree
 from gostore.viz.state_figures.merging import figures_of
@@ -76,7 +77,7 @@ def test_a_tally_fills_up_in_the_view_the_film_and_the_saved_pictures(tmp_path):
 
 
 def test_a_declaration_gives_the_figure_and_an_argument_wins():
-    @gs.shows(figure=figure, layout="line")
+    @gs.shows(figure=figure, layout="left-to-right")
     class Shown(Election):
         pass
 
@@ -160,3 +161,28 @@ def test_any_figure_stays_within_its_box_and_says_what_it_omits(seed):
         assert all(0 <= y <= one["height"] <= 460 for y in numbers[1::2])
     if seed % 4 < 2 and nodes > 13:
         assert any(text.startswith("rows not drawn") for text in words(one))
+
+
+class Station:
+    def __init__(self, me):
+        self.me = me
+        self.line = (int(me.name[1:]), 7 * int(me.name[1:]) % 3)
+
+    def on_request(self, request):
+        self.me.send("n2", "train")
+
+    def on_message(self, sender, message):
+        pass
+
+
+def test_a_layout_may_name_an_attribute_called_line():
+    with gs.simulate(Station, 3) as cluster, contextlib.closing(cluster.view(layout="line")) as view:
+        assert view.picture["shape"] == "map"
+
+
+def test_a_message_that_a_partition_holds_stays_at_its_sender():
+    with gs.simulate(Station, 2, channels="fifo", latency=0.1) as cluster, contextlib.closing(cluster.view()) as view:
+        cluster.faults.partition_sync(["n1"])
+        send(cluster, "n1", "go")
+        view.step(0.5)
+        assert [flight["progress"] for flight in view.picture["motion"]["flights"]] == [0]

@@ -439,7 +439,20 @@ class ProtocolWatch:
             "losable": self.control is not None and self.control.can_lose(message),
         }  # fmt: skip
 
+    def _mark_byzantine_nodes(self, picture: Picture) -> None:
+        """Write "Byzantine" into each such node, or beside it if the declaration has given it a role."""
+        for node in picture["nodes"]:
+            program = self._programs.get(node["id"])
+            if program is None or not is_byzantine(program):
+                continue
+            if node["role"] in ("", program.name):
+                node["role"] = "Byzantine"
+            else:
+                node["labels"] = [["is", "Byzantine"], *node["labels"]]
+
     def _progress_of(self, message: InFlight) -> float:
+        if message.is_held:
+            return 0.0
         latency_s = message.arrives_s - message.sent_s
         return round(min((self._time_s - message.sent_s) / latency_s, 1.0), 3) if latency_s > 0 else 1.0
 
@@ -484,10 +497,8 @@ class ProtocolWatch:
                 self._running = []
                 self.flights = []
             self._state.decorate(picture, snapshot["nodes"], self._topology, self._groups())
-            if "color" in self.encodings.declared:  # the declaration cannot read a node of another class
-                for node in picture["nodes"]:
-                    if is_byzantine(self._programs.get(node["id"])):
-                        node["role"] = "Byzantine"
+            if "color" in self.encodings.declared:
+                self._mark_byzantine_nodes(picture)
             picture["menu"] = self._menu()
             picture["types"] = [[label, sent.get(label, 0)] for label in list(self._types)]
             picture["invariants"] = [[one.name, _verdict_of(one), one.text] for one in self._invariants]

@@ -12,7 +12,8 @@ column. If its receiver sends in the same column afterwards, it arrives within t
 together although random delays have mixed it with the previous one.
 
 A step without a drawn cause, such as a timer or a crash, stands after all that happened earlier. A long silence before
-it becomes a column of its own, a *break*.
+it becomes a column of its own, a *break*. A fault of the network is a line across all lanes, so it also stands before
+all that happened later.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from statistics import median
 from typing import Final
 
 from gostore.viz.messages.selection import Selection
-from gostore.viz.messages.steps import Arrow, Kind, Step
+from gostore.viz.messages.steps import NO_LANE, Arrow, Kind, Step
 
 BREAK_FLIGHTS: Final = 3
 """A silence is a break if it lasts longer than this many typical messages."""
@@ -69,6 +70,8 @@ class _ColumnAssigner:
         self._phases: dict[int, Hashable] = {}
         self._floors: dict[str, int] = {}
         """For each lane, the last column that has a fan in the causal past of its next step."""
+        self._fault_floor = 0
+        """The column of the latest fault of the network."""
         self._client_floors: dict[Arrow, int] = {}
         """The same for the target of each request and reply."""
         self._latest: dict[str, int] = {}
@@ -81,7 +84,9 @@ class _ColumnAssigner:
 
     def place(self, step: Step) -> None:
         floor, column = self._earliest_columns(step)
-        floor = max(floor, self._floors.get(step.lane, 0))
+        floor = max(floor, self._floors.get(step.lane, 0), self._fault_floor)
+        if step.lane == NO_LANE:
+            self._fault_floor = floor
         self.columns.of_step[step] = max(column, floor, self._latest.get(step.lane, 0))
         arrows = [arrow for arrow in step.sends if arrow in self._drawn]
         self._client_floors |= {arrow: floor for arrow in arrows if not arrow.is_message}

@@ -41,6 +41,8 @@ if TYPE_CHECKING:
 WIDTH_PX_MAX: Final = 1_900
 """The default limit of the columns' total width. Across a page, the text of a wider diagram would be too small."""
 LANES_MAX: Final = 16
+ALL_NODES_MAX: Final = 7
+"""Of more nodes, the diagram of a request has only those that the request reaches."""
 ARROWS_PER_COLUMN_MAX: Final = 100
 """All of ten nodes may send to each other in one phase."""
 MESSAGES_MAX: Final = 20_000
@@ -145,7 +147,7 @@ def message_diagram(
             operation. -1 is the last.
         since_s: The cluster's time at which the diagram begins.
         until_s: The time at which it ends.
-        nodes: The nodes that get a line; by default all.
+        nodes: The nodes that get a line. The default is all, or of more than seven those that ``request`` reaches.
         hide: The class of a layer whose messages are left out, or a list of such classes.
         fields: The fields of messages to show, such as ``["term"]``, or a mapping from types of message to such names
             or to a function. The default is what the class declares, or else the fields that vary.
@@ -173,6 +175,9 @@ def message_diagram(
     end_s = math.inf if until_s is None else until_s + run.origin_s
     steps = [step for step in steps if begin_s <= step.time_s <= end_s]
     names = _node_names(run, everything, nodes)
+    if request is not None and nodes is None and len(names) > ALL_NODES_MAX:
+        reached = {step.lane for step in steps} | {arrow.to for step in steps for arrow in step.sends}
+        names = {node: name for node, name in names.items() if node in reached}
     steps = steps_of_nodes(steps, names)
     _refuse_above(len(names), LANES_MAX, "nodes", everything)
     _refuse_above(sum(len(step.sends) for step in steps), MESSAGES_MAX, "messages", everything)
@@ -319,7 +324,15 @@ def _notes(run: Run, selection: Selection) -> list[str]:
     notes = [selection.describe_hidden()]
     if any(step.kind is Kind.RECEIPT and step.arrival is None for step in selection.steps) or not run.is_complete:
         notes.append("The journal lacks some events, so messages may be missing.")
+    if unexplained := [
+        (node, why) for node, (time_s, why) in run.history.gaps.items() if _acts(selection, node, time_s)
+    ]:
+        notes.append("Some reasons of {} are unknown: {}.".format(*unexplained[0]))
     return [note for note in notes if note]
+
+
+def _acts(selection: Selection, node: str, since_s: float) -> bool:
+    return any(step.lane == node and step.time_s >= since_s for step in selection.steps)
 
 
 def _refuse_above(count: int, limit: int, what: str, steps: Sequence[Step]) -> None:

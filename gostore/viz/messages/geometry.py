@@ -30,6 +30,7 @@ EARLY_FLIGHT_PX: Final = 16
 CLIENT_FLIGHT_PX: Final = 40
 MARK_PX: Final = 22
 """The room after a step that has a symbol."""
+AFTER_FAULT_PX: Final = 10
 SEND_PX: Final = 10
 RECEIPT_PX: Final = 2
 
@@ -68,11 +69,15 @@ def measure(selection: Selection, columns: Columns, headings: Sequence[Heading])
         for column in own:
             by_column.setdefault(column, []).append(step)
     free: dict[str, float] = {}  # the position of each lane's next step
+    after_fault = 0.0
     for column, heading in enumerate(headings):
         left = geometry.edges[-1]
         right = left + (BREAK_PX if column in columns.breaks and not heading.reasons else _least_width(heading))
         for step in by_column.get(column, ()):
-            x = max(left, free.get(step.lane, left))
+            x = max(left, after_fault, free.get(step.lane, left))
+            if step.lane == NO_LANE:  # its line crosses all lanes, between their earlier and their later steps
+                x = max([x, *free.values()])
+                after_fault = x + AFTER_FAULT_PX
             if columns.of_step[step] == column:
                 x = geometry.of_step[step] = max(x, _earliest_arrival(step, geometry.departures))
                 geometry.departures |= {arrow: x for arrow in step.sends if arrow in drawn and not arrow.is_message}

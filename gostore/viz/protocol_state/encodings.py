@@ -21,7 +21,8 @@ from gostore.viz.messages.fields import MessageFields
 
 SELECTORS_MAX: Final = {"color": 1, "label": 8, "edges": 3, "log": 2, "chart": 1, "figure": 8, "layout": 1}
 """The channels, and how many values each can show."""
-LAYOUTS: Final = ("ring", "line", "grid", "spring", "tree")
+LAYOUTS: Final = ("ring", "left-to-right", "grid", "spring", "tree")
+"""Any other string selects an attribute, so a further layout needs a name that no attribute can have."""
 
 _MISSING: Final = object()
 
@@ -122,8 +123,10 @@ class Encodings:
             fields = {one.path: one for one in without_layers(outline, self.hidden).fields}
         except Exception as error:  # the user's code may raise anything, which must not end the run
             errors["show"] = f"show: {type(error).__name__}: {error}"
+        # The cluster does not list the class of a Byzantine node, which may be a subclass too.
+        is_declaring = not self.declaring_classes.isdisjoint([class_name, *(cls.__name__ for cls in type(app).__mro__)])
         for channel, selectors in self.channels.items():
-            if channel in self.declared and class_name not in self.declaring_classes:
+            if channel in self.declared and not is_declaring:
                 # An attribute with the name of a declared function would be taken for that function's result.
                 functions = {name for name, selector in selectors.items() if callable(selector)}
                 fields = {path: one for path, one in fields.items() if path not in functions}

@@ -338,3 +338,28 @@ def test_a_hidden_layer_gives_no_reasons():
         cluster.wait_settled_sync()
         assert any("from below" in reason for reason in cluster.message_diagram(idle=True).reasons)
         assert cluster.message_diagram(hide=Below, idle=True).reasons == ["n1 greets"]
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_fault_of_the_network_stands_between_the_earlier_and_the_later_messages(seed):
+    with gs.simulate(gs.algorithms.SWIM, 4, latency=0.02, seed=seed) as cluster:
+        for action in (cluster.faults.pause_sync, cluster.faults.resume_sync):
+            cluster.sleep_sync(0.37)
+            action("n4")
+        cluster.sleep_sync(0.3)
+    diagram = cluster.message_diagram(idle=True, width_px_max=WIDE)
+    faults = {step.time_s: x for step, x in diagram._drawing.geometry.of_step.items() if step.text}
+    assert len(faults) == 2
+    for time_s, x in faults.items():
+        for message in diagram.messages:
+            assert (message.send.time_s < time_s) == (message.leaves_px < x)
+
+
+def test_the_reasons_continue_after_an_oracle_has_reported_a_crash():
+    with gs.simulate(gs.role(gs.algorithms.Bully, detector=gs.algorithms.PerfectDetector), 3, latency=0.04) as cluster:
+        cluster.sleep_sync(0.5)
+        cluster.faults.kill_sync("n3")
+        cluster.wait_settled_sync()
+    diagram = cluster.message_diagram()
+    assert diagram.phases.count("Election") == 2
+    assert any("suspects the leader n3" in reason for reason in diagram.reasons)

@@ -30,7 +30,7 @@ export class MessageLayer {
   constructor(nodes, onOpen) {
     this.nodes = nodes;
     this.onOpen = onOpen;
-    this.radius = this.frame = this.width = 0;
+    this.radius = this.frame = this.width = this.height = 0;
     /** @type {string[]} */
     this.types = [];
     /** @type {string[]} */
@@ -57,6 +57,7 @@ export class MessageLayer {
   /** @param {number} width @param {number} height @param {number} pixelsPerUnit */
   resize(width, height, pixelsPerUnit) {
     this.width = width;
+    this.height = height;
     put(this.canvas, { width: Math.round(width * pixelsPerUnit), height: Math.round(height * pixelsPerUnit) });
     this.pen.setTransform(pixelsPerUnit, 0, 0, pixelsPerUnit, 0, 0);
   }
@@ -126,7 +127,8 @@ export class MessageLayer {
     const width = LETTER_PX * (text.textContent ?? "").length;
     const x = Math.max(width / 2, Math.min(at.x, this.width - width / 2));
     const boxes = NAME_OFFSETS.map((offset) => boxAround({ x, y: at.y + offset }, width, LINE_PX - 1));
-    const box = boxes.find((one) => !taken.some((other) => overlap(one, other))) ?? boxes[0];
+    const inside = boxes.filter((one) => one.y >= 0 && one.y + one.height <= this.height);
+    const box = inside.find((one) => !taken.some((other) => overlap(one, other))) ?? inside[0] ?? boxes[0];
     taken.push(box);
     put(text, { x: px(x - at.x), y: px(box.y - at.y + 10) });
   }
