@@ -95,14 +95,14 @@ class ABD(QuorumRegister):
 
     async def query(self, key: str) -> Version:
         """Return the latest version that a quorum knows, which is at least that of every completed request."""
-        self.me.explain("asks a majority for its latest version")
+        self.me.explain("asks all for their versions, and awaits a majority")
         versions: dict[str, Version] = await self.gather(key, Query(key), self.quorum_size())
         return max(versions.values(), key=lambda version: version.tag)
 
     async def write(self, key: str, value: Any, write_id: Hashable) -> None:
         latest = await self.query(key)
         version = Version(Tag(latest.tag.number + 1, str(write_id)), value)
-        self.me.explain("asks a majority to store {} with the next timestamp, {}", value, version.tag.number)
+        self.me.explain("asks all to store {} with the next timestamp, {}", value, version.tag.number)
         await self.gather(key, Store(key, version), self.quorum_size())
         self.me.explain("completes the write: a majority stores it")
 
@@ -120,7 +120,8 @@ class ABD(QuorumRegister):
     def on_call(self, sender: str, message: Query | Store) -> Version | None:
         stored: Version = self.me.storage.get(message.key, UNWRITTEN)
         if isinstance(message, Query):
-            self.me.explain("reports {} with the timestamp {}", stored.value, stored.tag.number)
+            value = stored.value if stored.tag.number else "no value"
+            self.me.explain("reports {} with the timestamp {}", value, stored.tag.number)
             return stored
         if self.replaces(message.version, stored):
             self.me.storage[message.key] = message.version

@@ -73,7 +73,7 @@ class Blockchain(SignedReplica):
             self.heights[block.id] = self.heights[block.parent] + 1
             if self.is_better(block):
                 if block.parent == self.tip.id:
-                    self.me.explain("has a chain of length {}", self.heights[block.id])
+                    self.me.explain("grows its chain to length {}", self.heights[block.id])
                 else:
                     self.me.explain("switches to a longer branch, of length {}", self.heights[block.id])
                 self.tip = block

@@ -152,7 +152,7 @@ class GHS:
             case Connect(level) if level < self.level:
                 self.absorb(sender)
             case Connect():
-                self.me.explain("merges with the fragment of {}, which has chosen the same edge", sender)
+                self.me.explain("starts to merge with {}, which has chosen the same edge", sender)
                 self.me.send(sender, Initiate(self.level + 1, self.weights[sender], is_searching=True))
             case Initiate():
                 self.join(sender, message)

@@ -297,13 +297,14 @@ class MultiPaxos(LeaderReplica[Command | None]):
     def become_leader(self) -> None:
         """Finish the slots that earlier leaders have begun, ahead of all new commands."""
         self.is_candidate = False
-        self.me.explain("leads, and skips phase 1 from now on")
         self.next_slot = len(self.log)
         self.partners = ()
         slots = range(self.next_slot, max(self.reported, default=-1) + 1)
         self.queue = deque(self.recovered_command(slot) for slot in slots)
         if self.queue:
-            self.me.explain("must first propose what the promises report")
+            self.me.explain("leads, but must first propose what the promises report")
+        else:
+            self.me.explain("leads, and skips phase 1 from now on")
         self.send_heartbeats()
         self.follow(self.me.name)
         self.fill_window()

@@ -146,7 +146,7 @@ class Nakamoto(Blockchain):
             super().on_timer(name)
             return
         block = self.next_block((self.me.name, self.me.life, len(self.blocks)))
-        self.me.explain("wins the lottery, and extends its longest chain")
+        self.me.explain("wins the lottery, and mines a block")
         self.accept(block)
         self.publish(block)
         self.start_mining()

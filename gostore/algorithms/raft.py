@@ -288,7 +288,7 @@ class Raft(LeaderReplica[Entry]):
         if not self.has_entry(index, request.prev_log_term):
             # Go back by a whole batch after a conflict, but not into the committed entries, which always match.
             resume = len(self.log) if index > len(self.log) else max(self.commit_index, index - BATCH_ENTRIES_MAX)
-            self.me.explain("rejects the entries: it lacks the leader's entry {}", index)
+            self.me.explain("rejects the entries: its log does not match at entry {}", index)
             self.me.send(leader, AppendReply(self.term, False, resume))
             return
         for entry in request.entries:

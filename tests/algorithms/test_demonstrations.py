@@ -37,6 +37,13 @@ def test_pbft_plays_a_write_with_its_reasons_beside_the_diagram_of_its_paper():
     played = gs.demo(gs.algorithms.PBFT)
     assert played.diagram.phases[:5] == ["SignedCommand", "PrePrepare", "Prepare", "Commit", "Result"]
     assert "n1 has 1 of 2 prepares." in " ".join(played.headlines)  # the paper's 2f, without the pre-prepare
+    assert {node["role"] for node in frames_in(played.playback)[1]["picture"]["nodes"]} == {"primary", "backup"}
+
+
+def test_a_demonstration_of_many_nodes_draws_its_first_request_or_says_that_it_has_no_diagram():
+    lookup = gs.demo(gs.algorithms.Chord).diagram.messages
+    assert {message.sender for message in lookup} == {"n1", "n11", "n12", "n15", "n2"}
+    assert "message_diagram(nodes=" in gs.demo(gs.algorithms.ColeVishkin).headlines[-1]
 
 
 def test_a_subclass_with_a_mistake_plays_the_same_story_until_it_departs():
@@ -90,3 +97,4 @@ def test_a_picture_also_reads_real_processes(name):
         with contextlib.closing(cluster.view()) as view:
             assert view.picture["notices"] == []
             assert view.picture["key"]["name"] or view.picture["figures"]
+            assert view.picture["figures"] or name != "ABD", "it must say that the disks are unknown"

@@ -32,6 +32,14 @@ def expire(cluster: Cluster, node: str, timer: str) -> None:
     ProtocolControl(cluster).expire(node, timer)
 
 
+def lose(cluster: Cluster, sender: str) -> None:
+    """Lose the messages of a node that are in flight now."""
+    control = ProtocolControl(cluster)
+    for message in control.in_flight():
+        if message.sender == sender:
+            control.drop(message.id)
+
+
 def majority(size: int) -> int:
     """Return the smallest majority of ``size`` nodes."""
     return size // 2 + 1

@@ -7,31 +7,37 @@ older value. The colour is the value on a node's disk.
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster, send
+from gostore.algorithms.abd import UNWRITTEN
+from gostore.algorithms.demos import Cluster, lose, send
 
 
 def version_of(node: Any) -> Any:
-    storage = getattr(node.me, "storage", {})  # the copy of a real node lacks its disk
-    return next(iter(storage.values()), None)
+    """Return the version of the node's first key, or None for the copy of a real node, which lacks its disk."""
+    return next(iter(node.me.storage.values()), UNWRITTEN) if hasattr(node.me, "storage") else None
 
 
 def stored(node: Any) -> Any:
     return (version := version_of(node)) and version.value
 
 
+def timestamp(node: Any) -> Any:
+    return "unknown" if (version := version_of(node)) is None else version.tag.number
+
+
 def figure(node: Any) -> Any:
-    version = version_of(node)
-    return version and gs.figures.Row("Versions on disk", {"value": version.value, "timestamp": version.tag.number})
+    if version_of(node) is None:
+        return gs.figures.Row("Versions on disk", {"value": "unknown"}, note="Only a simulation shows the disks.")
+    return gs.figures.Row("Versions on disk", {"value": stored(node), "timestamp": timestamp(node)})
 
 
 def describe(message: Any) -> str:
     version = getattr(message, "version", message)  # the reply to a query is the version itself
-    return f"{version.value} at time {version.tag.number}" if version.tag.number else "unwritten"
+    return f"{version.value if version.tag.number else 'no value'}, timestamp {version.tag.number}"
 
 
 picture = {
     "color": stored,
-    "label": {"timestamp": lambda node: (version := version_of(node)) and version.tag.number},
+    "label": timestamp,
     "figure": figure,
     "requests": [("write", 1), "read"],
     "fields": {"Store": describe, "Query reply": describe},
@@ -44,40 +50,39 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
-        "The nodes emulate one atomic register without a leader. Each keeps a value with a timestamp. A write "
-        "first asks a majority for their timestamps."
+        "Without a leader, the nodes emulate an atomic register: one variable, of which no read returns an older "
+        "value than an earlier read or write. Each keeps a value with a timestamp."
     )
-    send(cluster, "n1", "write", "a")
+    view.caption("A write first asks all nodes for their timestamps, and waits for the answers of a majority.")
+    send(cluster, "n1", "write", "pear")
     view.step(0.03)
     view.caption(
-        "It takes the highest, adds 1, and stores its value at a majority. A node keeps the version with the "
-        "higher timestamp; the writer's identity breaks ties."
+        "It takes the highest, adds 1, and sends its value to all, until a majority has stored it. A node keeps "
+        "the version with the higher timestamp; the writer's identity breaks ties."
     )
     view.step(0.07)
     cluster.faults.partition_sync(["n3"])
     view.caption(
         "n3 is cut off, but a majority suffices. The next write gets the timestamp 2. Its messages are lost, so "
-        "only n1 has b, and the write is unfinished."
+        "only n1 has plum, and the write is unfinished until n1 tries again."
     )
-    send(cluster, "n1", "write", "b")
-    view.step(0.03)
-    cluster.faults.loss_sync(1.0, source="n1")
-    view.step(0.04)
-    cluster.faults.heal_sync()
-    cluster.faults.partition_sync(["n3"])
-    assert [stored(node) for node in cluster.instances().values()] == ["b", "a", "a"]
-    view.caption("A read asks a majority too, and picks the value with the highest timestamp.")  # thumbnail
+    send(cluster, "n1", "write", "plum")
+    view.step(0.05)
+    lose(cluster, "n1")
+    view.step(0.02)
+    assert [stored(node) for node in cluster.instances().values()] == ["plum", "pear", "pear"]
+    view.caption("A read awaits a majority too, and picks the value with the highest timestamp.")  # thumbnail
     send(cluster, "n2", "read")
     view.step(0.03)
     view.caption(
-        "It may not return b yet, because another majority would still see only a. So it first writes b back to a "
-        "majority."
+        "It may not return plum yet, because another majority would still see only pear. So it first writes plum "
+        "back to a majority."
     )
     view.step(0.07)
     cluster.faults.kill_sync("n1")
     cluster.faults.heal_sync()
     view.caption(
-        "n1 crashes, and n3 reads. Any two majorities overlap, so it finds b. Without the write-back, it would "
-        "return the older a after a read of b."
+        "n1 crashes, and n3 reads. Any two majorities overlap, so it finds plum. Without the write-back, it would "
+        "return the older pear after a read of plum."
     )
-    assert cluster.ask_sync("n3", "read") == "b"
+    assert cluster.ask_sync("n3", "read") == "plum"

@@ -64,14 +64,18 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.step(0.5)
     view.caption(
         "Two fragments of one level that choose the same edge merge into the next level. That edge is the core, "
-        "and its weight names the new fragment."
+        "and its weight names the new fragment, such as F1. Arrows mark its edges, the branches."
     )
     view.step(1)
     view.caption("A fragment of a lower level is absorbed, and takes the other's name and level.")  # thumbnail
     view.step(1)
     view.caption(
-        "Each node tests its lightest unused edge. The neighbour rejects it if it is in the same fragment, and "
-        "else accepts. While its level is lower, its name may be out of date, so it waits."
+        "Each node tests its lightest unused edge: one that is neither a branch nor rejected. The neighbour rejects "
+        "it if it is in the same fragment, and else accepts."
+    )
+    view.caption(
+        "While the neighbour's level is lower, its fragment's name may be out of date, so it delays the answer. "
+        "Here n5 tests n3, which it then absorbs, so that test is rejected."
     )
     cluster.eventually_sync(lambda nodes: nodes["n2"].best_weight[0] == 5)
     view.caption(
@@ -80,7 +84,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     cluster.eventually_sync(lambda nodes: not any(node.is_searching for node in nodes.values()))
     view.caption(
-        "The core sends word to the node at that edge, which connects over it. Both fragments have level 1 and "
+        "The core sends ChangeRoot to the node at that edge, which connects over it. Both fragments have level 1 and "
         "choose edge 5, so they merge into level 2."
     )
     cluster.eventually_sync(lambda nodes: any(node.level == 2 for node in nodes.values()))
@@ -90,8 +94,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     cluster.wait_settled_sync()
     view.caption(
-        "No outgoing edge is left, so the fragment is the whole tree. A level at least doubles a fragment's size, "
-        "so there are at most log n levels."
+        "No outgoing edge is left, so the fragment is the whole tree, and the core reports its level, 2. A level "
+        "at least doubles a fragment's size, so there are at most log n levels."
     )
     tree = cluster.graph(edges="branches").to_undirected()
     assert nx.utils.edges_equal(tree.edges, nx.minimum_spanning_tree(graph).edges)

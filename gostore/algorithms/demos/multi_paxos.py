@@ -8,6 +8,7 @@ from typing import Any
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster, command_text, expire, send
+from gostore.core.plural import plural
 from gostore.protocol.plain_text import plain_text
 
 
@@ -17,6 +18,10 @@ def log(node: Any) -> Any:
 
 def vote(proposal: Any) -> Any:
     return f"{command_text(proposal.command) or 'no-op'} {plain_text(proposal.ballot)}"
+
+
+def slot_text(proposal: Any) -> str:
+    return f"slot {proposal.slot}: {command_text(proposal.command) or 'no-op'}"
 
 
 def figure(node: Any) -> Any:
@@ -37,11 +42,11 @@ picture = {
     "figure": figure,
     "requests": [("write", 1), "read"],
     "fields": {
-        "Prepare": ["ballot", "first"],
-        "Promise": lambda promise: ", ".join(map(vote, promise.accepted[:2])) or "nothing accepted",
-        "Accept": lambda accept: f"slot {accept.proposal.slot}, {plain_text(accept.proposal.ballot)}",
+        "Prepare": lambda prepare: f"{plain_text(prepare.ballot)}, from slot {prepare.first}",
+        "Promise": lambda promise: ", ".join(map(slot_text, promise.accepted[:2])) or "nothing accepted",
+        "Accept": lambda accept: slot_text(accept.proposal),
         "Accepted": ["slot"],
-        "Heartbeat": ["chosen"],
+        "Heartbeat": lambda heartbeat: f"{plural(heartbeat.chosen, 'slot')} chosen",
         "Reject": ["promised"],
     },
 }
@@ -54,13 +59,17 @@ def simulation(cls: type) -> Cluster:
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.encode(log=False)
     view.caption(
-        "The nodes agree on a command for each slot of a log. Phase 1: a node that hears no leader picks a higher "
-        "ballot, and asks for promises for all open slots at once."
+        "The nodes agree on a command for each slot, or position, of a log. A ballot is one attempt to lead. It is "
+        "⟨number, name⟩, so ballots are unique, and ordered by number and then by name."
+    )
+    view.caption(
+        "Phase 1: a node that hears no leader picks a higher ballot. It asks for promises for all open slots at "
+        "once: those that it does not know to be chosen."
     )
     view.step(0.01)
     view.caption(
-        "A ballot is ⟨number, name⟩, so ballots are unique and ordered. An acceptor promises to reject all lower "
-        "ones, and reports what it has accepted. With the promises of a majority, the node leads."
+        "Every node is an acceptor, which votes. It promises to reject all lower "
+        "ballots, and reports what it has accepted. With the promises of a majority, the node leads."
     )
     cluster.eventually_sync(lambda nodes: all(node.leader for node in nodes.values()))
     view.caption("Each command then needs only phase 2: the leader proposes it for the next slot.")  # thumbnail
@@ -79,7 +88,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.faults.loss_sync(1.0, source="n1", target="n3")
     view.caption(
         "The proposal for slot 1 reaches only n2. With n1, that is a majority, so it is chosen. But n1 crashes "
-        "before it knows that."
+        "before the vote arrives, so no node knows that."
     )
     send(cluster, "n1", "write", 2)
     view.step(0.03)
@@ -92,8 +101,9 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.step(0.03)
     view.caption(
         "In each open slot, a new leader must propose the reported command of the highest ballot. It fills any "
-        "gaps with no-ops."
+        "gaps with no-ops, which are commands that do nothing."
     )
     cluster.eventually_sync(lambda nodes: len(nodes["n3"].log) == 2)
     view.caption("New commands get the following slots, again with phase 2 alone.")
-    assert cluster.ask_sync("n3", "cas", 2, 3)
+    cluster.ask_sync("n3", "write", 3)
+    assert log(cluster.instances()["n3"]) == ["write(1)", "write(2)", "write(3)"]

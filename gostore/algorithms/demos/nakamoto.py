@@ -15,7 +15,9 @@ def text_of(block: Any, height: int) -> str:
 
 
 def figure(node: Any) -> Any:
-    return block_tree(node, text_of, "▲ tip of a node's chain; filled: executed")
+    yield block_tree(node, text_of, "▲ tip of a node's chain; filled: executed by some node")
+    if node.pool:
+        yield gs.figures.Row("Pool of commands not yet executed", [command_text(one) for one in node.pool.values()])
 
 
 def mine(cluster: Cluster, view: gs.ClusterView, node: str) -> None:
@@ -50,17 +52,21 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     mine(cluster, view, "n2")
     view.caption(
         "A block names its parent, and goes to all nodes. Each node follows the longest chain that it knows, and "
-        "mines on its tip."
+        "mines on its last block, the tip. A block's height is its distance from genesis."
     )
     view.caption(
         "In a real network, that name is the parent's hash, and nodes reject an invalid block or proof. So whoever "
         "changes an old block must redo the work of all later ones."
     )
     mine(cluster, view, "n3")
+    view.caption(
+        "The newest blocks may still be replaced. So a node executes a block only when it is k = 3 deep in its "
+        "chain, counting itself."
+    )
     cluster.faults.partition_sync(["n1"])
     view.caption(
-        "n1 is cut off, so its messages wait. It gets a write, and puts it into its next block. Nodes execute only "
-        "blocks that are at least three deep, so the write must wait."
+        "n1 is cut off, so its messages wait. It gets a write, and puts it into its next block, at height 3. "
+        "That makes block 1 deep enough, but not the write."
     )
     send(cluster, "n1", "write", 1)
     view.step(0.01)
@@ -83,8 +89,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     mine(cluster, view, "n1")
     assert cluster.delivered("n1") == []
     view.caption(
-        "A block is executed only when it is k = 3 deep in the chain, counting itself. The deeper it is, the less "
-        "likely a longer branch replaces it."
+        "Two more blocks make it 3 deep. To replace it now, an attacker must mine a longer branch than all others "
+        "together. For a minority, that chance falls exponentially with the depth."
     )
     mine(cluster, view, "n3")
     mine(cluster, view, "n2")

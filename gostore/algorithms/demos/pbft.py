@@ -98,12 +98,14 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "Of 3f + 1 = 4 replicas, f = 1 may be Byzantine: it may lie. A view is a numbered period with one primary, "
         "and the replicas take turns. n1 is the primary of view 0."
     )
+    view.caption("A client asks n2, which signs the request, so that nobody can forge it, and passes it to all.")
+    send(cluster, "n2", "write", 1)
+    view.step(0.025)
     view.caption(
-        "Pre-prepare: the primary gives a signed request the next sequence number, and sends that to the other "
+        "Pre-prepare: the primary gives the request the next sequence number, and sends that to the other "
         "replicas, the backups."
     )
-    send(cluster, "n1", "write", 1)
-    view.step(0.025)
+    view.step(0.05)
     view.caption("Prepare: a backup accepts only one request for each number in a view, and tells all replicas which.")
     view.step(0.05)
     view.caption("With the pre-prepare and 2f matching prepares, a replica is prepared.")  # thumbnail
@@ -114,27 +116,30 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     view.step(0.05)
     view.caption(
-        "The asked replica has executed the request itself, and answers. One that had not would trust f + 1 equal "
-        "results of the others, because one of them is from a correct replica."
+        "n2 trusts its own execution, and answers at once. The others send it their results too. Had it fallen "
+        "behind, it would trust f + 1 equal ones, because one of them is from a correct replica."
     )
     view.step(0.05)
-    view.caption("Now the primary lies. It tells n2 that number 2 is the next write, and tells n3 that it is a no-op.")
+    view.caption(
+        "Now the primary lies. It tells n2 that number 2 is the next write, and tells n3 that it is a no-op: an "
+        "empty request, which needs no signature."
+    )
     send(cluster, "n3", "write", 2)
     view.step(0.125)
     view.caption(
-        "The prepares do not match, so nobody is prepared. Two quorums share a correct replica, so two requests "
-        "can never both get one number."
+        "The prepares do not match, so nobody is prepared. Two quorums, or sets of 2f + 1 replicas, share a "
+        "correct one, so two requests can never both get one number."
     )
     view.step(0.3)
     assert all(len(cluster.instances()[node].log) == 1 for node in ("n2", "n3", "n4"))
     view.caption(
-        "A backup that waits too long leaves the view. It sends a signed view change, with a proof for each "
-        "request that it has prepared: the 2f signed prepares."
+        "A waiting backup reminds the primary, and at a timeout leaves the view. It sends a signed view change, "
+        "with a proof for each request that it has prepared: the 2f signed prepares."
     )
     cluster.eventually_sync(lambda nodes: not any(nodes[node].is_active for node in ("n2", "n3", "n4")))
     view.caption(
-        "The next primary, n2, announces the new view with 2f + 1 view changes. Each number gets the request that "
-        "was prepared in the highest view, and a gap gets a no-op."
+        "In view 1, it is the turn of n2. It announces the new view with 2f + 1 view changes. Each number gets the "
+        "request that was prepared in the highest view, and a gap gets a no-op."
     )
     view.caption(
         "Each backup derives the same from those view changes, so n2 cannot cheat. These numbers are prepared and "

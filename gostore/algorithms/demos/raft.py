@@ -9,6 +9,8 @@ from typing import Any
 import gostore as gs
 from gostore.algorithms.demos import Cluster, command_text, expire, majority, send
 
+MATCH_NOTE = "its last entry known to match"
+
 
 def log(node: Any) -> Any:
     entries = [(entry.term, command_text(entry.command)) for entry in node.log]
@@ -19,12 +21,13 @@ def log(node: Any) -> Any:
 def figure(node: Any) -> Any:
     members = getattr(node, "members", None) or node.me.nodes()
     size = len(members)
-    if node.votes and node.role.name != "FOLLOWER":
+    has_appended = node.is_leader and node.term_at(len(node.log)) == node.term
+    if node.votes and node.role.name != "FOLLOWER" and not has_appended:
         yield gs.figures.Tally(f"Votes in term {node.term}", node.votes, majority(size), among=size)
     if node.is_leader and (last := len(node.log)):
         matches = {name: node.match_index.get(name, 0) for name in node.me.nodes()} | {node.me.name: last}
         copies = [name for name, index in matches.items() if index >= last and name in members]
-        yield gs.figures.Row("Match index of each server", matches, name=f"at {node.me.name}")
+        yield gs.figures.Row("Match index of each server", matches, name=f"at {node.me.name}", note=MATCH_NOTE)
         yield gs.figures.Tally(f"Copies of entry {last} in term {node.term}", copies, majority(size), among=size)
 
 
@@ -42,7 +45,7 @@ picture: dict[str, Any] = {
     "figure": figure,
     "requests": [("write", 1), "read"],
     "fields": {
-        "RequestVote": lambda request: f"term {request.term}, log of {request.last_log_index}",
+        "RequestVote": lambda request: f"term {request.term}, log length {request.last_log_index}",
         "Vote": ["term"],
         "AppendEntries": entries,
         "AppendReply": lambda reply: f"term {reply.term}, {'ok' if reply.success else 'rejected'}",
@@ -56,8 +59,12 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
-        "The servers keep one log of commands. A follower that hears no leader for a random timeout starts a new "
-        "term, votes for itself, and asks for votes."
+        "The servers keep one log of commands, which a leader dictates to its followers. A term is a numbered "
+        "period with at most one leader. In the logs, an entry begins with its term."
+    )
+    view.caption(
+        "A follower that hears no leader for a random timeout becomes a candidate: it starts a new term, votes for "
+        "itself, and asks for votes."
     )
     cluster.eventually_sync(lambda nodes: any(node.term for node in nodes.values()))
     view.caption(
@@ -87,7 +94,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     assert not cluster.instances()[behind].is_leader
     view.caption(
         f"{new} times out, and wins. Copies of an older term's entry prove nothing: a rival with a later entry "
-        f"could still win and replace it. So {new} appends an empty entry of its own term, a no-op."
+        f"could still win and replace it. So {new} appends an empty entry of its own term, a no-op (–)."
     )
     expire(cluster, new, "heartbeat")
     cluster.eventually_sync(lambda nodes: nodes[new].is_leader)
@@ -102,8 +109,10 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "conflicting, uncommitted one."
     )
     cluster.eventually_sync(lambda nodes: [entry.term for entry in nodes[old].log][:2] == [1, 3])
+    view.caption(f"{old} has passed its client's write to the new leader, which replicates it as entry 3.")
+    cluster.eventually_sync(lambda nodes: all(len(node.log) == 3 for node in nodes.values()))
     view.caption(
-        "The conflict is gone, and the committed write has survived. Committing an entry commits all before it, "
+        "The logs agree again, and the committed write has survived. Committing an entry commits all before it, "
         "and every server executes them in the order of the log."
     )
     assert all(node.log[0].command.args == (1,) for node in cluster.instances().values())

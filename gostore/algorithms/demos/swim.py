@@ -22,16 +22,28 @@ def figure(node: Any) -> Any:
     cells = {name: f"{SIGNS[status.health.name]} {status.incarnation}" for name, status in statuses.items()}
     doubted = [name for name, status in statuses.items() if status.health]
     return gs.figures.Row(
-        "Beliefs, with incarnation numbers", cells, marked=doubted, note="✓ alive, ? suspect, ✗ failed"
+        "Each row's belief about each column",
+        cells,
+        marked=doubted,
+        note="✓ alive, ? suspect, ✗ failed; incarnation number",
     )
 
 
 def news(message: Any) -> Any:
-    updates = [f"{name} {plain_text(status.health)}" for name, status in message.updates.items()]
+    updates = [f"{name} {plain_text(one.health)} {one.incarnation}" for name, one in message.updates.items()]
     return f"news: {updates[0]}" if updates else None
 
 
-picture = {"label": False, "edges": "suspected", "figure": figure, "fields": {"Ping": news, "Ack": news}}
+def ping(message: Any) -> Any:
+    return news(message) or f"{message.origin} probes {message.target}"
+
+
+picture = {
+    "label": False,
+    "edges": {"declared failed": "suspected"},
+    "figure": figure,
+    "fields": {"Ping": ping, "Ack": news},
+}
 
 
 def simulation(cls: type) -> Cluster:
@@ -44,6 +56,10 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
         "The nodes find out which members have crashed. In each period, a node pings just one member, in a random "
         "order, so its load does not grow with the group."
+    )
+    view.caption(
+        "The colour of a node shows what it believes about n4. Each belief has an incarnation number: a version, "
+        "which only the member itself can raise."
     )
     cluster.eventually_sync(lambda nodes: bool(nodes["n1"].unprobed) and nodes["n1"].target is None)
     target = cluster.instances()["n1"].unprobed[-1]

@@ -7,7 +7,7 @@ restarts.
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster, send
+from gostore.algorithms.demos import Cluster, lose, send
 from gostore.algorithms.two_phase_commit import state_of
 
 
@@ -43,12 +43,12 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "able to commit, and must await the decision."
     )
     view.step(0.1)
-    cluster.faults.loss_sync(1.0, source="n1")
     view.caption(
         "Phase 2: the coordinator commits only if all have voted yes. One no, or a timeout, would abort. It saves "
         "the decision, and then announces it."
     )
     view.step(0.1)
+    lose(cluster, "n1")
     cluster.faults.kill_sync("n1")
     view.caption("The announcements are lost, and n1 crashes. The participants are uncertain.")  # thumbnail
     view.step(0.5)
@@ -58,7 +58,6 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     view.step(0.9)
     assert [delivery.node for delivery in cluster.deliveries] == ["n1"]
-    cluster.faults.heal_sync()
     cluster.faults.restart_sync("n1")
     view.caption("n1 restarts, reads the decision from its disk, and answers the next inquiries with it.")
     view.caption(
