@@ -33,6 +33,7 @@ from gostore.protocol.message_labels import LABEL_CHARACTERS, label_of
 from gostore.protocol.neighbourhood import Neighbourhood, on_graph
 from gostore.protocol.node_models import BrokenCondition
 from gostore.protocol.object_attributes import Handle
+from gostore.protocol.peer_names import NodeTable
 from gostore.protocol.reasons import announce_reason
 from gostore.protocol.request_identity import RequestId, identity_of
 from gostore.protocol.roles import Role, is_in_group, nodes_of
@@ -192,9 +193,14 @@ class Me(Handle):
         core = self._core
         if role is not None or core.update_peers is not None:
             return self._nodes_of(role, core.group)
-        if core.members is None:
-            core.members = self._nodes_of(None, core.group)
-        return core.members
+        if core.members is not None:
+            return core.members
+        members = self._nodes_of(None, core.group)
+        # The nodes of a large graph share a table, which changes without a call of `set_peers`.
+        graph = on_graph(core.given_peers)
+        if graph is None or not isinstance(graph.nodes, NodeTable):
+            core.members = members
+        return members
 
     def nodes_by_hash(self) -> tuple[tuple[int, str], ...]:
         """Return the SHA-1 hash and the name of each of :meth:`nodes`, in ascending order, as on a hash table's ring.
