@@ -43,6 +43,8 @@ class Resume:
 class Chain(Replica):
     """The rules of a chain. A subclass decides how a suspected node leaves it."""
 
+    handles_batches = True
+
     def __init__(self, me: gs.Me, detector: Any = PATIENT_DETECTOR, leader: Hashable = None, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         if isinstance(getattr(self.machine, "reads", ()), str):  # ``in`` would take an update's name for a part of it

@@ -61,9 +61,9 @@ def unsendable(result: Result, error: Exception) -> Result:
 
 
 def expects_single_commands(protocol: type) -> bool:
-    """Return whether a class from outside the library defines a method through which batches would pass."""
-    own_classes = [cls for cls in protocol.__mro__ if not cls.__module__.startswith("gostore.algorithms.")]
-    return any(name in vars(cls) for cls in own_classes for name in SINGLE_COMMAND_RULES)
+    """Return whether a class or a base defines a method through which batches pass, but not ``handles_batches``."""
+    undeclared = [cls for cls in protocol.__mro__ if not vars(cls).get("handles_batches")]
+    return any(name in vars(cls) for cls in undeclared for name in SINGLE_COMMAND_RULES)
 
 
 class ClientPath(ABC):
@@ -73,8 +73,11 @@ class ClientPath(ABC):
         timeout_s: How long a node waits for an answer before it tries again. It should exceed a round trip.
         window: The most commands or batches that a node has under way, by default ``WINDOW``.
         batch_size: The most commands in a batch, from 1 (no batching) to 64. The default is 64, but 1 for a subclass
-            that overrides one of :data:`SINGLE_COMMAND_RULES`.
+            that overrides one of :data:`SINGLE_COMMAND_RULES` and does not set ``handles_batches``.
     """
+
+    handles_batches = True
+    """Whether the rules that this very class defines accept batches. A subclass does not inherit the statement."""
 
     WINDOW = 8
     """The default window. A larger one delays fewer commands, but lengthens the queues that heartbeats wait in."""

@@ -102,6 +102,8 @@ class EPaxos(Replica):
         batch_size: The most commands in a batch, from 1 (no batching) to 64. A batch has the conflicts of all of them.
     """
 
+    handles_batches = True
+
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.nodes = tuple(sorted(me.nodes()))

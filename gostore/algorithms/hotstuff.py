@@ -73,7 +73,13 @@ class NextView:
 
 @gs.solves("state machine replication", all_catch_up=False, cost="messages ~ 9 * (n - 1) * requests")
 @gs.assumes(
-    channels="reliable", topology="complete", nodes_min=4, faults="byzantine", tolerates="third", membership="fixed"
+    channels="reliable",
+    topology="complete",
+    nodes_min=4,
+    faults="byzantine",
+    tolerates="third",
+    membership="fixed",
+    conditions=["messages that arrive within the longest timeout"],
 )
 @gs.shows("gostore.algorithms.demos.hotstuff")
 class HotStuff(Blockchain):
@@ -110,6 +116,8 @@ class HotStuff(Blockchain):
         window: The most commands or batches that a node has under way.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
+
+    handles_batches = True
 
     genesis = ViewBlock(GENESIS_QC.block, GENESIS_QC.block)
     """The root is its own parent, so that every block has three ancestors."""
@@ -370,6 +378,7 @@ class HotStuff(Blockchain):
         next_leaders_view = self.view + VIEWS_PER_LEADER - (self.view - 1) % VIEWS_PER_LEADER
         if next_leaders_view > self.wishes[self.me.name]:
             self.failures += 1
+            self.note_longest_timeouts(self.failures - DOUBLINGS_MAX)
             self.me.explain("has waited too long in view {}", self.view)
             self.wish(next_leaders_view)
         if command := self.oldest_waiting():

@@ -132,6 +132,8 @@ class MultiPaxos(LeaderReplica[Command | None]):
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
+    handles_batches = True
+
     partners: tuple[str, ...] = ()
     """The acceptors to which a thrifty leader sends its proposals. Until it has chosen them, it sends to all."""
 

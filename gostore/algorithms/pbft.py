@@ -64,7 +64,13 @@ def matching(votes: Mapping[str, Any], vote: object) -> int:
 
 @gs.solves("state machine replication", all_catch_up=False, cost="messages ~ 2 * (n + 1) * (n - 1) * requests")
 @gs.assumes(
-    channels="reliable", topology="complete", nodes_min=4, faults="byzantine", tolerates="third", membership="fixed"
+    channels="reliable",
+    topology="complete",
+    nodes_min=4,
+    faults="byzantine",
+    tolerates="third",
+    membership="fixed",
+    conditions=["messages that arrive within the longest timeout"],
 )
 @gs.shows("gostore.algorithms.demos.pbft")
 class PBFT(SignedReplica):
@@ -100,6 +106,8 @@ class PBFT(SignedReplica):
         window: The most commands or batches that a node has under way.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
+
+    handles_batches = True
 
     WINDOW = 2
     """Each command costs every replica 2n messages, so a few batches are enough to keep all of them busy."""
@@ -600,6 +608,7 @@ class PBFT(SignedReplica):
             self.start_waiting()
             return
         self.me.explain("has waited too long in view {}", self.view)
+        self.note_longest_timeouts(self.view + 1 - self.working_view - DOUBLINGS_MAX)
         self.start_view_change(self.view + 1)
 
     # View changes (section 4.4)

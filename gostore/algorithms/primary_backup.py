@@ -74,6 +74,8 @@ class PrimaryBackup(LeaderReplica[Command | None]):
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
+    handles_batches = True
+
     view_service: type[ViewService] = ViewService
     """The class of the layer that chooses the views."""
 

@@ -97,6 +97,8 @@ class Raft(LeaderReplica[Entry]):
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
+    handles_batches = True
+
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.term: int = me.storage.get("term", 0)

@@ -59,6 +59,8 @@ class ReconfigurableRaft(ConfiguredRaft):
         leader: The member that leads first.
     """
 
+    handles_batches = True
+
     def __init__(
         self, me: gs.Me, members: Iterable[Hashable] | None = None, leader: Hashable = None, **parameters: Any
     ) -> None:

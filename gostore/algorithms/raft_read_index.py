@@ -55,6 +55,8 @@ class ReadIndexRaft(Raft):
     Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 6.4.
     """
 
+    handles_batches = True
+
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.waiting_reads: dict[Hashable, WaitingRead] = {}

@@ -72,6 +72,8 @@ class Replica(ClientPath):
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
+    handles_batches = True
+
     executing: Command | None = None
     """The command or batch that is being executed."""
 
@@ -185,6 +187,8 @@ class MempoolReplica(Replica):
     that it does not know to this class.
     """
 
+    handles_batches = True
+
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.pool: dict[Hashable, Command] = {}
@@ -222,6 +226,8 @@ class LeaderReplica(Replica, Generic[T]):
     Args:
         leader: The node that leads first. By default, the protocol's own rule decides.
     """
+
+    handles_batches = True
 
     HEARTBEATS_PER_TIMEOUT = 5
 

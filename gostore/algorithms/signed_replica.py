@@ -75,6 +75,8 @@ class SignedReplica(Signer, MempoolReplica):
     A protocol extends :meth:`is_well_formed` and :meth:`handle`, and passes the other messages and timers on.
     """
 
+    handles_batches = True
+
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.f = (len(me.nodes()) - 1) // 3
@@ -83,6 +85,12 @@ class SignedReplica(Signer, MempoolReplica):
     def quorum_size(self) -> int:
         """Return the size of a quorum, which is 2f + 1 if n = 3f + 1. Any two quorums share a correct node."""
         return (len(self.me.nodes()) + self.f) // 2 + 1
+
+    def note_longest_timeouts(self, count: int) -> None:
+        """Report a slow network if ``count`` leaders in a row, too many to be faulty, have had the longest timeout."""
+        if count > self.f:
+            cause = f"{count} leaders in a row have failed although the timeout has stopped doubling"
+            self.me.report_breach("messages that arrive within the longest timeout", cause, "raise timeout_s")
 
     def is_signed_by_quorum(self, signatures: Signatures, *statement: object) -> bool:
         """Return whether the signatures of a certificate prove that a quorum has made a statement."""

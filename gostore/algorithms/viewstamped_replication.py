@@ -126,6 +126,8 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
+    handles_batches = True
+
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.view: int = me.storage.get("view", 0)

@@ -127,6 +127,19 @@ def test_a_subclass_that_overrides_a_rule_gets_batches_only_if_it_asks_for_them(
         assert cluster.instances()["n1"].kinds == kinds
 
 
+class DeclaresBatches(gs.algorithms.Raft):
+    handles_batches = True
+
+    def propose(self, command):
+        super().propose(command)
+
+
+@pytest.mark.parametrize("name", [*LOGS, "EPaxos", "DeclaresBatches"])
+def test_a_log_that_handles_batches_makes_them_by_default(name):
+    with gs.simulate(getattr(gs.algorithms, name, DeclaresBatches), 4) as cluster:
+        assert cluster.instances()["n1"].batch_size == 64
+
+
 @pytest.mark.parametrize("protocol", [LocalReads, OwnReport], ids=["propose", "report"])
 def test_a_subclass_that_sends_results_itself_does_not_fill_the_window_of_the_leader(protocol):
     with gs.simulate(protocol, 3, seed=1) as cluster:

@@ -13,6 +13,7 @@ import gostore as gs
 from gostore import algorithms as library
 from gostore.algorithms import causal_broadcast, fifo_broadcast, total_order_broadcast
 from gostore.algorithms.plumtree import FIRST_PEERS_MAX
+from gostore.core.errors import Timeout
 from gostore.protocol.assumptions import AssumptionWarning
 
 
@@ -196,6 +197,17 @@ def test_a_network_on_which_the_timeouts_cannot_work_is_warned_about(name):
         gs.simulate(getattr(library, name), 4, latency=9),
     ):
         pass
+
+
+@pytest.mark.parametrize("name", ["PBFT", "HotStuff"])
+def test_a_log_that_doubles_its_timeout_answers_on_a_slow_network_or_warns(name):
+    def write(latency_s):
+        with gs.simulate(getattr(library, name), 4, latency=latency_s, seed=1) as cluster:
+            cluster.ask_sync("n2", "write", 1, timeout_s=2000)
+
+    write(latency_s=12)
+    with pytest.warns(AssumptionWarning, match="within the longest timeout"), pytest.raises(Timeout):
+        write(latency_s=100)
 
 
 def test_plumtree_without_a_graph_copies_its_peers_only_for_a_broadcast():
