@@ -42,8 +42,8 @@ DIAGRAM_NODES_MAX: Final = 7
 DIAGRAM_WIDTH_PX_MAX: Final = 12_000
 """The diagram scrolls with the film, so it may be much wider than a figure."""
 NO_DIAGRAM: Final = (
-    "A message diagram of these {} nodes would not fit here. In your own run, select some of them with "
-    "cluster.message_diagram(nodes=[...])."
+    "A message diagram of these {} nodes would not fit here. In your own run, select some of them with the "
+    "argument nodes of cluster.message_diagram()."
 )
 
 LATENCY_S: Final = 0.005

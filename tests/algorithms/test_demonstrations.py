@@ -43,7 +43,7 @@ def test_pbft_plays_a_write_with_its_reasons_beside_the_diagram_of_its_paper():
 def test_a_demonstration_of_many_nodes_draws_its_first_request_or_says_that_it_has_no_diagram():
     lookup = gs.demo(gs.algorithms.Chord).diagram.messages
     assert {message.sender for message in lookup} == {"n1", "n11", "n12", "n15", "n2"}
-    assert "message_diagram(nodes=" in gs.demo(gs.algorithms.ColeVishkin).headlines[-1]
+    assert "cluster.message_diagram()" in gs.demo(gs.algorithms.ColeVishkin).headlines[-1]
 
 
 def test_a_subclass_with_a_mistake_plays_the_same_story_until_it_departs():
@@ -71,6 +71,7 @@ def test_a_demonstration_tells_its_story_in_plain_words(cls):
     fields = {flight["fields"] for picture in pictures for flight in picture["motion"]["flights"]}
     assert [text for text in figures | fields if RECORD.search(text)] == []
     for picture in pictures:
+        assert not any("None" in label for node in picture["nodes"] for label in node["labels"])
         colors = {}
         for node in picture["nodes"]:
             assert colors.setdefault(words_on(node), node["color"]) == node["color"], "colour is the only cue"

@@ -48,7 +48,9 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "and names break a tie. A node that stays marked joins the set."
     )
     cluster.wait_rounds_sync(1)
-    view.caption("Round 2: a new member tells its neighbours, which are excluded.")
+    view.caption(
+        "Round 2: a new member tells its neighbours, which are excluded. A member decides True, and they False."
+    )
     cluster.wait_rounds_sync(1)
     view.caption(
         "Round 3: the excluded nodes tell their neighbours, whose degrees fall. The undecided nodes then begin the "

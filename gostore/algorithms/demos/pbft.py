@@ -143,7 +143,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     view.caption(
         "Each backup derives the same from those view changes, so n2 cannot cheat. These numbers are prepared and "
-        "committed again, for any replica that has missed them. None is executed twice."
+        "committed again, for any replica that has missed them. No request runs twice."
     )
     cluster.eventually_sync(lambda nodes: all(len(nodes[node].log) == 2 for node in ("n2", "n3", "n4")))
     view.step(0.06)

@@ -185,6 +185,7 @@ class StatePicture:
             picture["facts"].append(f"faults on {len(picture['links']):,} links")
             picture["links"] = []
         self._paint(picture, drawn)
+        self._word_unset_values(picture)
         if self.encodings.names("label") is None and len(nodes) > LABELLED_MAX:
             as_arrows = [arrows["name"] for arrows in picture["arrows"]]
             for node in picture["nodes"]:
@@ -195,6 +196,15 @@ class StatePicture:
             charted = [picture["key"]["name"]]
         picture["chart"] = self.series.chart(charted[0], self._sampled_s) if charted else None
         picture["figures"] = self._figures(outlines, outlines.keys() - drawn.keys(), labels)
+
+    def _word_unset_values(self, picture: Picture) -> None:
+        """Write None as a word in a declared picture, which shows an algorithm instead of a program's variables."""
+        if not self.encodings.declared:
+            return
+        for node in picture["nodes"]:
+            node["labels"] = [[name, "none" if text == "None" else text] for name, text in node["labels"]]
+        for swatch in picture["key"]["swatches"]:
+            swatch[0] = "none" if swatch[0] == "None" else swatch[0]
 
     def _figures(self, nodes: Iterable[str], down: set[str], labels: Mapping[str, str]) -> list[dict[str, Any]] | None:
         if not (names := self.encodings.names("figure")):

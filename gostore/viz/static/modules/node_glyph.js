@@ -6,7 +6,7 @@ import { LETTER_PX, LINE_PX } from "./arrangement.js";
 import { put, rebuild, svg } from "./dom.js";
 import { clip, fitLabel, px } from "./format.js";
 
-const UNSET = ["None", "[]", "{}", "False"];
+const UNSET = ["None", "none", "[]", "{}", "False"];
 const ROOMY_PX = 19; // a disc of this radius has room for two lines of text, and for three timers around it
 const NAMED_PX = 9.5;
 
