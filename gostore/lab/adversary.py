@@ -39,6 +39,7 @@ __all__ = [
     "competing_candidates",
     "crash_after_vote",
     "crash_in_round",
+    "hold_back_vote",
     "restart_around",
 ]
 
@@ -159,6 +160,50 @@ async def competing_candidates(cluster: SimProtocolCluster) -> None:
     await cluster.sleep(0.4)
     for node in voters:
         await cluster.faults.restart(node)
+
+
+async def hold_back_vote(
+    cluster: SimProtocolCluster, candidate: str, voter: str, rival: str, has_pre_vote: bool
+) -> float:
+    """Delay a vote by seconds, and cut off its candidate, so that the other two nodes can elect a leader meanwhile.
+
+    Args:
+        cluster: The cluster of three nodes that runs the student's class.
+        candidate: The node whose election timeout expires first.
+        voter: The node whose vote is delayed.
+        rival: The third node, which is down until the vote has been sent.
+        has_pre_vote: Whether the vote is the voter's second message to the candidate, instead of its first.
+
+    Returns:
+        The time at which the vote arrives. The candidate then stands for a later term, in which nobody voted for it.
+    """
+
+    async def next_message(sender: str, receiver: str) -> None:
+        with suppress(Timeout):  # a solution may need fewer messages
+            await cluster.events.wait_for(
+                "send", node=sender, where=lambda event: event.data["to"] == receiver, timeout_s=2.0
+            )
+
+    for node in (candidate, voter, rival):
+        await cluster.faults.power_cut(node)
+    await cluster.faults.delay(0.05, source=candidate, target=voter)
+    await cluster.faults.restart(candidate)
+    await cluster.sleep(0.4)  # its election timeout expires first
+    await cluster.faults.restart(voter)
+    if has_pre_vote:
+        await next_message(voter, candidate)
+    slow = await cluster.faults.delay(3.0, source=voter, target=candidate)
+    await next_message(voter, candidate)
+    arrival_s = cluster.sim.now + 3.0
+    if has_pre_vote:  # the next term needs another pre-vote, whose reply arrives just before the old vote
+        await next_message(candidate, voter)
+        await cluster.faults.heal(slow)
+        await cluster.faults.delay(arrival_s - cluster.sim.now - 0.15, source=voter, target=candidate)
+        await cluster.sleep(0.1)
+    await cluster.faults.partition([candidate], [voter], one_way=True)
+    await cluster.faults.partition([candidate], [rival])
+    await cluster.faults.restart(rival)
+    return arrival_s
 
 
 async def crash_after_vote(

@@ -4,14 +4,14 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
 import gostore as gs
-from gostore.core.errors import GoStoreError, Timeout
+from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates
+from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, hold_back_vote
 from gostore.lab.attacks.search import FORGOTTEN
 
 NODES = 5
@@ -413,40 +413,6 @@ def only_a_majority_elects(leader, rng):
     play(leader, rng, long_minority, hint="Three nodes have been silent for long. Do they still count for a majority?")
 
 
-async def hold_back_vote(cluster, candidate, voter, rival, has_pre_vote):
-    """Delay a vote by seconds, and cut off its candidate, so that the other two nodes can elect a leader meanwhile.
-
-    Return the time at which the vote arrives. The candidate then stands for a later term, in which nobody voted for it.
-    """
-
-    async def next_message(sender, receiver):
-        with suppress(Timeout):  # a solution may need fewer messages
-            await cluster.events.wait_for(
-                "send", node=sender, where=lambda event: event.data["to"] == receiver, timeout_s=2.0
-            )
-
-    for node in (candidate, voter, rival):
-        await cluster.faults.power_cut(node)
-    await cluster.faults.delay(0.05, source=candidate, target=voter)
-    await cluster.faults.restart(candidate)
-    await cluster.sleep(0.4)  # its election timeout expires first
-    await cluster.faults.restart(voter)
-    if has_pre_vote:
-        await next_message(voter, candidate)
-    slow = await cluster.faults.delay(3.0, source=voter, target=candidate)
-    await next_message(voter, candidate)
-    arrival_s = cluster.sim.now + 3.0
-    if has_pre_vote:  # the next term needs another pre-vote, whose reply arrives just before the old vote
-        await next_message(candidate, voter)
-        await cluster.faults.heal(slow)
-        await cluster.faults.delay(arrival_s - cluster.sim.now - 0.15, source=voter, target=candidate)
-        await cluster.sleep(0.1)
-    await cluster.faults.partition([candidate], [voter], one_way=True)
-    await cluster.faults.partition([candidate], [rival])
-    await cluster.faults.restart(rival)
-    return arrival_s
-
-
 @check(points=2, title="A node votes once per term", hint=SAVED_VOTE, once=True)
 def one_vote_per_term(leader, rng):
     """Directed: n3 is asked by n1 and n2, who cannot reach each other; then it loses its power in between."""
@@ -615,11 +581,25 @@ def working_leader_is_not_replaced(leader, rng):
         await cluster.faults.heal(cut)
         await stays(cluster, observer, nodes, third, [second[1]])
 
+    async def old_heartbeats(cluster, observer, nodes):
+        """A former leader returns, and its heartbeats arrive before it hears of its successor."""
+        _, old = await observer.begun(nodes)
+        others = [node for node in nodes if node != old]
+        outgoing = await cluster.faults.partition([old], others, one_way=True)
+        await cluster.faults.partition(others, [old], one_way=True)
+        successor = await observer.agreed(others)
+        await cluster.sleep(1.0)
+        await cluster.faults.heal(outgoing)
+        await cluster.sleep(0.5)
+        await cluster.faults.heal()
+        await stays(cluster, observer, nodes, successor, [old])
+
     play(leader, rng, script, hint=VOTED)
     play(leader, rng, off, hint=VOTED)
     play(leader, rng, one_link, hint=VOTED)
     play(leader, rng, two_return, hint="Two nodes were cut off together. Is one more vote enough to raise the term?")
     play(leader, rng, former_leader, hint="A former leader has returned. Does it follow its successor?")
+    play(leader, rng, old_heartbeats, hint="A former leader still sends heartbeats. Do the others refuse its old term?")
 
 
 @check(points=3, title="Model checking finds no violation", hint=VOTED, once=True, starter_passes=True)

@@ -19,6 +19,7 @@ from gostore.lab.adversary import (
     attack,
     competing_candidates,
     crash_after_vote,
+    hold_back_vote,
     restart_around,
 )
 
@@ -51,6 +52,7 @@ OLD_BATCH = "A majority has a batch of old entries, but no entry of the leader's
 EARLY_RESTART = "A node restarted during an election, and then got a reply. Does it have all attributes from the start?"
 LATE_VOTE = "A vote arrives late. Does it belong to the present term and round of the election?"
 DUPLICATED_VOTE = "Two of five nodes got each other's messages twice. Do you count votes, or voters?"
+EARLIER_VOTES = "A former leader is a candidate again. Does it still count the votes of its earlier election?"
 OLD_MATCH = "This node leads for the second time. Does it still use the old matchIndex?"
 STALE_ACK = "A node leads for the second time, and gets an acknowledgement from its first term. Does it count it?"
 FORGETS = "Every node was restarted. Had a majority saved the committed entries, and do the nodes restore them?"
@@ -256,40 +258,6 @@ async def elect_and_cut_off(cluster, candidate, voter, messages):
             )
     await cluster.faults.partition([candidate], [voter], one_way=True)
     await cluster.sleep(0.1)
-
-
-async def hold_back_vote(cluster, candidate, voter, rival, has_pre_vote):
-    """Delay a vote by seconds, and cut off its candidate, so that the other two nodes can elect a leader meanwhile.
-
-    Return the time at which the vote arrives. The candidate then stands for a later term, in which nobody voted for it.
-    """
-
-    async def next_message(sender, receiver):
-        with suppress(Timeout):  # a solution may need fewer messages
-            await cluster.events.wait_for(
-                "send", node=sender, where=lambda event: event.data["to"] == receiver, timeout_s=2.0
-            )
-
-    for node in (candidate, voter, rival):
-        await cluster.faults.power_cut(node)
-    await cluster.faults.delay(0.05, source=candidate, target=voter)
-    await cluster.faults.restart(candidate)
-    await cluster.sleep(0.4)  # its election timeout expires first
-    await cluster.faults.restart(voter)
-    if has_pre_vote:
-        await next_message(voter, candidate)
-    slow = await cluster.faults.delay(3.0, source=voter, target=candidate)
-    await next_message(voter, candidate)
-    arrival_s = cluster.sim.now + 3.0
-    if has_pre_vote:  # the next term needs another pre-vote, whose reply arrives just before the old vote
-        await next_message(candidate, voter)
-        await cluster.faults.heal(slow)
-        await cluster.faults.delay(arrival_s - cluster.sim.now - 0.15, source=voter, target=candidate)
-        await cluster.sleep(0.1)
-    await cluster.faults.partition([candidate], [voter], one_way=True)
-    await cluster.faults.partition([candidate], [rival])
-    await cluster.faults.restart(rival)
-    return arrival_s
 
 
 COMMANDS = {"n1": ["a", "x"], "n2": ["b", "x"], "n3": ["c", "x"]}
@@ -578,6 +546,22 @@ def committed_commands_are_never_lost(log, rng):
             await client.try_once(node, "other")
         await calm_end(cluster, client, nodes)
 
+    async def slow_third_vote(cluster, client, nodes, is_duplicated):
+        """A leader and its friend miss a command. Only the leader can then reach a third node, whose messages are slow.
+
+        Where nodes lead in turn, an election needs a majority to begin, and the former leader's turn comes last.
+        """
+        old = await client.append("first", nodes)
+        friend, *others = [node for node in nodes if node != old]
+        await cluster.faults.partition([old, friend], others)
+        await client.append("kept", others)
+        await restart_around(cluster, old, [friend, others[0]], spared=[old])
+        await cluster.faults.delay(0.1, source=others[0], target=old)
+        if is_duplicated:
+            await cluster.faults.duplicate(1.0, source=friend, target=old)
+        await cluster.sleep(6.0)
+        await client.try_once(old, "other")
+
     for _ in range(12):
         play(log, rng, crowded, LATE_VOTE)
         rng.number += 1
@@ -603,6 +587,8 @@ def committed_commands_are_never_lost(log, rng):
         play(log, rng, partial(old_vote, has_pre_vote=has_pre_vote), LATE_VOTE, nodes=3)
         rng.number += 1
     play(log, rng, duplicated_votes, DUPLICATED_VOTE)
+    play(log, rng, partial(slow_third_vote, is_duplicated=False), EARLIER_VOTES)
+    play(log, rng, partial(slow_third_vote, is_duplicated=True), DUPLICATED_VOTE)
 
 
 @check(

@@ -21,6 +21,7 @@ from gostore.lab.adversary import (
     attack,
     competing_candidates,
     crash_after_vote,
+    hold_back_vote,
     restart_around,
 )
 
@@ -76,7 +77,10 @@ NO_SESSIONS = "The new leader caught up from a snapshot. Did that contain the cl
 MOVED_ON = "A node that caught up counts requests twice. Is a snapshot a copy of the state at exactly its index?"
 STALE_SNAPSHOT = "An old snapshot arrives late. Does it replace a newer state, or remove newer entries from the log?"
 JUST_COMPACTED = "The voters have just compacted their logs. Do their last index and last term include the snapshot?"
+LATE_VOTE = "A vote arrives late. Does it belong to the present term and round of the election?"
 DUPLICATED_VOTE = "Two of five nodes got each other's messages twice. Do you count votes, or voters?"
+EARLIER_VOTES = "A former leader is a candidate again. Does it still count the votes of its earlier election?"
+CONFLICTING = "A snapshot ends at an index where the follower has another entry. Does it discard its whole log?"
 REPLACED = "The entry of this request was replaced. Does a table or a waiting client still refer to it?"
 
 SYSTEM_MODEL = replace(TROUBLE, max_down=NODES, pauses=True, clock_skew=True)
@@ -725,6 +729,66 @@ def new_leader_continues(store, rng):
         for node in pair:
             await clients.try_once(node, request)
 
+    async def slow_third_vote(cluster, clients, nodes, is_duplicated):
+        """A leader and its friend miss a request. Only the leader can then reach a third node, whose messages are slow.
+
+        Where nodes lead in turn, an election needs a majority to begin, and the former leader's turn comes last.
+        """
+        old = await clients.add("ann", nodes)
+        friend, *others = [node for node in nodes if node != old]
+        await cluster.faults.partition([old, friend], others)
+        await clients.add("ann", others)
+        await restart_around(cluster, old, [friend, others[0]], spared=[old])
+        await cluster.faults.delay(0.1, source=others[0], target=old)
+        if is_duplicated:
+            await cluster.faults.duplicate(1.0, source=friend, target=old)
+        await cluster.sleep(6.0)
+        await clients.try_once(old, clients.request("bob"))
+
+    async def old_vote(cluster, clients, nodes, has_pre_vote):
+        """A candidate that has missed a request gets a vote from its earlier election."""
+        old = await clients.add("ann", nodes)
+        candidate, voter = [node for node in nodes if node != old]
+        await cluster.sleep(0.5)
+        arrival_s = await hold_back_vote(cluster, candidate, voter, old, has_pre_vote)
+        await clients.add("ann", [old, voter])
+        await cluster.sleep(max(arrival_s + 0.05 - cluster.sim.now, 0.0))
+        await cluster.faults.heal()
+        await clients.try_once(candidate, clients.request("bob"))
+
+    async def old_vote_after_new_leader(cluster, clients, nodes):
+        """A candidate follows another leader for a while, misses a request, and then gets its delayed vote."""
+        old = await clients.add("ann", nodes)
+        candidate, voter = [node for node in nodes if node != old]
+        await cluster.sleep(0.5)
+        arrival_s = await hold_back_vote(cluster, candidate, voter, old, has_pre_vote=False)
+        await cluster.faults.heal()
+        cut = await cluster.faults.partition([candidate], [old, voter], one_way=True)
+        await clients.add("ann", [old, voter])
+        await cluster.faults.delay(3.0, source=[old, voter], target=candidate)
+        await clients.add("ann", [old, voter])
+        await cluster.sleep(max(arrival_s + 0.05 - cluster.sim.now, 0.0))
+        await cluster.faults.heal(cut)  # the others hear of the candidate before it hears of them
+        request = clients.request("bob")
+        await clients.try_once(candidate, request)
+        await cluster.faults.heal()
+        await clients.repeat(request, nodes)
+
+    async def conflicting_snapshot(cluster, clients, nodes):
+        """A former leader gets a snapshot that ends within its uncommitted entries, and then one more request."""
+        old = await clients.add("ann", nodes)
+        others = [node for node in nodes if node != old]
+        cut = await cluster.faults.partition([old], others)
+        requests = [clients.request(f"lost {number}", amount=0) for number in range(store.at_most(60))]
+        await asyncio.gather(*(clients.try_once(old, request) for request in requests))
+        await clients.add("ann", others)
+        await clients.many(50)
+        await cluster.faults.delay(0.05, source=others, target=old)
+        await cluster.faults.heal(cut)
+        await clients.shown([old])
+        await clients.add("ann", others)
+        await clients.shown([old])
+
     def lengths(count):
         async def script(cluster, clients, nodes):
             """A node that was off has a log that was never cut. Only it can reach a majority."""
@@ -978,7 +1042,7 @@ def new_leader_continues(store, rng):
     play(store, rng, just_compacted, JUST_COMPACTED)
     play(store, rng, replaced, "A follower has uncommitted entries of an old leader. Do you detect and replace them?")
     for _ in range(12):
-        play(store, rng, crowded, "A vote arrives late. Does it belong to the present term and round of the election?")
+        play(store, rng, crowded, LATE_VOTE)
         rng.number += 1
     play(store, rng, partial(deposed, waiting=CLIENTS), LONGER)
     play(store, rng, long_outage, OUTAGE, nodes=3)
@@ -992,6 +1056,13 @@ def new_leader_continues(store, rng):
     play(store, rng, stale_acknowledgement, STALE_ACK)
     play(store, rng, old_acknowledgements, STALE_ACK)
     play(store, rng, duplicated_votes, DUPLICATED_VOTE)
+    play(store, rng, partial(slow_third_vote, is_duplicated=False), EARLIER_VOTES)
+    play(store, rng, partial(slow_third_vote, is_duplicated=True), DUPLICATED_VOTE)
+    play(store, rng, conflicting_snapshot, CONFLICTING, nodes=3)
+    for has_pre_vote in (False, True) * 2:  # twice, since a random timeout can spoil the schedule
+        play(store, rng, partial(old_vote, has_pre_vote=has_pre_vote), LATE_VOTE, nodes=3)
+        rng.number += 1
+    play(store, rng, old_vote_after_new_leader, LATE_VOTE, nodes=3)
 
 
 class Adds(Target):

@@ -4,7 +4,7 @@
 solution is missing from a rule if its design has no such rule: ballots that belong to one node need no vote, and a
 quorum call never counts a node twice.
 
-``python -m tests.lab.designs.planted_rules LAB ...`` grades all of these classes.
+``test_designs.py`` requires that each of these classes fails a check.
 """
 
 REFERENCE = "reference"
@@ -32,10 +32,9 @@ ELECTIONS = {
 }
 
 LAB_12 = ELECTIONS | {
+    # In the second and third solutions, a term's number determines its leader. Without a log, they may forget terms.
     "the term is persistent": {
         REFERENCE: ("save([term, voted_for])", "save([0, voted_for])"),
-        SECOND: ("self.me.save(ballot)", "pass"),
-        THIRD: ("self.me.save(view)", "pass"),
         WITH_CALLS: ("= me.saved or (0, None)", "= 0, (me.saved or (0, None))[1]"),
     },
     "the vote is persistent": {
@@ -260,6 +259,7 @@ LAB_15 = LOGS | {
         REFERENCE: ("if index <= self.last_index() and self.term_at(index) == term:", "if False:"),
         WITH_CALLS: ("if not self.has_entry(index, term):", "if True:"),
     },
+    # The solution with calls stores the snapshot's term apart from its log, so the next entries replace stale ones.
     "entries behind a conflicting snapshot go": {
         REFERENCE: (" and self.term_at(index) == term", ""),
     },

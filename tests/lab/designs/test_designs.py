@@ -9,10 +9,9 @@ from gostore.lab import load_lab
 from gostore.lab.attacks.script_sizes import ScriptSizes
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.grading.grader import run_check
-from gostore.lab.mutants import caught_by
 from gostore.lab.submissions import extract_class_source
 from tests.lab.designs.broken_rules import RULES
-from tests.lab.designs.planted_rules import LABS, all_planted, planted
+from tests.lab.designs.planted_rules import LABS, all_planted, failing_check, planted
 
 
 @pytest.mark.parametrize("number", RULES)
@@ -25,23 +24,12 @@ def test_each_broken_rule_changes_its_solution_in_another_way(number):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("number", "rule", "solution", "name"),
-    [
-        ("13", "a voter counts once", "second", "committed_commands_are_never_lost"),
-        ("13", "an acknowledgement belongs to its term", "third", "uncommitted_entries_are_replaced"),
-        ("13", "a new leader forgets old acknowledgements", "second", "uncommitted_entries_are_replaced"),
-        ("15", "a request is applied once", "second", "a_repeated_request_counts_once"),
-        ("15", "a stale snapshot is ignored", "second", "lagging_node_catches_up"),
-        ("15", "a stale snapshot is ignored", "with_calls", "lagging_node_catches_up"),
-        ("15", "an empty log has the term of the snapshot", "with_calls", "new_leader_continues"),
-        ("15", "the log is compacted on disk", "with_calls", "state_stays_small"),
-        ("15", "old snapshots are deleted", "with_calls", "state_stays_small"),
-    ],
+    ("number", "rule", "solution"),
+    [(number, rule, solution) for number, rules in RULES.items() for rule in rules for solution in rules[rule]],
 )
-def test_a_rule_that_needs_its_own_schedule_is_checked_in_another_design(number, rule, solution, name):
+def test_a_broken_rule_fails_a_check_in_every_design(number, rule, solution):
     lab = load_lab(LABS, number)
-    check = lab.check(name)
-    assert caught_by(lab, planted(lab, rule, solution), [check]) == check.name
+    assert failing_check(lab, planted(lab, rule, solution))
 
 
 @pytest.mark.slow
