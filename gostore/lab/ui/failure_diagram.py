@@ -28,10 +28,10 @@ from gostore.viz.spacetime.panels import Panel, graph_panel, rounds_panel
 from gostore.viz.spacetime.svg import width_for_labels
 from gostore.viz.spacetime.violation import events_of, facts_of
 
-SHORT_RUN_EVENTS_MAX: Final = EVENTS_MAX
+SHORT_RUN_EVENTS_MAX: Final = 160
 """A run with up to this many events is drawn with its repetitions, unless it is minimized."""
-WHOLE_ROWS_MAX: Final = EVENTS_MAX
-"""The number of events to which a longer run is reduced."""
+WHOLE_ROWS_MAX: Final = 2 * EVENTS_MAX
+"""The number of events to which a longer run is reduced. With half as many, faulty steps are left out."""
 
 INACTIVE_STEPS_MAX: Final = 24
 MARKED_GAP: Final = 20

@@ -3,8 +3,8 @@
 Nodes do much of their own accord: they start, send heartbeats and retransmit. Such steps are drawn once. A livelock
 therefore appears as the steps that lead to it, and one round of its cycle.
 
-If too many steps remain, the selection keeps those in which a bug usually shows: the first steps that take each path
-through the class's code, late messages that change their receiver, and the nearest causes of the failure.
+If too many steps remain, the selection keeps those in which a bug usually shows: the first and last steps that take
+each path through the class's code, late messages that change their receiver, and the nearest causes of the failure.
 
 Events are identified by ``id()`` here, because ``Event.id`` repeats after a restart.
 """
@@ -124,7 +124,10 @@ def _without_repeated_losses(run: Run, events: Sequence[Event]) -> list[Event]:
 
 def _most_telling(run: Run, steps: Sequence[Row], events: Sequence[Event], rows_max: int) -> list[Event]:
     """Return about ``rows_max`` of the events, with the send of each message that arrives."""
-    ranks = _ranks(run, steps)
+    earlier = _ranks(run, steps)
+    later = _ranks(run, steps[::-1])
+    # The last steps of a kind are the nearest to the failure. One of them is drawn for every two of the first.
+    ranks = {step: min(earlier[step], 2 * later[step] + 1) for step in steps}
     kept: set[int] = set()
     if run.facts:
         kept.update(map(id, select_explanation(run.causality, run.facts, rows_max // 4)))

@@ -1,16 +1,20 @@
 """The diagram of a failed run has every new step, draws repeated ones once, and says what it leaves out."""
 
+from dataclasses import replace
+
 import networkx as nx
 import pytest
 
 import gostore as gs
 from gostore.core.errors import Timeout
-from gostore.lab import Wrong
+from gostore.lab import Wrong, load_lab
 from gostore.lab.adversary import crash_in_round
 from gostore.lab.class_under_test import ProtocolSubject
+from gostore.lab.known_bugs import mistakes_of, reference_for_mistakes
 from gostore.lab.submissions import extract_class_source
 from gostore.lab.ui import failure_diagram
 from gostore.lab.ui.failure_diagram import draw_failure
+from tests.lab.ui.first_failures import LABS, first_failure, has_input
 
 PING_PONG = """
 class Player:
@@ -188,3 +192,17 @@ def test_a_node_that_crashes_in_the_first_round_starts_and_sends_before_its_cras
         diagram = draw_failure(cluster, Wrong("they disagree", about=list(cluster.deliveries)))
     kinds = [row.event.kind for row in diagram.rows if row.event.node == "n0" or row.event.kind == "fault"]
     assert kinds[:4] == ["node_started", "send", "send", "fault"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("number", "name"),
+    [("13", "votes without comparing logs"), ("15", "a yes to the question before counts as a vote")],
+)
+def test_the_diagram_of_a_long_run_has_the_first_faulty_step(number, name):
+    """In lab 13, that step is one of the last of its kind. In lab 15, a diagram of half the length lacks it."""
+    lab = load_lab(LABS, number)
+    mistake = next(mistake for mistake in mistakes_of(lab) if mistake.name == name)
+    source = mistake.applied_to(reference_for_mistakes(lab))
+    failure = first_failure(replace(lab, checks=(lab.check(mistake.check),)), source)
+    assert has_input(draw_failure(failure.cluster, failure.wrong), failure.faulty_input)
