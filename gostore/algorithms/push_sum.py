@@ -22,7 +22,7 @@ class Share:
     weight: float
 
 
-@gs.solves("averaging", estimate="estimate", cost="messages ~ n * time_s / period_s")
+@gs.solves("averaging", estimate="estimate", is_convex=True, cost="messages ~ n * time_s / period_s")
 @gs.assumes(channels="reliable", topology="connected", faults="none", membership="fixed", links="fixed")
 @gs.shows("gostore.algorithms.demos.push_sum")
 class PushSum:
@@ -91,8 +91,9 @@ class PushSum:
 
     @classmethod
     def example(cls) -> gs.Specification:
-        """Two nodes with the value 0, which must both reach the average after an addition at one of them."""
-        return gs.problems.specify(cls, 2, ask={"n1": [("add", 2)]}, timers=1, always=weight_is_conserved)
+        """Two nodes with the value 1, which must both reach the average after an addition at one of them."""
+        protocol = gs.role(cls, value=1.0)
+        return gs.problems.specify(protocol, 2, ask={"n1": [("add", 2)]}, timers=1, always=weight_is_conserved)
 
     @classmethod
     def example_mass(cls) -> gs.Specification:

@@ -12,6 +12,7 @@ from gostore.check.run_records import Delivery
 from gostore.check.run_view import ObservedRequest, RunView
 from gostore.problems.messaging import Transfer, is_tuple, receipts_in, sends_in, sent_by, shortfall, surplus
 from gostore.problems.problem import Picture, Problem, goal, safety
+from gostore.problems.scenarios import SMALL_WORKLOAD
 from gostore.problems.witnesses import first
 from gostore.problems.workloads import Service, Workload, by_node, random_sends
 
@@ -218,6 +219,14 @@ class _Computation(NamedTuple):
         return first(f"{transfer} is on its way to {transfer.receiver}" for transfer in self.sent - self.received)
 
 
+def _round_trip(view: RunView, caller: str, callee: str) -> Workload:
+    """Return the least computation in which a node may wake up and send after the detection has seen it passive."""
+    workload: Workload = {node: ["idle"] for node in view.names}
+    workload[caller] = [("send", callee, "v1"), "idle", "idle"]
+    workload[callee] = ["idle", ("send", caller, "v2"), "idle"]
+    return workload
+
+
 class TerminationDetection(Service):
     """A node announces when all nodes are passive and no message is in flight, and never earlier.
 
@@ -260,6 +269,10 @@ class TerminationDetection(Service):
         return shortfall(view, computation.received, computation.sent)
 
     def requests(self, rng: Random, view: RunView, count: int) -> Workload:
+        first_node = view.names[0]
+        peers = [peer for peer in view.neighbours(first_node) if first_node in view.neighbours(peer)]
+        if peers and count <= SMALL_WORKLOAD:
+            return _round_trip(view, first_node, rng.choice(peers))
         sends = random_sends(rng, view, count // 2 + 1)
         # A node that is idle before a send may be woken up just in time, behind the back of the detection.
         requests = [*sends, *((node, "idle") for node, *_ in sends if rng.random() < 0.5)]

@@ -6,15 +6,22 @@ from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from itertools import cycle, islice, pairwise
 from random import Random
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from gostore.check.models import freeze, show_value
 from gostore.check.run_records import Crash, Delivery
 from gostore.check.run_view import ObservedRequest, RunView
+from gostore.check.specification import Specification
 from gostore.problems.happened_before import Position, is_at_most, is_vector, unordered_pairs
 from gostore.problems.problem import goal, safety
 from gostore.problems.witnesses import first
 from gostore.problems.workloads import Service, Workload, by_node, honest_nodes, random_sends
+
+CLOCK_DRIFT: Final = 0.25
+"""The fraction by which a clock's rate may be off, so that a sender's clock can get ahead of its receiver's."""
+
+LONE_BROADCAST_SHARE: Final = 0.3
+"""The share of a uniform broadcast's random tests that have only one value."""
 
 
 class Transfer(NamedTuple):
@@ -199,6 +206,12 @@ class Broadcast(Service):
         turns = rng.sample(origins * count, count) if count <= len(origins) else islice(cycle(origins), count)
         return by_node((origin, "broadcast", f"v{number}") for number, origin in enumerate(turns, 1))
 
+    def adapt(self, rng: Random, spec: Specification) -> Specification:
+        if self.agreement != "uniform" or rng.random() >= LONE_BROADCAST_SHARE:
+            return spec
+        # Amid the retransmissions of other values, a search seldom proves that a delivery never comes.
+        return spec.replace(ask={rng.choice(spec.names): [("broadcast", "v1")]})
+
     def result(self, view: RunView) -> dict[Hashable, list[Any]]:
         return with_labelled_senders(view)
 
@@ -232,6 +245,8 @@ class LogicalClock(Service):
     is_vector: bool = False
     """Whether a timestamp is a dictionary or a list of counts. These are compared entry by entry, and must also show
     which events are concurrent."""
+    is_physical: bool = False
+    """Whether timestamps include readings of the nodes' clocks. These clocks then drift apart in the random tests."""
 
     def __init__(self, **parameters: object) -> None:
         super().__init__(**parameters)
@@ -299,6 +314,9 @@ class LogicalClock(Service):
     def requests(self, rng: Random, view: RunView, count: int) -> Workload:
         ticks = [(rng.choice(view.names), "tick") for _ in range(count // 2)]
         return by_node([*ticks, *random_sends(rng, view, count - len(ticks))])
+
+    def adapt(self, rng: Random, spec: Specification) -> Specification:
+        return spec.replace(clock_drift=CLOCK_DRIFT) if self.is_physical else spec
 
     def result(self, view: RunView) -> dict[Hashable, list[Any]]:
         return {view.label(node): self._stamps(view, node) for node in view.running}

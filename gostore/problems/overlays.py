@@ -40,6 +40,13 @@ class Averaging(Problem):
     """The attribute that holds a node's estimate."""
     tolerance: float = 1e-6
     """The largest error of an estimate, as a share of the largest absolute value."""
+    is_convex: bool = False
+    """Whether each estimate is a weighted mean of the values at all times, and so lies between their extremes."""
+
+    def __init__(self, **parameters: object) -> None:
+        super().__init__(**parameters)
+        if not self.is_convex:  # the verdict must not list a property that checks nothing
+            vars(self)["estimates_stay_in_range"] = None
 
     def _values(self, view: RunView) -> list[float]:
         default = view.parameters.get("value", 0)
@@ -48,6 +55,18 @@ class Averaging(Problem):
             if request.kind == "add" and not request.is_refused:
                 values[request.node] += request.args[0]
         return list(values.values())
+
+    @safety
+    def estimates_stay_in_range(self, view: RunView) -> str | None:
+        if any(request.kind == "add" for request in view.requests):  # a node with little weight magnifies the amount
+            return None
+        values = self._values(view)
+        least, most = min(values), max(values)
+        error_max = self.tolerance * max(map(abs, values))
+        for node, estimate in view.attribute(self.estimate).items():
+            if estimate is not None and not least - error_max <= estimate <= most + error_max:
+                return f"{node} estimates {estimate:g}, but all values are between {least:g} and {most:g}"
+        return None
 
     @goal
     def estimates_converge(self, view: RunView) -> str | None:

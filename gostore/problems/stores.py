@@ -20,6 +20,9 @@ KEYS: Final = ("x", "y", "z")
 
 READ_ONLY_SHARE: Final = 0.4
 
+LITMUS_SHARE: Final = 0.4
+"""The share of a causal store's random tests whose workload is a litmus test, which few random workloads contain."""
+
 
 class Transactions(Service):
     """Any node serves ``txn(steps)``, and replies with the steps and the values that they have read.
@@ -109,6 +112,16 @@ class CausalStore(Service):
             request = ("write", key, index + 1) if is_write else ("read", key)
             workload.setdefault(CLIENTS[client], []).append((homes[client], *request))
         return workload
+
+    def adapt(self, rng: Random, spec: Specification) -> Specification:
+        if rng.random() >= LITMUS_SHARE:
+            return spec
+        # One client writes a cause and then its effect. A distant one reads them in reverse, and then competes.
+        writer, reader = rng.sample([spec.names[0], spec.names[-1]], 2)
+        cause, effect = rng.sample(KEYS, 2)
+        writes = [(writer, "write", cause, 1), (writer, "write", effect, 2)]
+        reads = [(reader, "read", effect), (reader, "read", cause)]
+        return spec.replace(ask={CLIENTS[0]: writes, CLIENTS[1]: [*reads, *reads, (reader, "write", effect, 3)]})
 
     def final_requests(self, view: RunView) -> Workload:
         ends = dict.fromkeys((*view.running[:1], *view.running[-1:]))

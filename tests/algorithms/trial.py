@@ -95,7 +95,7 @@ def simulate(entry, seed, cls=None):
         vars(problem).update(final_requests=lambda view: write_and_read_everywhere(view.running))
     vars(problem).update(entry.problem)
     size = rng.choice(entry.sizes if entry.network is None else GRAPH_SIZES)
-    spec = random_specification(problem, protocol, size, rng)
+    spec = random_specification(problem, protocol, size, rng).replace(clock_drift=None)  # only a search has drift
     if entry.network is not None:
         spec = spec.replace(nodes=entry.network(rng, size), ask=None)
         spec = with_workload(problem, spec, rng, rng.choice(WORKLOADS))
@@ -118,7 +118,7 @@ def launch(entry):
     rng = Random(entry.name)
     problem = with_fixed_members(declared_problem(entry.cls))
     spec = random_specification(problem, entry.cls, entry.real_nodes, rng).replace(protocol=entry.cls, byzantine=None)
-    spec = with_workload(problem, spec, rng, 4)
+    spec = with_workload(problem, spec.replace(clock_drift=None), rng, 4)
     with gs.launch(spec) as cluster:
         cluster.run(solve_on_processes(entry, problem, spec, cluster, rng))
         assert cluster.failures == []
