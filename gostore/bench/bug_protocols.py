@@ -6,22 +6,8 @@ from gostore.algorithms import MultiPaxos, Raft, TwoPhaseCommit, ViewstampedRepl
 from gostore.algorithms.atomic_commit import Decision
 from gostore.algorithms.multi_paxos import Proposal
 from gostore.algorithms.paxos import Ballot
-from gostore.algorithms.raft import AppendEntries, Entry, Role
+from gostore.algorithms.raft import AppendEntries, Entry
 from gostore.algorithms.viewstamped_replication import Commit, Prepare
-
-
-class RaftFigure8(Raft):
-    """The leader commits an entry of an earlier term by counting its replicas, and appends no entry of its own."""
-
-    def become_leader(self) -> None:
-        self.role = Role.LEADER
-        self.next_index = dict.fromkeys(self.me.peers, len(self.log) + 1)
-        self.match_index = dict.fromkeys(self.me.peers, 0)
-        self.send_heartbeats()
-        self.follow(self.me.name)
-
-    def may_commit(self, index: int) -> bool:
-        return self.is_majority(1 + sum(match >= index for match in self.match_index.values()))
 
 
 class RaftTruncatesOnStaleAppend(Raft):

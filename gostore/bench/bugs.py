@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from gostore.algorithms import Raft
+from gostore.algorithms.mistakes.raft import CommitsOldTerms
 from gostore.bench import bug_protocols
 from gostore.bench.result_format import Case, case
 from gostore.check.specification import Specification
@@ -53,7 +54,7 @@ def planted_bugs() -> list[Bug]:
         Bug("Multi-Paxos: promise not saved", replicated_log(bug_protocols.PaxosPromiseNotSaved)),
         Bug("Raft: commit beyond the new entries", replicated_log(bug_protocols.RaftCommitsBeyondNewEntries)),
         Bug("Raft: truncation on a stale append", replicated_log(bug_protocols.RaftTruncatesOnStaleAppend)),
-        Bug("Raft: Figure 8", replicated_log(bug_protocols.RaftFigure8), DEEP_LIMIT_S),
+        Bug("Raft: Figure 8", replicated_log(CommitsOldTerms), DEEP_LIMIT_S),
     ]
 
 
