@@ -39,8 +39,6 @@ class ClassicMistake:
     """The variant, which is an ordinary subclass of the entry. Its ``example()`` is a specification that refutes it."""
     rule: int
     """The number of the broken rule, from 1."""
-    rule_text: str
-    """The text of the broken rule."""
     summary: str
     """What the variant does, in one sentence."""
     consequence: str
@@ -148,14 +146,13 @@ def _own_rules(cls: type) -> Rules | None:
     if cls.__module__ != f"{algorithms.__name__}.{stem}" or cls.__name__ in algorithms.STAND_INS:
         return None
     module = importlib.import_module(f"{PACKAGE}.{stem}")
-    mistakes = [_mistake_of(variant, module.RULES) for variant in module.MISTAKES]
+    mistakes = [_mistake_of(variant) for variant in module.MISTAKES]
     return Rules(cls, module.RULES, {mistake.name: mistake for mistake in mistakes})
 
 
-def _mistake_of(variant: Any, texts: tuple[str, ...]) -> ClassicMistake:
+def _mistake_of(variant: Any) -> ClassicMistake:
     summary, _, consequence = (inspect.getdoc(variant) or "").partition("\n\n")
-    rule = variant.broken_rule
-    return ClassicMistake(variant, rule, texts[rule - 1], summary, " ".join(consequence.split()))
+    return ClassicMistake(variant, variant.broken_rule, summary, " ".join(consequence.split()))
 
 
 def key_of(variant: type) -> str:

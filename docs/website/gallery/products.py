@@ -68,7 +68,7 @@ def cached(name: str, inputs: Iterable[Path], make: Callable[[], str]) -> str:
 @cache
 def _digest_of_gostore() -> str:
     """Return a hash of what every product depends on: the package, this module, Python and networkx."""
-    package = [file for file in ROOT.glob("gostore/**/*") if file.suffix in (".py", ".js", ".css")]
+    package = [file for file in ROOT.glob("gostore/**/*") if file.suffix in (".py", ".js", ".css", ".json")]
     return f"{_digest_of([*sorted(package), Path(__file__)])} {sys.hexversion} {version('networkx')}"
 
 

@@ -12,8 +12,8 @@ RULES: Final = (
     "The bottom node is privileged only when its value equals its predecessor's. It then increments its value modulo "
     "K.",
     "Any other node is privileged when its value differs from its predecessor's. It then copies that value.",
-    "K exceeds the number of values that the ring can hold, so the bottom node eventually has a value that occurs "
-    "nowhere else.",
+    "K exceeds the number of values that the nodes and the channels hold at one time, so the bottom node eventually "
+    "has a value that occurs nowhere else.",
     "That value must travel round the whole ring before the bottom node moves again. From then on, exactly one node "
     "is privileged.",
 )

@@ -21,7 +21,8 @@ RULES: Final = (
 class EvictsSilently(HyParView):
     """A node drops a neighbour without telling it.
 
-    The other node keeps the link, so the overlay is not symmetric, and that node may miss broadcasts.
+    The other node keeps the link until its next keep-alive is refused. Meanwhile, the overlay is not symmetric, and
+    that node may miss broadcasts.
     """
 
     broken_rule = 4

@@ -18,7 +18,8 @@ RULES: Final = (
     "The new primary waits for the logs of a majority, and adopts the best of them.",
     "The best log is the one whose replica was last in normal operation in the latest view. Only among those does the "
     "length decide.",
-    "A replica saves its view and its log on disk before it replies.",
+    "A replica saves its view and its log on disk before it replies. This replaces the paper's recovery protocol, "
+    "which needs no disk.",
 )
 
 
