@@ -88,6 +88,7 @@ def test_rows_have_labels_and_no_path_of_layers(tools: ModuleType, chromium: Any
     told = " ".join(page.texts(".gd-lead, .gd-rest, .gd-says"))
     assert "receives Data 0 hello from 10.0.0.1" in told
     assert "/" not in told
+    assert "links." not in " ".join(page.texts(".gd-lead"))
     assert "n10_" not in f"{told} {page.texts('[data-act=node]')}"
 
 

@@ -5,6 +5,7 @@ const [SEND, RECEIVE, TEXT, VALUE] = [0, 1, 2, 3];
 const CHECKPOINT_EVERY = 64; // changes of a node between two complete copies of its state
 const LABEL_CHANGES = 4; // new values in the label of a row
 const COMPARED_CHARACTERS = 20000; // a label names a longer attribute without finding the part that has changed
+const PATH_OF_TYPE = /^([A-Z_]\w*\/)+/; // the path at the beginning of a message's type
 
 const joined = (clauses) => clauses.flatMap((clause, index) => (index ? [[", "], ...clause] : clause));
 
@@ -186,7 +187,7 @@ class Trace {
     const [inputs, outcomes, sent] = [[], [], new Map()];
     const label = (message, asArrived) => {
       const type = messages.type[message];
-      const name = types[type].replace(/^([A-Z_]\w*\/)+/, ""); // only the panel shows the layers, and the classes of their values
+      const name = types[type].replace(PATH_OF_TYPE, ""); // only the panel shows the layers, and the classes of their values
       const describe = this.hasReasons ? shortFieldsOf : name === types[type] ? valuesOf : plainValuesOf;
       const values = withFields ? describe(this.textOf(message, asArrived), types[type]) : "";
       return [[name, "type", type], ...(values ? [[` ${values}`, "values"]] : [])];
@@ -242,7 +243,8 @@ class Trace {
     const reason = this.reasonOf(row);
     if (reason) return [reason, joined([...outcomes, ...inputs, ...sends])];
     if (outcomes.length) return [this.withSubject(row, outcomes), joined([...inputs, ...sends])];
-    if (values.length && kind !== "request" && !(this.hasReasons && inputs.length)) return [this.withSubject(row, values), joined([...inputs, ...sends])];
+    const isForLayer = this.received[row] >= 0 && PATH_OF_TYPE.test(this.types[this.messages.type[this.received[row]]]); // its values have long paths
+    if (values.length && kind !== "request" && !isForLayer && !(this.hasReasons && inputs.length)) return [this.withSubject(row, values), joined([...inputs, ...sends])];
     if (kind === "saved" && sends.length) return [this.withSubject(row, sends), joined(inputs)];
     return [this.withSubject(row, inputs.length ? inputs : sends), joined([...values, ...(inputs.length ? sends : [])])];
   }
