@@ -32,8 +32,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "since it has last heard from each peer."
     )
     view.step(1.5)
-    cluster.faults.loss_sync(1.0, source="n3")
-    view.caption("The heartbeats of n3 are lost. After too many silent periods, the others suspect it.")  # thumbnail
+    cluster.faults.isolate_sync("n3")
+    view.caption("n3 is cut off. After too many silent periods, the others suspect it, and it them.")  # thumbnail
     view.step(3)
     assert cluster.instances()["n1"].suspected == {"n3"}
     cluster.faults.heal_sync()

@@ -17,11 +17,15 @@ export class FigurePanel {
       part,
       time: Number(part.getAttribute("data-s")),
     }));
+    this.time = 0;
+    this.isFirst = true;
     this.element.addEventListener("scroll", () => this.keepNamesInSight());
   }
 
   /** Show the run up to a time. The first frame shows all of it. @param {number} time @param {boolean} isFirst */
   show(time, isFirst) {
+    this.time = time;
+    this.isFirst = isFirst;
     const past = new Set(this.parts.filter((one) => one.time <= time + TOLERANCE_S));
     for (const one of this.parts) put(one.part, { "data-future": !isFirst && !past.has(one) });
     const boxes = [...past].map(({ part }) => part.getBoundingClientRect());
@@ -31,6 +35,12 @@ export class FigurePanel {
     const { clientWidth, scrollLeft } = this.element;
     const isInSight = reached > scrollLeft + clientWidth / 4 && reached < scrollLeft + clientWidth;
     if (!isInSight) this.element.scrollLeft = reached - LEAD * clientWidth;
+  }
+
+  /** Scroll to the present step again. An element that moves within the page loses its scroll position. */
+  restoreScroll() {
+    this.show(this.time, this.isFirst);
+    this.keepNamesInSight();
   }
 
   keepNamesInSight() {

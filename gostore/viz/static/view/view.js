@@ -206,6 +206,7 @@ class View {
     if (layout === "lecture") this.root.requestFullscreen?.().catch(() => {}); // if this fails, the view still fills the window
     else if (document.fullscreenElement === this.root) document.exitFullscreen();
     this.resize();
+    this.figure?.restoreScroll();
     this.bar.dotText = ""; // force a redraw, as the font size has changed
     this.bar.draw();
   }
