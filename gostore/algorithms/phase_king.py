@@ -101,9 +101,7 @@ class PhaseKing:
     @classmethod
     def example(cls) -> gs.Specification:
         """Five nodes. The first king is Byzantine, and sends any bit to any node in every round."""
-        return gs.problems.specify(
-            cls, 5, byzantine={"n1": Traitor}, check="consensus", sometimes=second_has_decided, progress="sometimes"
-        )
+        return gs.problems.specify(cls, 5, byzantine={"n1": Traitor}, check="consensus", sometimes=second_has_decided)
 
     @classmethod
     def example_unanimous(cls) -> gs.Specification:
