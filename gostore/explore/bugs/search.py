@@ -21,6 +21,8 @@ from gostore.explore.bugs.clean_verdict import clean_verdict
 from gostore.explore.bugs.instances import Instances, clock_error_of
 from gostore.explore.bugs.parallel import ForkedBatches
 from gostore.explore.bugs.spawned import SpawnedBatches, pack_subject
+from gostore.explore.diagnosis.step_text import RETRY_MARK
+from gostore.explore.findings import Violation
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.progress import SHOWN_LIMIT_S_MAX
@@ -43,6 +45,11 @@ EXHAUSTIVE_STATES: Final = 1_000
 """The states of the exhaustive search if ``runs`` is given, because its end must then not depend on the time."""
 
 JOBS_MAX: Final = 1_024
+
+RETRY_HINT: Final = (
+    "A client retries here, because the problem promises that a request takes effect once. If the class does not "
+    "promise that, pass exactly_once=False to gs.solves."
+)
 
 
 class BugSearch:
@@ -147,11 +154,20 @@ class BugSearch:
         config = replace(findings.violation.trace.setup, spec=spec)
         findings = replace(
             findings,
+            violation=findings.violation if self._instances.is_fixed else _with_retry_hint(findings.violation),
             states=sum(report.parts[-1].states for report in reports),
             bounds={**findings.bounds, "seed": self._seed},
             seen={**findings.seen, "executions": sum(report.parts[-1].seen["executions"] for report in reports)},
         )
         return build_result(spec, config, sampling_budget(spec), [*witnesses, findings], wall_s)
+
+
+def _with_retry_hint(violation: Violation) -> Violation:
+    """Say why a client retries in the counterexample, if one does. The user has not asked for such clients."""
+    assert violation.trace is not None
+    if not any(RETRY_MARK in step for step in violation.trace.steps):
+        return violation
+    return violation._replace(hint=f"{violation.hint} {RETRY_HINT}".lstrip())
 
 
 def _validate(limit_s: object, seed: object, runs: object, jobs: object) -> None:

@@ -21,6 +21,9 @@ FORGOTTEN_MAX: Final = 3
 SAID_CHARACTERS: Final = 40
 """The maximum number of characters of a message that the description of a step quotes."""
 
+RETRY_MARK: Final = " (a retry)"
+"""Follows the description of a request that its client sends again."""
+
 
 class StepLine(NamedTuple):
     """One line of a counterexample: a step, or the steps ``first`` to ``last`` of a synchronous round, from 1."""
@@ -99,7 +102,7 @@ def text_of(rules: Rules, state: GlobalState, step: Step, *, shows_copy: bool = 
             text = describe_request(
                 ask.client if ask.client != name else "", ask.kind, unpack(pack(list(ask.args))), name
             )
-            text += " (a retry)" if rules.clients.is_waiting(state.clients, step.what) else ""
+            text += RETRY_MARK if rules.clients.is_waiting(state.clients, step.what) else ""
         case StepKind.ROUND:
             text = f"{name} ends the round"
         case StepKind.CRASH:

@@ -196,6 +196,7 @@ def test_clients_retry_if_the_problem_promises_that_a_request_takes_effect_once(
     found = gs.find_bugs(OrdersEveryAttempt, runs=200, seed=0, jobs=1)
     assert any("(a retry)" in step for step in found.steps), found
     assert gs.replay(found.token, found.spec).outcome == "violated"
+    assert "pass exactly_once=False to gs.solves" in found.summary
     clean = gs.find_bugs(AtLeastOnce, runs=60, seed=0, jobs=1)
     assert (clean.violation, "retried requests" in clean.untried) == ("", True)
 
