@@ -231,7 +231,7 @@ def test_a_correct_type_of_the_user_passes(cls):
 @pytest.mark.slow
 def test_find_bugs_needs_only_the_declaration():
     assert gs.find_bugs(PNCounter, seed=0, runs=30, jobs=1).outcome != "violated"
-    assert gs.find_bugs(TakesAnOlderState, seed=0, runs=300, jobs=1).outcome == "violated"
+    assert gs.find_bugs(TakesAnOlderState, seed=0, runs=3_000, jobs=1).outcome == "violated"
 
 
 @pytest.mark.parametrize(

@@ -46,7 +46,7 @@ def test_spanner_is_strictly_serializable_for_100_seeds_of_its_fault_model(first
 @pytest.mark.slow
 def test_find_bugs_refutes_spanner_without_commit_wait():
     spec = Spanner.example().replace(protocol=gs.role(spanner.SkipsCommitWait, replicas=1))
-    found = gs.find_bugs(spec, runs=300, seed=1, jobs=1)
+    found = gs.find_bugs(spec, runs=3_000, seed=1, jobs=1)
     assert "realtime" in found.violation
     assert gs.replay(found.token, found.spec).outcome == "violated"
 
