@@ -30,8 +30,11 @@ def open_pbft(tools: ModuleType, chromium: Any, folder: Path, theme: str = "ligh
 def test_the_diagram_follows_the_film(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
     next_frame = open_pbft(tools, chromium, tmp_path)
     assert chromium.execute_script(FIGURE) == [0, 0, 0], "the first frame shows the whole diagram"
-    next_frame.click()
-    assert "sequence number 1" in chromium.find_element("css selector", ".gs-story b").text
+    headlines = []
+    for _ in range(8):  # the first frames are captions
+        next_frame.click()
+        headlines.append(chromium.find_element("css selector", ".gs-story b").text)
+    assert any("sequence number 1" in headline for headline in headlines)
     assert chromium.execute_script(FIGURE)[0] > 20
     next_frame.send_keys(tools.Keys.END)
 
