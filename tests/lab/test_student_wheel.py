@@ -73,6 +73,14 @@ def test_the_default_wheel_has_the_whole_package_and_runs_the_notebook_on_break_
     assert "left out of this installation" not in output
 
 
+@pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.parametrize("name", sorted(file.name for file in ROOT.glob("notebooks/3[2-7]_*.ipynb")))
+def test_a_lecture_runs_with_the_default_wheel(name, tmp_path):
+    install(tmp_path)
+    assert "left out of this installation" not in run_notebooks(tmp_path, name)
+
+
 def statements_in_methods(file):
     """Return the lines of a module's methods that are long enough to be evidence of its text."""
     text = file.read_text(encoding="utf-8")
@@ -95,6 +103,7 @@ def test_a_wheel_without_answers_has_none_and_names_what_cannot_run(tmp_path):
     games = {file.parent.name: json.loads(file.read_bytes()) for file in tmp_path.rglob(CLASSES)}
     assert [name for name, game in games.items() if any(game["classes"])] == ["12_raft_election"]
     assert {*WITH_GAMES, "10_fault_schedules.ipynb"} - {*figures["blocked"]} == {"12_raft_election"}
+    assert {file.name for file in ROOT.glob("notebooks/3[2-7]_*.ipynb")} <= {*figures["blocked"]}
     assert "left out of this installation" in run_notebooks(tmp_path, "10_fault_schedules.ipynb")
 
 
