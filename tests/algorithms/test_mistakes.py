@@ -19,6 +19,7 @@ from gostore.core.errors import BadRequest
 from gostore.entry_rules import TOKENS, key_of
 from gostore.protocol.roles import Role
 from gostore.viz.film.captions import CHARACTERS_MAX
+from tests.algorithms.deep_schedules import SCHEDULES
 from tests.algorithms.entries import ENTRIES
 
 RULES = [gs.rules(entry.cls) for entry in ENTRIES]
@@ -27,32 +28,39 @@ MISTAKES = [mistake for rules in RULES for mistake in rules.mistakes.values()]
 RUNS = 20_000
 """Many times as many as a confirmed mistake needs. A search ends at its first violation."""
 
-UNCONFIRMED = """
-    bracha_broadcast.NoAmplification bracha_broadcast.SmallEchoQuorum chain_replication.NeverResends
-    chain_with_master.TailReadsAlone cops.KeepsLastArrival cops.SendsNoDependencies dolev_strong.IgnoresChainLength
-    dolev_strong.OneRoundShort epaxos.AddsNoDependencies epaxos.OneBallotVariable eventual_leader.KeepsItsLeader
-    hotstuff.SmallQuorums hotstuff.TrustsCertificates hybrid_logical_clock.IgnoresSender hyparview.EvictsSilently
-    maekawa.OvertakesSilently multi_paxos.DisjointQuorums multi_paxos.ForgetsVotes multi_paxos.IgnoresPromises
-    nakamoto.TrustsOneBlock pbft.ForgetsPrepared pbft.SkipsCommitPhase pbft.SmallQuorums phase_king.OneKingShort
-    push_sum.KeepsItsWeight raft.ChecksOnlyLength raft.CommitsOldTerms raft.ForgetsVote raft.VotesForAnyLog
-    raft.VotesTwice raft_deployed.LeaseNeverEnds raft_lease.LeaseCountsFromAnswers raft_lease.VotesDuringLease
-    raft_membership.ChangesBeforeFirstCommit raft_membership.FormerMembersCount raft_pre_vote.PreVotesCountAsVotes
-    raft_read_index.ReadsBeforeFirstCommit raft_read_index.ReusesEarlierRound raft_snapshots.ForgetsSessions
-    replicated_counter.AppliesDuplicates replicated_counter.ForgetsOnRestart rga.InsertsRightAfterAnchor
-    safra.OnlyCounts spanner.IgnoresLocks spanner.ReadsBeforeSafeTime spanner.SkipsCommitWait streamlet.FinalizesAtOnce
-    streamlet.SmallQuorums swim.NeverRefutes three_phase_commit.SkipsPrecommit total_order_broadcast.DeliversOwnProposal
-    uniform_reliable_broadcast.DeliversAtOnce vector_clock.CountsForAll viewstamped_replication.ForgetsLog
-    viewstamped_replication.KeepsOwnLog viewstamped_replication.TakesLongestLog
-"""
-"""The mistakes that a search of a few CPU seconds has not caught from the class alone."""
+UNCONFIRMED = {
+    "bracha_broadcast.NoAmplification": "a fair cycle without the delivery, amid the retransmissions of lossy links",
+    "bracha_broadcast.SmallEchoQuorum": "two values under one number, and then a fair cycle amid retransmissions",
+    "chain_replication.NeverResends": "a crash in the middle of the chain, and then a fair cycle amid heartbeats",
+    "chain_with_master.TailReadsAlone": "a false suspicion of the tail, a write in the next epoch, and a read there",
+    "dolev_strong.IgnoresChainLength": "two Byzantine nodes that withhold a signed value until the last round",
+    "epaxos.OneBallotVariable": "four recoveries of one instance, with particular losses in each",
+    "hotstuff.TrustsCertificates": "a Byzantine leader that builds two chains on certificates with too few votes",
+    "hyparview.EvictsSilently": "symmetry whenever no message is in flight; the problem requires it only eventually",
+    "pbft.ForgetsPrepared": "a command that only some replicas execute, and then a whole view change",
+    "pbft.SkipsCommitPhase": "a single prepared replica, which a whole view change then leaves out",
+    "raft.CommitsOldTerms": "four terms, in which two leaders alternate as in Figure 8",
+    "raft_deployed.LeaseNeverEnds": "a leader that is cut off with a lease, a write elsewhere, and then a read there",
+    "raft_lease.LeaseCountsFromAnswers": "a slow answer, and then an election, a write and a read within the lease",
+    "raft_lease.VotesDuringLease": "an election, a write and a read at the old leader, all within one lease",
+    "raft_membership.ChangesBeforeFirstCommit": "two leaders that remove different servers, and a third election",
+    "raft_snapshots.ForgetsSessions": "a restart from a snapshot between a command and its repetition",
+    "spanner.IgnoresLocks": "two overlapping transactions on one key; a run takes seconds, so few were tried",
+    "spanner.ReadsBeforeSafeTime": "a read between a prepare and its commit; a run takes seconds, so few were tried",
+    "spanner.SkipsCommitWait": "a read at a slow clock just after a commit; a run takes seconds, so few were tried",
+    "streamlet.FinalizesAtOnce": "a notarization that the next leader misses, and a rival block with a quorum",
+    "streamlet.SmallQuorums": "twins that get two rival chains notarized, behind one lasting partition",
+}
+"""The mistakes that several CPU seconds of search from the class alone have missed, with what a catch needs."""
 
-SEARCHED = [
-    mistake
-    for mistake in MISTAKES
-    if os.environ.get("GOSTORE_ALL_MISTAKES") or key_of(mistake.cls) not in UNCONFIRMED.split()
-]
+SEARCHED = [one for one in MISTAKES if os.environ.get("GOSTORE_ALL_MISTAKES") or key_of(one.cls) not in UNCONFIRMED]
 
 CONTROL_RUNS = 100
+
+SEARCH_LIMIT_S = 600
+
+REFUTED_BY_SEARCH = [mistake for mistake in MISTAKES if key_of(mistake.cls) not in SCHEDULES]
+"""The other counterexamples were written as schedules. ``test_raft_bugs.py`` searches for several of these."""
 
 
 def each_of(mistakes):
@@ -64,6 +72,8 @@ def test_an_entry_has_five_to_ten_rules_and_a_mistake_that_breaks_one(rules):
     assert 5 <= len(rules.texts) <= 10
     assert all(text.endswith(".") for text in rules.texts)
     assert rules.mistakes
+    broken = [mistake.rule for mistake in rules.mistakes.values()]
+    assert broken == sorted(broken)
     for mistake in rules.mistakes.values():
         assert mistake.cls.__bases__ == (rules.entry,)
         assert getattr(importlib.import_module(mistake.cls.__module__), mistake.name) is mistake.cls
@@ -75,6 +85,7 @@ def test_an_entry_has_five_to_ten_rules_and_a_mistake_that_breaks_one(rules):
 def test_exactly_the_mistakes_have_a_stored_counterexample():
     stored = json.loads(TOKENS.read_text("utf-8"))
     assert sorted(stored) == sorted(key_of(mistake.cls) for mistake in MISTAKES)
+    assert set(UNCONFIRMED) <= set(stored)
 
 
 def test_the_rules_show_each_mistake_below_the_rule_that_it_breaks():
@@ -168,6 +179,20 @@ def test_the_stored_counterexample_plays(mistake):
     played = gs.demo(mistake.cls)
     assert played.headlines[-1].startswith("Violation: ")
     assert played.picture["notices"] == []
+
+
+@pytest.mark.slow
+@each_of(REFUTED_BY_SEARCH)
+def test_a_search_of_its_example_refutes_a_mistake(mistake):
+    """Unless the variant needs an example of its own, this is the search that its entry passes."""
+    if "example" in vars(mistake.cls):
+        result = gs.find_bugs(mistake.cls.example(), seed=0, runs=RUNS, jobs=1)
+    else:
+        [sampling] = [entry.sampling for entry in ENTRIES if entry.cls in mistake.cls.__bases__]
+        options = {} if sampling is None else {"mode": "random", **sampling}
+        result = gs.explore(mistake.cls.example(), limit_s=SEARCH_LIMIT_S, **options)
+    assert result.outcome == "violated", result
+    assert result.kind != "exception", result
 
 
 @pytest.mark.slow

@@ -65,6 +65,20 @@ def test_the_switch_plays_a_mistake_and_returns(tools: ModuleType, chromium: Any
     assert tools.errors_of(chromium) == []
 
 
+@pytest.mark.slow
+def test_the_switch_in_a_notebook_gets_its_film_from_the_kernel(tools: ModuleType, chromium: Any, lab: Any) -> None:
+    lab.write("switch.ipynb", ["import gostore as gs\ngs.demo(gs.algorithms.TwoPhaseCommit)"])
+    page = tools.Page(chromium, lab, "switch.ipynb")
+    try:
+        page.run_to_end(0)
+        tools.wait_for("the switch", lambda: page.find('.gs-mistakes option[value="ForgetsDecision"]'))[0].click()
+        tools.wait_for("the film of the mistake", lambda: page.find(".gs-mistakes[data-broken=true]"))
+        page.expect_output(0, "ForgetsDecision")
+        assert page.errors() == []
+    finally:
+        lab.end_kernel(lab.kernel_of("switch.ipynb"))
+
+
 @gs.shows(requests=["greet"])
 class Greeter:
     def on_request(self, request: gs.Request) -> str:

@@ -99,6 +99,7 @@ class CommitsOldTerms(Raft):
     """
 
     broken_rule = 8
+    handles_batches = True
 
     def propose(self, command: Command | None) -> None:
         if command is None:  # This leader sees no need for an entry of its own term.
