@@ -108,7 +108,8 @@ class Demonstration(FilmPlayer):
             return super().save(path)
         for name in self._other_films:
             self._add_film(name)
-        write_page(self._shots, path, self.figure, rules=self.rules, films=self.films)
+        mistakes = () if self._rules is None else self._rules.mistakes
+        write_page(self._shots, path, self.figure, anchors=mistakes, rules=self.rules, films=self.films)
         return path
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from html import escape
 from pathlib import Path
 from typing import Final
@@ -25,7 +25,7 @@ _PAGE: Final = """<!doctype html>
 <link rel="icon" href="data:,">
 <title>{title}</title>
 <style>{style}</style>
-<body>
+<body>{anchors}
 <main id="film"><noscript>This film needs JavaScript. It ends with {ending}.</noscript></main>
 <script type="module">
 {script}
@@ -35,15 +35,19 @@ showFilmPage("{data}", document.getElementById("film"));
 """
 
 
-def write_page(shots: Sequence[Shot], path: Path, figure: str = "", **traits: object) -> None:
+def write_page(
+    shots: Sequence[Shot], path: Path, figure: str = "", anchors: Iterable[str] = (), **traits: object
+) -> None:
     """Write the player, the shots and the SVG ``figure`` beside them to ``path``. Raises ``OSError``.
 
-    ``traits`` are further data for the player, as a widget would have them.
+    ``anchors`` are the fragments of an address that the player acts on. ``traits`` are further data for the player, as
+    a widget would have them.
     """
     last = shots[-1].frame.picture
     page = _PAGE.format(
         title=escape(printable(last["title"])),
         ending=escape(printable(picture_alt_text(last))),
+        anchors="".join(f'<a id="{escape(name)}"></a>' for name in anchors),
         style=style(),
         script=script(),
         data=packed({"playback": player_data(shots), "figure": figure, **traits}, level=6),
