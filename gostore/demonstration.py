@@ -139,7 +139,7 @@ def demo(cls: type, mistake: str | None = None) -> Demonstration:
 
     Raises:
         BadRequest: The argument is no class, or its declared ``simulation`` returns no simulation of a protocol. Or
-            the class is no entry with this ``mistake``.
+            the class is not an entry with this ``mistake``.
         ConfigError: The declaration is invalid.
 
     Example::

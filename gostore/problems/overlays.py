@@ -61,7 +61,8 @@ class Averaging(Problem):
         if any(request.kind == "add" for request in view.requests):  # a node with little weight magnifies the amount
             return None
         values = self._values(view)
-        least, most = min(values), max(values)
+        least = min(values)
+        most = max(values)
         error_max = self.tolerance * max(map(abs, values))
         for node, estimate in view.attribute(self.estimate).items():
             if estimate is not None and not least - error_max <= estimate <= most + error_max:

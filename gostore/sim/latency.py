@@ -137,7 +137,8 @@ class RegionLatencies:
         """A likely cause of timeouts if the table's numbers look like milliseconds, and otherwise ``""``."""
         for source, row in self._table.items():
             for target, entry in row.items():
-                samples = [from_numpy_scalar(one) for one in (entry if isinstance(entry, list | tuple) else [entry])]
+                given = entry if isinstance(entry, list | tuple) else [entry]
+                samples = [from_numpy_scalar(one) for one in given]
                 if all(map(is_number, samples)) and min(samples) > PLAUSIBLE_S_MAX:
                     return (
                         f"latency[{source!r}][{target!r}] means {statistics.median(samples):g} seconds; "

@@ -24,7 +24,9 @@ def state(node: Any) -> Any:
 
 def figure(node: Any) -> Any:
     degree = len(node.undecided) if node.is_member is None else None
-    chance = None if degree is None else f"1/{2 * degree}" if degree else "1"
+    chance = None
+    if degree is not None:
+        chance = f"1/{2 * degree}" if degree else "1"
     cells = {"state": state(node), "degree": degree, "chance": chance}
     return gs.figures.Row("Degrees among the undecided", cells, marked=["state"] if node.is_member else [])
 

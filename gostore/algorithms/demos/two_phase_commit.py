@@ -12,7 +12,9 @@ from gostore.algorithms.two_phase_commit import state_of
 
 
 def figure(node: Any) -> Any:
-    vote = None if node.vote is None else "yes" if node.vote else "no"
+    vote = None
+    if node.vote is not None:
+        vote = "yes" if node.vote else "no"
     yield gs.figures.Row("State on disk", {"vote": vote, "decision": node.decision})
     if node.in_favour and node.decision != "abort":
         yield gs.figures.Tally("Yes votes: all are needed", node.in_favour, len(node.me.nodes()))

@@ -32,7 +32,7 @@ def mark_part(part: Part, answer: str) -> PartMark:
         return PartMark(part.points)
     if _fault_of(part.scenario, part.key):
         raise NotSupported(
-            f"the key of {part.scenario.puzzle} is no counterexample in this version of GoStore; mark the exam with "
+            f"the key of {part.scenario.puzzle} is not a counterexample in this version of GoStore; mark the exam with "
             "the version that created it"
         )
     return PartMark(0, fault)

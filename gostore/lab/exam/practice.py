@@ -226,7 +226,7 @@ def practice(topic: str | None = None, kind: str | None = None, *, seed: int | N
         The questions. If the students' wheel omits an algorithm, its questions are missing, and a notice names it.
 
     Raises:
-        BadRequest: The topic or the kind is unknown, the topic has no question of the kind, or the seed is no integer.
+        BadRequest: The topic or the kind is unknown, the topic has no such question, or the seed is not an integer.
     """
     if seed is None:
         seed = secrets.randbelow(SEEDS)

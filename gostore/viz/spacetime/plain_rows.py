@@ -90,7 +90,9 @@ def _plain_words(run: Run, row: DiagramRow, fields: MessageFields | None) -> tup
     ``fields`` is None for a protocol without reasons.
     """
     event = row.event
-    send = event if event.kind == "send" else run.causality.cause(event) if event.kind in ("recv", "drop") else None
+    send = event if event.kind == "send" else None
+    if event.kind in ("recv", "drop"):
+        send = run.causality.cause(event)
     if send is not None and send.data.get("service") == PROTOCOL and row.arrived is None:
         label = own_label(send.data.get("function", ""))
         message = _message_of(run, send)

@@ -45,7 +45,8 @@ def draw_ring(drawing: Drawing, parts: Sequence[Part[Ring]], labels: Mapping[str
     stride = math.ceil(len(parts) / DOTS_MAX)
     for number, (node, ring, is_down) in enumerate(parts):
         if node in visited or number % stride == 0:
-            drawing.circle(points[node], 3.5, "empty" if is_down else "full" if node in visited else "open")
+            fill = "full" if node in visited else "open"
+            drawing.circle(points[node], 3.5, "empty" if is_down else fill)
         if node in visited or len(parts) <= NAMED_MAX:
             text = f"{labels.get(node, node)} {'down' if is_down else ring.place[1]}"
             names.append(Label(ring.place[0], text, "ink" if node in visited or not visited else "muted"))
