@@ -62,6 +62,7 @@ class lab(_lab.OpenLab):  # noqa: N801
     Inconclusive: TypeAlias = _lab.Inconclusive
     Lab: TypeAlias = _lab.Lab
     OpenLab: TypeAlias = _lab.OpenLab
+    Practice: TypeAlias = _lab.Practice
     Wrong: TypeAlias = _lab.Wrong
     asked = staticmethod(_lab.asked)
     bars = staticmethod(_lab.bars)
@@ -72,6 +73,7 @@ class lab(_lab.OpenLab):  # noqa: N801
     last_fault = staticmethod(_lab.last_fault)
     last_message = staticmethod(_lab.last_message)
     load_lab = staticmethod(_lab.load_lab)
+    practice = staticmethod(_lab.practice)
     prove = staticmethod(_lab.prove)
     read_submission = staticmethod(_lab.read_submission)
     request_events = staticmethod(_lab.request_events)
