@@ -14,6 +14,7 @@ import pytest
 
 import gostore as gs
 from gostore.algorithms import Paxos
+from gostore.algorithms.blockchain import Blockchain
 from gostore.algorithms.mistakes import ghs, paxos
 from gostore.core.errors import BadRequest
 from gostore.entry_rules import TOKENS, key_of
@@ -59,6 +60,13 @@ SEARCH_LIMIT_S = 600
 
 REFUTED_BY_SEARCH = [mistake for mistake in MISTAKES if key_of(mistake.cls) not in SCHEDULES]
 """The other counterexamples were written as schedules. ``test_raft_bugs.py`` searches for several of these."""
+
+
+@pytest.fixture(autouse=True)
+def _only_sample_blockchains(request, monkeypatch):
+    """With ``runs``, the exhaustive stage has no time limit, and would follow an endless chain until memory is full."""
+    if "mistake" in request.fixturenames and issubclass(request.getfixturevalue("mistake").cls, Blockchain):
+        monkeypatch.setattr("gostore.explore.bugs.search.EXHAUSTIVE_STATES", 1)
 
 
 def each_of(mistakes):
@@ -195,10 +203,7 @@ def test_a_search_of_its_example_refutes_a_mistake(mistake):
 
 @pytest.mark.slow
 @each_of([mistake for mistake in MISTAKES if "example" in vars(mistake.cls)])
-def test_the_entry_itself_passes_the_example_of_a_mistake(mistake, monkeypatch):
-    if key_of(mistake.cls) == "streamlet.FinalizesAtOnce":
-        # Only sample. The exhaustive stage follows a waiting request through endless epochs, up to its memory limit.
-        monkeypatch.setattr("gostore.explore.bugs.search.EXHAUSTIVE_STATES", 1)
+def test_the_entry_itself_passes_the_example_of_a_mistake(mistake):
     spec = mistake.cls.example()
     entry = gs.rules(mistake.cls).entry
     protocol = gs.role(entry, **spec.protocol.parameters) if isinstance(spec.protocol, Role) else entry
