@@ -59,7 +59,8 @@ def solves(
 ) -> Callable[[C], C]:
     """Declare the problem that a protocol class solves, so that GoStore can run it, check it and read its result.
 
-    A subclass inherits the declaration, and can replace it with its own.
+    A subclass inherits the declaration, and can replace it with its own. If several of its bases solve the same
+    problem, it gets the parameters of all of them.
 
     Example::
 
@@ -107,7 +108,17 @@ def _is_problem_class(problem: object) -> bool:
 def _declaration_of(protocol: Any) -> tuple[Any, tuple[tuple[str, Any], ...], tuple[str, ...]] | None:
     solver = solver_of(protocol).protocol
     cls = solver.protocol if isinstance(solver, Role) else solver
-    return getattr(cls, PROBLEM_ATTRIBUTE, None) if isinstance(cls, type) else None
+    if not isinstance(cls, type) or getattr(cls, PROBLEM_ATTRIBUTE, None) is None:
+        return None
+    problem, _, formulas = getattr(cls, PROBLEM_ATTRIBUTE)
+    declaring = [base for base in cls.__mro__ if vars(base).get(PROBLEM_ATTRIBUTE)]
+    replaced = {ancestor for base in declaring for ancestor in base.__mro__[1:]}
+    parameters: dict[str, Any] = {}
+    for base in reversed(declaring):
+        its_problem, its_parameters, _ = vars(base)[PROBLEM_ATTRIBUTE]
+        if base not in replaced and its_problem == problem:
+            parameters.update(its_parameters)
+    return problem, tuple(parameters.items()), formulas
 
 
 def solved_problem(protocol: object) -> tuple[object, dict[str, object]] | None:

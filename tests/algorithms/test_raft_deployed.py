@@ -161,7 +161,7 @@ def test_each_subset_works_in_either_order(bases):
 def test_a_combination_has_the_declarations_of_all_its_bases(bases):
     assumed = assumptions_of(combination(bases))
     assert (assumed.membership, assumed.clock_error_s, assumed.faults) == ("reconfigurable", 0.025, "crash-recovery")
-    assert gs.solved_problem(combination(bases))[1] == {"snapshots": True}
+    assert gs.solved_problem(combination(bases))[1] == {"snapshots": True, "reconfigures": True, "sizes": (4, 5)}
 
 
 def memory_of(node):
