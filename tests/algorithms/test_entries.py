@@ -86,9 +86,11 @@ def test_an_entry_keeps_its_guarantee_under_its_fault_model_with_more_seeds(entr
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
 @every_variant("planted_bugs")
 def test_the_same_runs_catch_a_planted_bug(entry, variant):
     # A run that ends without a solution is inconclusive, and has caught a bug of liveness.
+    # A node of such a variant may take its own lack of progress for a slow network, and warn of that.
     assert not all(trial.simulate(entry, seed, variant) for seed in range(PLANTED_BUG_SEEDS))
 
 

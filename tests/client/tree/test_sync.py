@@ -85,13 +85,16 @@ def test_the_backup_of_an_unreadable_file_stays(cluster: Testbed, tmp_path: Path
     assert cluster.fs.read_sync("/files/other/below") == b"other/below"
 
 
-def test_local_files_that_cannot_be_read_stay(cluster: Testbed, tmp_path: Path, close: Close) -> None:
+def test_local_files_that_cannot_be_read_stay(
+    cluster: Testbed, tmp_path: Path, close: Close, monkeypatch: pytest.MonkeyPatch
+) -> None:
     cluster.fs.write_sync("/down/both", b"1")
     fill(tmp_path, "mine/closed/a", "mine/open/b", "c")
     close(tmp_path / "mine" / "closed")
     assert cluster.fs.sync_down_sync("/down", tmp_path, delete=True)["deleted"] == 2
-    assert sorted(str(path.relative_to(tmp_path)) for path in tmp_path.glob("**/*") if path.is_file()) == ["both"]
-    assert os.path.exists(tmp_path / "mine" / "closed" / "a")
+    monkeypatch.undo()
+    files = {path.relative_to(tmp_path).as_posix() for path in tmp_path.glob("**/*") if path.is_file()}
+    assert files == {"both", "mine/closed/a"}
 
 
 def test_what_is_in_the_way_stays_until_its_successor_is_there(

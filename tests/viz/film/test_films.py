@@ -16,6 +16,8 @@ from gostore.core.errors import BadRequest
 from gostore.sim.errors import BrokenInvariant
 from gostore.viz.film import frames, gif
 from gostore.viz.film.deltas import deltas_of, share_parts
+from gostore.viz.film.playback import shots_of
+from gostore.viz.live.widget import film_of
 from tests.support.film_gallery import Relay, Wave, lost_update
 from tests.support.saved_films import frames_in, frames_in_html
 
@@ -324,6 +326,7 @@ def test_a_film_of_a_thousand_raft_steps_has_at_most_a_megabyte(tmp_path):
         while cluster.interventions.count_steps() < 1_000:
             cluster.ask_sync(leaders_in(view)[0], "append", f"command {cluster.asked}")
         page = view.save(tmp_path / "raft.html")
-    print(page.stat().st_size)
-    assert len(frames_of_page(page)) >= 995
+        film = film_of(view)
+    assert len(film.frames) >= 995
+    assert len(frames_of_page(page)) == len(shots_of(film)), "simultaneous steps share a frame, and none is dropped"
     assert page.stat().st_size <= 1_000_000
