@@ -332,7 +332,7 @@ class Driver:
         """Count and record a message that has arrived, pass it to the core, and perform the resulting actions.
 
         ``number`` counts the sender's messages, ``stamp`` is its logical timestamp, and ``delay_s`` is the time that
-        the message has been under way.
+        the message has been in flight.
         """
         core = self.core
         if core.failed:

@@ -494,7 +494,7 @@ class Tasks:
             self._end(wait, results if wait.method == "gather" else results[0], None)
 
     def send_result(self, callback: str, asker: Asker, value: Any) -> None:
-        """Pass the result of a callback to whoever has asked for it."""
+        """Pass the result of a callback to the caller that has asked for it."""
         core = self._core
         if isinstance(asker, Future):
             asker.set_result(value)

@@ -39,7 +39,7 @@ class RecordedMembership:
             return []
         peers = _members(step.what[0 if step.kind == MET else 1])
         self.starting.update(peer for peer in peers if self.first_step.get(peer, 0) > number)
-        # A node that still has steps to take was not removed; the node of this step has just not heard of it yet.
+        # A node that still has steps to take was not removed; the node of this step has just not learned of it yet.
         removed = sorted(name for name in self._members.difference(peers) if self._final_step[name] < number)
         self._members.difference_update(removed)
         return removed

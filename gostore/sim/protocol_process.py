@@ -236,7 +236,7 @@ class NodeWire:
         self._cluster.check_invariants()
 
     def start(self) -> None:
-        """Bind the node's socket, start the user's protocol, and wake whoever waits for that start."""
+        """Bind the node's socket, start the user's protocol, and wake the tasks that wait for that start."""
         self._name = self._host.bind(socket.SOCK_DGRAM, self._host.address, PORT, self)
         self._host.direct = None
         if isinstance(self._driver, DirectDriver):

@@ -1,4 +1,4 @@
-"""Accounts for the messages of a simulated protocol: those that are under way, and those that the network dropped."""
+"""Accounts for the messages of a simulated protocol: those that are in flight, and those that the network dropped."""
 
 from __future__ import annotations
 

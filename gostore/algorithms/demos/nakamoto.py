@@ -55,8 +55,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "mines on its last block, the tip. A block's height is its distance from genesis."
     )
     view.caption(
-        "In a real network, that name is the parent's hash, and nodes reject an invalid block or proof. So whoever "
-        "changes an old block must redo the work of all later ones."
+        "In a real network, that name is the parent's hash, and nodes reject an invalid block or proof. So to "
+        "change an old block, a miner must redo the work of all later ones."
     )
     mine(cluster, view, "n3")
     view.caption(

@@ -52,7 +52,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     relay = max((1, 2), key=lambda node: len(cluster.instances()[f"n{node}"].eager))
     cluster.faults.kill_sync(f"n{relay}")
     view.caption(
-        f"n{relay} crashes, which cuts the tree. A node that hears of a value, but does not get it in time, grafts "
+        f"n{relay} crashes, which cuts the tree. A node that learns of a value, but does not get it in time, grafts "
         "the announcing link: it becomes eager, and brings the value."
     )
     cluster.ask_sync(0, "broadcast", "c")

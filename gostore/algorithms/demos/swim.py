@@ -80,7 +80,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.eventually_sync(lambda nodes: any(belief(node) == "suspect" for node in nodes.values()))
     cluster.faults.resume_sync("n4")
     view.caption(
-        "News travels on the pings and answers, like gossip. n4 runs again, hears of the suspicion, and refutes it "
+        "News travels on the pings and answers, like gossip. n4 runs again, learns of the suspicion, and refutes it "
         "with a higher incarnation number, which overrides it."
     )
     cluster.eventually_sync(lambda nodes: all(node.status_of("n4") == (1, 0) for node in nodes.values()))

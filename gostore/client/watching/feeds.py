@@ -22,7 +22,7 @@ from gostore.core.watched_keys import KeyPattern, WatchedKeys
 
 BUFFER_CHANGES_MAX: Final = 4096
 BUFFER_SIZE_BYTES_MAX: Final = 8 * 1024 * 1024
-"""A watch with this many unread changes or bytes stops receiving. Replies that are under way are still added."""
+"""A watch with this many unread changes or bytes stops receiving. Replies that are in flight are still added."""
 
 PATTERNS_SIZE_BYTES_MAX: Final = 256 * 1024
 """The size of the new patterns at which a poll is full. The others follow in the next one."""

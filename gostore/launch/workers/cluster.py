@@ -251,7 +251,7 @@ class WorkerCluster(ProtocolProcesses):
         for name, process in list(self._processes.items()):
             if self._pool.node_links.get(name) is not link or process.started is None or process.ended.is_set():
                 continue
-            if process.life.alive:  # Otherwise the user's own kill is under way.
+            if process.life.alive:  # Otherwise the user's own kill is in progress.
                 self._losses[name] = f"was lost with {link.worker}, which {link.failure}"
                 self._publish_fault("kill", {"node": name, "worker": link.worker.address, "reason": link.failure})
                 process.life = ProcessState.KILLED

@@ -73,8 +73,8 @@ class WorkerPool:
         if not self._has_warned and (address := self.dask.unencrypted_hop(workers)):
             self._has_warned = True
             warnings.warn(
-                f"dask sends the cluster's secret and your code to {address} without encryption, so whoever can read "
-                "that network can control the nodes; use a trusted network, or a dask cluster with TLS",
+                f"dask sends the cluster's secret and your code to {address} without encryption, so anyone who can "
+                "read that network can control the nodes; use a trusted network, or a dask cluster with TLS",
                 RuntimeWarning,
                 stacklevel=stacklevel + 1,
             )

@@ -67,7 +67,7 @@ class ValueTracer:
         path = self._path_from_source(carriers, value)
         if not path or (path[-1].kind != "request" and _NUMBER.fullmatch(value)):
             return None
-        # The node may have heard of the value several times. It has acted on the last input before it sent it on.
+        # The node may have received the value several times. It has acted on the last input before it sent it on.
         sends = [index for index, event in enumerate(carriers) if event.kind == "send"]
         inputs = [event for event in carriers[: sends[-1] if sends else None] if event.kind != "send"]
         arrival = inputs[-1] if inputs else path[0]

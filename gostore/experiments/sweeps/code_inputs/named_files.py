@@ -1,4 +1,4 @@
-"""Finds the files that a sweep names, which are inputs of its rows whoever opens them.
+"""Finds the files that a sweep names, which are inputs of its rows, no matter which code opens them.
 
 A compiled library opens files unseen by :mod:`gostore.experiments.sweeps.external_inputs`. So every string and path
 among a function's constants, variables and settings counts if it names a file. ``inputs=`` adds computed paths.
