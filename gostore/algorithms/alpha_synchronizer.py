@@ -134,9 +134,16 @@ class AlphaSynchronizer:
         return gs.problems.specify(cls, 2, ask=ask, always=no_value_is_late, eventually=two_rounds_have_ended)
 
 
-def no_value_is_late(nodes: Mapping[str, AlphaSynchronizer]) -> bool:
-    return all(number > node.completed for node in nodes.values() for number in node.inboxes)
+def no_value_is_late(nodes: Mapping[str, AlphaSynchronizer]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(
+        f"{name} has a value for round {number}, which it has ended"
+        for name, node in nodes.items()
+        for number in node.inboxes
+        if number <= node.completed
+    )
 
 
-def two_rounds_have_ended(nodes: Mapping[str, AlphaSynchronizer]) -> bool:
-    return all(node.completed == 2 for node in nodes.values())
+def two_rounds_have_ended(nodes: Mapping[str, AlphaSynchronizer]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(
+        f"{name} has ended {node.completed} of 2 rounds" for name, node in nodes.items() if node.completed != 2
+    )

@@ -80,8 +80,14 @@ class AtomicCommit(ABC):
             self.me.send(peer, message)
 
 
-def commit_is_unanimous(nodes: Mapping[str, AtomicCommit]) -> bool:
-    return all(node.vote for node in nodes.values()) or all(node.decision != "commit" for node in nodes.values())
+def commit_is_unanimous(nodes: Mapping[str, AtomicCommit]) -> bool | gs.check.Unmet:
+    committed = [name for name, node in nodes.items() if node.decision == "commit"]
+    return gs.check.none_of(
+        f"{name} has committed without a yes from {other}"
+        for name in committed
+        for other, node in nodes.items()
+        if not node.vote
+    )
 
 
 def has_committed(nodes: Mapping[str, AtomicCommit]) -> bool:

@@ -87,8 +87,12 @@ class BellmanFord:
         return gs.problems.specify(cls, graph, always=no_shortcut_is_left, progress="quiescence")
 
 
-def no_shortcut_is_left(nodes: Mapping[str, BellmanFord], in_flight: Sequence[object]) -> bool:
+def no_shortcut_is_left(nodes: Mapping[str, BellmanFord], in_flight: Sequence[object]) -> bool | gs.check.Unmet:
     if in_flight:
         return True
-    edges = [(node, nodes[peer], length) for node in nodes.values() for peer, length in node.lengths.items()]
-    return all(target.distance <= source.distance + length < math.inf for source, target, length in edges)
+    return gs.check.none_of(
+        f"{peer} has the distance {nodes[peer].distance}, and the path through {name} has {node.distance + length}"
+        for name, node in nodes.items()
+        for peer, length in node.lengths.items()
+        if not nodes[peer].distance <= node.distance + length < math.inf
+    )

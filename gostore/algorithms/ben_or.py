@@ -157,13 +157,17 @@ class BenOr:
         return gs.problems.specify(cls, 3, channels="fifo", ask={"n1": [("propose", 1)]}, crashes=1)
 
 
-def decision_is_adopted(nodes: Mapping[str, BenOr]) -> bool:
+def decision_is_adopted(nodes: Mapping[str, BenOr]) -> bool | gs.check.Unmet:
     """A node that is past the round of a decision has that bit as its estimate."""
     deciders = [node for node in nodes.values() if node.decision is not None and node.round > 0]
     if not deciders:
         return True
     last = max(deciders, key=lambda node: node.round)
-    return all(node.estimate == last.decision for node in nodes.values() if node.round > last.round)
+    return gs.check.none_of(
+        f"{name} has the estimate {node.estimate} in round {node.round}, after {last.me.name} decided {last.decision}"
+        for name, node in nodes.items()
+        if node.round > last.round and node.estimate != last.decision
+    )
 
 
 def is_in_round_two(nodes: Mapping[str, BenOr]) -> bool:

@@ -76,11 +76,15 @@ class BreadthFirstSearch:
         )
 
 
-def depths_are_shortest(nodes: Mapping[str, BreadthFirstSearch]) -> bool:
+def depths_are_shortest(nodes: Mapping[str, BreadthFirstSearch]) -> bool | gs.check.Unmet:
     depths = {name: node.depth for name, node in nodes.items() if node.depth is not None}
     links = [(name, peer) for name in depths for peer in nodes[name].me.peers if peer in depths]
-    return all(depths[peer] <= depths[name] + 1 for name, peer in links)
+    return gs.check.none_of(
+        f"{peer} has the depth {depths[peer]}, but its neighbour {name} has {depths[name]}"
+        for name, peer in links
+        if depths[peer] > depths[name] + 1
+    )
 
 
-def all_are_reached(nodes: Mapping[str, BreadthFirstSearch]) -> bool:
-    return all(node.depth is not None for node in nodes.values())
+def all_are_reached(nodes: Mapping[str, BreadthFirstSearch]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(f"{name} has no depth" for name, node in nodes.items() if node.depth is None)

@@ -148,5 +148,6 @@ class Bully:
         return gs.problems.specify(protocol, 3, timers=0, crashes=1, restarts=False, max_delay_s=None)
 
 
-def at_most_one_leads(nodes: Mapping[str, Bully]) -> bool:
-    return sum(node.leader == name for name, node in nodes.items()) <= 1
+def at_most_one_leads(nodes: Mapping[str, Bully]) -> bool | gs.check.Unmet:
+    leaders = [name for name, node in nodes.items() if node.leader == name]
+    return len(leaders) <= 1 or gs.check.Unmet(f"{leaders[0]} and {leaders[1]} both lead")

@@ -151,11 +151,15 @@ class ChandyLamport:
         )
 
 
-def no_message_is_missing(nodes: Mapping[str, ChandyLamport]) -> bool:
-    parts = [node.latest for node in nodes.values() if node.latest is not None]
-    in_channels = sum(len(values) for part in parts for values in part.channels.values())
-    return len(parts) < len(nodes) or sum(part.state for part in parts) == in_channels
+def no_message_is_missing(nodes: Mapping[str, ChandyLamport]) -> bool | gs.check.Unmet:
+    parts = {name: node.latest for name, node in nodes.items() if node.latest is not None}
+    in_flight = sum(part.state for part in parts.values())
+    in_channels = sum(len(values) for part in parts.values() for values in part.channels.values())
+    if len(parts) < len(nodes) or in_flight == in_channels:
+        return True
+    states = {name: part.state for name, part in parts.items()}
+    return gs.check.Unmet(f"the recorded states {states} add up to {in_flight}, but the channels hold {in_channels}")
 
 
-def all_have_recorded(nodes: Mapping[str, ChandyLamport]) -> bool:
-    return all(node.latest is not None for node in nodes.values())
+def all_have_recorded(nodes: Mapping[str, ChandyLamport]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(f"{name} has recorded no snapshot" for name, node in nodes.items() if node.latest is None)

@@ -82,5 +82,5 @@ class ChangRoberts:
         )
 
 
-def all_know_leader(nodes: Mapping[str, ChangRoberts]) -> bool:
-    return all(node.leader is not None for node in nodes.values())
+def all_know_leader(nodes: Mapping[str, ChangRoberts]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(f"{name} knows no leader" for name, node in nodes.items() if node.leader is None)

@@ -356,5 +356,6 @@ class Chord:
         return gs.problems.specify(cls, 2, ask=None, timers=2)
 
 
-def each_node_owns_its_name(history: Iterable[Any]) -> bool:
-    return all(operation.result == operation.argument for operation in history if operation.known)
+def each_node_owns_its_name(history: Iterable[Any]) -> bool | gs.check.Unmet:
+    wrong = (lookup for lookup in history if lookup.known and lookup.result != lookup.argument)
+    return gs.check.none_of(f"{one.process} has looked up {one.argument}, and found {one.result}" for one in wrong)

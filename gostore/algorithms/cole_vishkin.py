@@ -102,9 +102,17 @@ class ColeVishkin:
         )
 
 
-def neighbours_differ(nodes: Mapping[str, ColeVishkin]) -> bool:
-    return all(node.colour != nodes[node.me.peers[0]].colour for node in nodes.values())
+def neighbours_differ(nodes: Mapping[str, ColeVishkin]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(
+        f"the neighbours {name} and {node.me.peers[0]} both have the colour {node.colour}"
+        for name, node in nodes.items()
+        if node.colour == nodes[node.me.peers[0]].colour
+    )
 
 
-def has_three_colours(nodes: Mapping[str, ColeVishkin]) -> bool:
-    return all(node.is_done and node.colour < 3 for node in nodes.values())
+def has_three_colours(nodes: Mapping[str, ColeVishkin]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(
+        f"{name} has not finished with one of three colours: it has {node.colour}"
+        for name, node in nodes.items()
+        if not node.is_done or node.colour >= 3
+    )

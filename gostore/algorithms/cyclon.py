@@ -153,5 +153,9 @@ class Cyclon:
         return gs.problems.specify(gs.role(cls, view_size=2), 3, channels="reliable", timers=3)
 
 
-def views_are_well_formed(nodes: Mapping[str, Cyclon]) -> bool:
-    return all(name not in node.view and len(node.view) <= node.view_size for name, node in nodes.items())
+def views_are_well_formed(nodes: Mapping[str, Cyclon]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(
+        f"the view of {name} must have at most {node.view_size} other nodes, but is {sorted(node.view)}"
+        for name, node in nodes.items()
+        if name in node.view or len(node.view) > node.view_size
+    )

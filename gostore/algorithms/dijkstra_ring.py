@@ -94,6 +94,7 @@ class DijkstraRing:
         return gs.problems.specify(cls, 3, ask=ask, eventually_always=one_is_privileged)
 
 
-def one_is_privileged(nodes: Mapping[str, DijkstraRing]) -> bool:
+def one_is_privileged(nodes: Mapping[str, DijkstraRing]) -> bool | gs.check.Unmet:
     links = [(node, nodes[node.successor]) for node in nodes.values()]
-    return sum((sender.value == receiver.value) == receiver.is_bottom for sender, receiver in links) == 1
+    privileged = [sender.successor for sender, node in links if (sender.value == node.value) == node.is_bottom]
+    return len(privileged) == 1 or gs.check.Unmet(f"the privileged nodes are: {', '.join(privileged) or 'none'}")

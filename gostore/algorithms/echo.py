@@ -94,9 +94,13 @@ class Echo:
         return gs.problems.specify(cls, 4, always=root_counts_all_nodes, eventually=all_are_done, progress="quiescence")
 
 
-def root_counts_all_nodes(nodes: Mapping[str, Echo]) -> bool:
-    return all(node.size == len(nodes) for node in nodes.values() if node.is_root and node.is_done)
+def root_counts_all_nodes(nodes: Mapping[str, Echo]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(
+        f"the root {name} has counted {node.size} of {len(nodes)} nodes"
+        for name, node in nodes.items()
+        if node.is_root and node.is_done and node.size != len(nodes)
+    )
 
 
-def all_are_done(nodes: Mapping[str, Echo]) -> bool:
-    return all(node.is_done for node in nodes.values())
+def all_are_done(nodes: Mapping[str, Echo]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(f"{name} is not done" for name, node in nodes.items() if not node.is_done)

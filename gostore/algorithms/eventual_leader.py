@@ -66,6 +66,10 @@ class EventualLeader:
         return gs.problems.specify(protocol, 2, timers=3, crashes=1, eventually_always=all_trust_one_running_node)
 
 
-def all_trust_one_running_node(nodes: Mapping[str, EventualLeader]) -> bool:
-    leaders = {node.leader for node in nodes.values()}
-    return len(leaders) == 1 and leaders <= set(nodes)
+def all_trust_one_running_node(nodes: Mapping[str, EventualLeader]) -> bool | gs.check.Unmet:
+    trusted = {name: node.leader for name, node in nodes.items()}
+    leaders = set(trusted.values())
+    if len(leaders) == 1 and leaders <= set(nodes):
+        return True
+    choices = ", ".join(f"{name} trusts {leader}" for name, leader in trusted.items())
+    return gs.check.Unmet(f"the running nodes do not all trust one of them: {choices}")

@@ -78,5 +78,5 @@ class FloodSet:
         )
 
 
-def all_have_decided(nodes: Mapping[str, FloodSet]) -> bool:
-    return all(node.decision is not None for node in nodes.values())
+def all_have_decided(nodes: Mapping[str, FloodSet]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(f"{name} has not decided" for name, node in nodes.items() if node.decision is None)

@@ -261,7 +261,7 @@ class GHS:
         return gs.problems.specify(cls, graph, always=ends_with_minimum_tree, progress="quiescence")
 
 
-def ends_with_minimum_tree(nodes: Mapping[str, GHS], in_flight: Sequence[object]) -> bool:
+def ends_with_minimum_tree(nodes: Mapping[str, GHS], in_flight: Sequence[object]) -> bool | gs.check.Unmet:
     """Compare the branches with the tree of Prim's algorithm."""
     reached = {min(nodes)}
     tree = set()
@@ -269,6 +269,11 @@ def ends_with_minimum_tree(nodes: Mapping[str, GHS], in_flight: Sequence[object]
         tree.add(min(leaving))
         reached.update(min(leaving)[1:])
     chosen = {node.weights[peer] for node in nodes.values() for peer in node.branches}
+    if wrong := chosen - tree:
+        return gs.check.Unmet(f"the branch {min(wrong)[1:]} is not in the minimum spanning tree")
     if in_flight:
-        return chosen <= tree
-    return chosen == tree and any(node.is_done for node in nodes.values())
+        return True
+    if missing := tree - chosen:
+        return gs.check.Unmet(f"no message is in flight, but the edge {min(missing)[1:]} has not become a branch")
+    has_ended = any(node.is_done for node in nodes.values())
+    return has_ended or gs.check.Unmet(f"the tree is complete, but none of {', '.join(nodes)} has noticed that")

@@ -97,5 +97,9 @@ class HeartbeatDetector(FailureDetector):
         return gs.problems.specify(protocol, 2, timers=3, crashes=1, restarts=False, eventually_always=is_accurate)
 
 
-def is_accurate(nodes: Mapping[str, HeartbeatDetector]) -> bool:
-    return all(node.suspected == set(node.me.peers) - set(nodes) for node in nodes.values())
+def is_accurate(nodes: Mapping[str, HeartbeatDetector]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(
+        f"{name} suspects {peer}, which is running" if peer in node.suspected else f"{name} does not suspect {peer}"
+        for name, node in nodes.items()
+        for peer in sorted(node.suspected ^ (set(node.me.peers) - set(nodes)))
+    )

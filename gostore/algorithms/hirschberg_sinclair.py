@@ -119,10 +119,14 @@ class HirschbergSinclair:
         )
 
 
-def only_largest_is_elected(nodes: Mapping[str, HirschbergSinclair]) -> bool:
+def only_largest_is_elected(nodes: Mapping[str, HirschbergSinclair]) -> bool | gs.check.Unmet:
     largest = max(nodes, key=lambda name: nodes[name].me.label)
-    return all(node.leader in (None, largest) for node in nodes.values())
+    return gs.check.none_of(
+        f"{name} follows {node.leader}, but the largest node is {largest}"
+        for name, node in nodes.items()
+        if node.leader not in (None, largest)
+    )
 
 
-def all_know_leader(nodes: Mapping[str, HirschbergSinclair]) -> bool:
-    return all(node.leader is not None for node in nodes.values())
+def all_know_leader(nodes: Mapping[str, HirschbergSinclair]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(f"{name} knows no leader" for name, node in nodes.items() if node.leader is None)

@@ -102,10 +102,14 @@ class HybridLogicalClock:
         )
 
 
-def receipt_follows_sending(nodes: Mapping[str, HybridLogicalClock]) -> bool:
-    return all(node.received is None or node.received < node.latest for node in nodes.values())
+def receipt_follows_sending(nodes: Mapping[str, HybridLogicalClock]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(
+        f"{name} is at {node.latest}, although it has received a message that left at {node.received}"
+        for name, node in nodes.items()
+        if node.received is not None and node.received >= node.latest
+    )
 
 
-def no_request_waits(view: gs.check.RunView) -> bool:
+def no_request_waits(view: gs.check.RunView) -> bool | gs.check.Unmet:
     """The progress of a clock as an invariant, because a search with ticks cannot check liveness."""
-    return not any(request.is_waiting for request in view.requests)
+    return gs.check.none_of(f"the request {request} has no reply" for request in view.requests if request.is_waiting)

@@ -296,5 +296,12 @@ class HyParView:
         return gs.problems.specify(gs.role(cls, active_size=2), 3, timers=0)
 
 
-def is_symmetric_at_rest(nodes: Mapping[str, HyParView], in_flight: Sequence[object]) -> bool:
-    return bool(in_flight) or all(name in nodes[peer].active for name, node in nodes.items() for peer in node.active)
+def is_symmetric_at_rest(nodes: Mapping[str, HyParView], in_flight: Sequence[object]) -> bool | gs.check.Unmet:
+    if in_flight:
+        return True
+    return gs.check.none_of(
+        f"no message is in flight, and {name} has {peer} in its view, but not the other way round"
+        for name, node in nodes.items()
+        for peer in node.active
+        if name not in nodes[peer].active
+    )

@@ -339,5 +339,6 @@ class Kademlia:
         return gs.problems.specify(cls, 2, ask=None, timers=0)
 
 
-def each_node_is_found(history: Iterable[Any]) -> bool:
-    return all(operation.result == [operation.argument] for operation in history if operation.known)
+def each_node_is_found(history: Iterable[Any]) -> bool | gs.check.Unmet:
+    wrong = (lookup for lookup in history if lookup.known and lookup.result != [lookup.argument])
+    return gs.check.none_of(f"{one.process} has looked up {one.argument}, and found {one.result}" for one in wrong)

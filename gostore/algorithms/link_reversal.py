@@ -86,10 +86,16 @@ class LinkReversal:
         return gs.problems.specify(cls, nx.path_graph("dcba"), always=routes_reach_destination, progress="quiescence")
 
 
-def routes_reach_destination(nodes: Mapping[str, LinkReversal], in_flight: Sequence[object]) -> bool:
+def routes_reach_destination(nodes: Mapping[str, LinkReversal], in_flight: Sequence[object]) -> bool | gs.check.Unmet:
     def end_of_route(node: LinkReversal) -> LinkReversal:
         for _ in nodes:
             node = nodes[node.next_hop] if node.next_hop else node
         return node
 
-    return bool(in_flight) or all(end_of_route(node).is_root for node in nodes.values())
+    if in_flight:
+        return True
+    return gs.check.none_of(
+        f"no message is in flight, but the route from {name} does not reach the destination"
+        for name, node in nodes.items()
+        if not end_of_route(node).is_root
+    )

@@ -99,9 +99,14 @@ class Luby:
         )
 
 
-def is_independent_and_maximal(nodes: Mapping[str, Luby]) -> bool:
-    decided = [node for node in nodes.values() if node.is_member is not None]
-    return all(node.is_member != any(nodes[peer].is_member for peer in node.me.peers) for node in decided)
+def is_independent_and_maximal(nodes: Mapping[str, Luby]) -> bool | gs.check.Unmet:
+    for name, node in nodes.items():
+        members = [peer for peer in node.me.peers if nodes[peer].is_member]
+        if node.is_member and members:
+            return gs.check.Unmet(f"the neighbours {name} and {members[0]} are members")
+        if node.is_member is False and not members:
+            return gs.check.Unmet(f"{name} has left the set, although no neighbour is a member")
+    return True
 
 
 def all_have_decided(nodes: Mapping[str, Luby]) -> bool:

@@ -761,8 +761,13 @@ def is_out_of_order(nodes: Mapping[str, Any]) -> bool:
     return bool(is_early or getattr(n1, "has_received", False))
 
 
-def logs_agree(nodes: Mapping[str, Any]) -> bool:
+def logs_agree(nodes: Mapping[str, Any]) -> bool | gs.check.Unmet:
     """The invariant: no two correct replicas execute different commands under one sequence number."""
-    logs = [node.log for node in nodes.values() if hasattr(node, "log")]
-    longest = max(logs, key=len)
-    return all(log == longest[: len(log)] for log in logs)
+    logs = {name: node.log for name, node in nodes.items() if hasattr(node, "log")}
+    longest = max(logs, key=lambda name: len(logs[name]))
+    return gs.check.none_of(
+        f"{name} and {longest} have executed different commands under the number {number}"
+        for name, log in logs.items()
+        for number, (command, expected) in enumerate(zip(log, logs[longest], strict=False), 1)
+        if command != expected
+    )

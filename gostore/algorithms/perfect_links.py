@@ -143,5 +143,8 @@ class PerfectLinks(DirectLinks):
         return gs.problems.specify(cls, 2, ask=ask, timers=2, check="once", eventually=both_have_arrived)
 
 
-def both_have_arrived(nodes: Mapping[str, PerfectLinks]) -> bool:
-    return nodes["n2"].first_missing == {"n1": 2} and not nodes["n1"].unacknowledged
+def both_have_arrived(nodes: Mapping[str, PerfectLinks]) -> bool | gs.check.Unmet:
+    if nodes["n2"].first_missing != {"n1": 2}:
+        return gs.check.Unmet(f"n2 has not got both messages: by sender, it waits for {nodes['n2'].first_missing}")
+    pending = len(nodes["n1"].unacknowledged)
+    return not pending or gs.check.Unmet(f"n1 has no acknowledgement for {pending} of its messages")

@@ -175,5 +175,11 @@ class Plumtree(Broadcast):
         return gs.problems.specify(cls, 3, ask=ask, timers=2, crashes=1, eventually=all_have_both)
 
 
-def all_have_both(nodes: Mapping[str, Plumtree]) -> bool:
-    return "n1" not in nodes or all(len(node.received) == 2 for node in nodes.values())
+def all_have_both(nodes: Mapping[str, Plumtree]) -> bool | gs.check.Unmet:
+    if "n1" not in nodes:
+        return True
+    return gs.check.none_of(
+        f"{name} has received {len(node.received)} of 2 broadcasts"
+        for name, node in nodes.items()
+        if len(node.received) != 2
+    )

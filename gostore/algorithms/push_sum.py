@@ -110,12 +110,17 @@ class PushSum:
         return gs.problems.specify(cls, graph, timers=2)
 
 
-def weight_is_conserved(nodes: Mapping[str, PushSum], in_flight: Sequence[Any]) -> bool:
+def weight_is_conserved(nodes: Mapping[str, PushSum], in_flight: Sequence[Any]) -> bool | gs.check.Unmet:
     shares = [*nodes.values(), *(share for _, _, share in in_flight)]
-    return math.isclose(sum(share.weight for share in shares), len(nodes))
+    weight = sum(share.weight for share in shares)
+    if math.isclose(weight, len(nodes)):
+        return True
+    return gs.check.Unmet(f"the weights of {', '.join(nodes)} and their messages are {weight:g}, not {len(nodes)}")
 
 
-def mass_is_conserved(nodes: Mapping[str, PushSum], in_flight: Sequence[Any]) -> bool:
+def mass_is_conserved(nodes: Mapping[str, PushSum], in_flight: Sequence[Any]) -> bool | gs.check.Unmet:
     shares = [*nodes.values(), *(share for _, _, share in in_flight)]
     total = sum(share.total for share in shares)
-    return math.isclose(total, len(nodes)) and weight_is_conserved(nodes, in_flight)
+    if math.isclose(total, len(nodes)):
+        return weight_is_conserved(nodes, in_flight)
+    return gs.check.Unmet(f"the totals of {', '.join(nodes)} and their messages are {total:g}, not {len(nodes)}")

@@ -134,7 +134,12 @@ def has_detected(nodes: Mapping[str, Safra]) -> bool:
     return any(node.has_detected for node in nodes.values())
 
 
-def detection_is_right(nodes: Mapping[str, Safra]) -> bool:
-    in_flight = sum(node.balance for node in nodes.values())
-    has_terminated = in_flight == 0 and not any(node.is_active for node in nodes.values())
-    return has_terminated or not has_detected(nodes)
+def detection_is_right(nodes: Mapping[str, Safra]) -> bool | gs.check.Unmet:
+    detector = next((name for name, node in nodes.items() if node.has_detected), None)
+    if detector is None:
+        return True
+    if in_flight := sum(node.balance for node in nodes.values()):
+        return gs.check.Unmet(f"{detector} has detected termination, but the messages in flight number {in_flight}")
+    return gs.check.none_of(
+        f"{detector} has detected termination, but {name} is active" for name, node in nodes.items() if node.is_active
+    )

@@ -46,11 +46,15 @@ class Echo:
     signatures: Signatures
 
 
-def one_block_per_epoch(nodes: Mapping[str, Any]) -> bool:
+def one_block_per_epoch(nodes: Mapping[str, Any]) -> bool | gs.check.Unmet:
     """The invariant on which the protocol rests: correct nodes never notarize different blocks for one epoch."""
-    notarized: dict[int, Block] = {}
-    blocks = (block for node in nodes.values() for block in getattr(node, "blocks", {}).values())
-    return all(notarized.setdefault(block.id, block) == block for block in blocks)
+    notarized: dict[int, tuple[str, Block]] = {}
+    for name, node in nodes.items():
+        for block in getattr(node, "blocks", {}).values():
+            other, other_block = notarized.setdefault(block.id, (name, block))
+            if other_block != block:
+                return gs.check.Unmet(f"{other} and {name} have notarized different blocks for epoch {block.id}")
+    return True
 
 
 @gs.solves("state machine replication")

@@ -217,5 +217,9 @@ class SWIM(FailureDetector):
         )
 
 
-def no_member_doubts_itself(nodes: Mapping[str, SWIM]) -> bool:
-    return all(node.status_of(name).health is Health.ALIVE for name, node in nodes.items())
+def no_member_doubts_itself(nodes: Mapping[str, SWIM]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(
+        f"{name} does not list itself as alive"
+        for name, node in nodes.items()
+        if node.status_of(name).health is not Health.ALIVE
+    )

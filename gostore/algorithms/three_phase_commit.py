@@ -174,5 +174,5 @@ class ThreePhaseCommit(AtomicCommit):
         return gs.problems.specify(gs.role(cls, detector=PerfectDetector), 3, ask=ask, max_delay_s=None)
 
 
-def survivors_have_decided(nodes: Mapping[str, ThreePhaseCommit]) -> bool:
-    return all(node.decision is not None for node in nodes.values())
+def survivors_have_decided(nodes: Mapping[str, ThreePhaseCommit]) -> bool | gs.check.Unmet:
+    return gs.check.none_of(f"{name} has not decided" for name, node in nodes.items() if node.decision is None)

@@ -114,6 +114,11 @@ class UniformReliableBroadcast(Broadcast):
         )
 
 
-def delivered_values_survive(nodes: Mapping[str, UniformReliableBroadcast]) -> bool:
+def delivered_values_survive(nodes: Mapping[str, UniformReliableBroadcast]) -> bool | gs.check.Unmet:
     """A node that has delivered a value could crash now, so it must have the relay of another one."""
-    return all(count < node.quorum() or count > 1 for node in nodes.values() for count in node.relays.values())
+    return gs.check.none_of(
+        f"{name} has delivered the broadcast {key} without the relay of another node"
+        for name, node in nodes.items()
+        for key, count in node.relays.items()
+        if node.quorum() <= count <= 1
+    )

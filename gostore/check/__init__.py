@@ -32,6 +32,7 @@ from gostore.check.txn.checker import Serializability, Serializable, check_seria
 from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.txn.transactions import Access, Transaction
 from gostore.check.user_properties import delivered, replied
+from gostore.check.witnesses import Unmet, none_of
 from gostore.lazy import callable_package
 
 __all__ = [
@@ -53,6 +54,7 @@ __all__ = [
     "Serializability",
     "Serializable",
     "Transaction",
+    "Unmet",
     "check",
     "check_journal",
     "check_linearizable",
@@ -60,6 +62,7 @@ __all__ = [
     "delivered",
     "judge",
     "lost_writes",
+    "none_of",
     "observed",
     "read_history",
     "replied",

@@ -15,19 +15,11 @@ from gostore.check.run_view import RunView, Scenario
 from gostore.core.errors import ConfigError
 
 
-class Unmet(str):
-    """The result of a predicate that is false, with a description of what is missing."""
-
-    __slots__ = ()
-
-
 class _Evaluator:
     """Evaluates one property in a ``scenario``, and reuses its result while nothing that it has read changes."""
 
     def __init__(self, scenario: Scenario) -> None:
         self.scenario = scenario
-        self.witness = ""
-        """What the predicate has missed when it was last false."""
         self._key: Hashable | None = None
         self._nodes: RecordedNodes | None = None  # keeps the objects alive whose ``id`` is in the key
         self._result: object = None
@@ -44,11 +36,7 @@ class _Evaluator:
             nodes.view = RunView(nodes, self.scenario)
         view = nodes.view
         view.has_read_objects = False
-        result = function(view, *in_flight)
-        self._result = result
-        if isinstance(result, Unmet):
-            self.witness = str(result)
-            self._result = False
+        self._result = function(view, *in_flight)
         self._key = None if view.has_read_objects else key
         self._nodes = nodes
         return self._result
@@ -122,15 +110,3 @@ def in_scenario(function: Any, scenario: Scenario) -> Any:
     bound = _property(user_function, scenario)
     bound.__name__ = function.__name__
     return bound
-
-
-def witness_of(predicate: object) -> str:
-    """Return what a goal of a problem has missed when it was last false, or ""."""
-    evaluator = _evaluator_of(predicate)
-    return "" if evaluator is None else evaluator.witness
-
-
-def describe_witness(goal: object) -> str:
-    """Return a sentence on what a problem's ``goal`` has missed in its latest evaluation, or ""."""
-    witness = witness_of(goal)
-    return witness and f"What is missing: {witness}."

@@ -19,6 +19,7 @@ from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.observed_properties import reads_records
 from gostore.check.run_records import recorded
 from gostore.check.shrinking import minimal_failing_subset
+from gostore.check.witnesses import Unmet, note_witness, with_witness
 from gostore.core.errors import ConfigError
 from gostore.protocol.state_graph import with_graph
 from gostore.protocol.topology import topology_in
@@ -222,7 +223,8 @@ def subject_of(argument: str, predicate: Predicate) -> str:
 def open_predicate(argument: str, predicate: Predicate) -> str:
     """Return why a run that has not satisfied ``sometimes`` or a goal is inconclusive: another one may."""
     when = "in this run" if argument == "sometimes" else "at the end of this run, but may become so later"
-    return f"{subject_of(argument, predicate)} was not seen to be true {when}"
+    clause = f"{subject_of(argument, predicate)} was not seen to be true {when}"
+    return with_witness(clause, predicate)
 
 
 def satisfies(
@@ -254,6 +256,7 @@ def evaluate_predicate(
         result: Any = predicate(with_graph(nodes, names), *in_flight)
     except KeyError as error:
         if _missing_node(error, nodes, names) is not None:
+            note_witness(predicate, False)
             return False
         raise
     except AssertionError as error:
@@ -263,6 +266,11 @@ def evaluate_predicate(
 
 def truth_of(argument: str, predicate: Predicate, result: Any) -> bool:
     """Convert the result of a predicate to a boolean. Raises :class:`ConfigError` for a description of a violation."""
+    if result is True:
+        return True
+    note_witness(predicate, result)
+    if isinstance(result, Unmet):
+        return False
     if str(getattr(result, "dtype", "")) == "bool":
         return bool(result.all())  # a NumPy boolean or boolean array
     if result is None or isinstance(result, Number) or (isinstance(result, Sized) and not len(result)):
@@ -282,7 +290,8 @@ def invariant_violation(function: Callable[[Any], object], apps: Any) -> str:
 
     An invariant is written in one of two styles. It may return what is wrong, as a string or a collection: None, "" and
     an empty collection then mean that it holds. Or it may be a predicate: True means that it holds, and False that it
-    is violated. Any other value is a violation, and so is a failed assertion. Other exceptions propagate.
+    is violated, as does an ``Unmet``. Any other value is a violation, and so is a failed assertion. Other exceptions
+    propagate.
     """
     if isinstance(apps, Mapping):
         refuse_copied_names(function, apps)
@@ -302,10 +311,17 @@ def describe_result(function: Callable[..., object], result: Any) -> str:
         result = bool(result.all())  # a NumPy boolean or boolean array
     if result is None or result is True:
         return ""
+    violated = without_witness(getattr(function, "__name__", "the invariant"))
+    if isinstance(result, Unmet):
+        return str(result) or violated
     if isinstance(result, str):
         return result
-    violated = f"{getattr(function, '__name__', 'the invariant')} does not hold"
     if isinstance(result, list | tuple | set | frozenset | dict):
         shown = sorted(result, key=repr) if isinstance(result, set | frozenset) else result
         return f"{violated}: {shown!r:.200}" if result else ""
     return violated
+
+
+def without_witness(name: str) -> str:
+    """Return the violation of the invariant ``name`` if that has only returned False."""
+    return f"{name} does not hold"

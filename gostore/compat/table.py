@@ -655,7 +655,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.explore.path:text_of": "gostore.explore.diagnosis.step_text:text_of",
     "gostore.explore.path:texts_of": "gostore.explore.diagnosis.step_text:describe_steps",
     "gostore.explore.plain:PlainSearch": "gostore.explore.search.reference:ReferenceSearch",
-    "gostore.explore.properties:witness_of": "gostore.check.observed_properties:witness_of",
+    "gostore.explore.properties:witness_of": "gostore.check.witnesses:witness_of",
     "gostore.explore.quick:QuickCopies": "gostore.explore.model.copying.fast_copy:FastCopier",
     "gostore.explore.recorded:Parted": "gostore.replay.replay_cluster:Divergence",
     "gostore.explore.repeated:Repeated": "gostore.replay.recording_replay:RecordingReplay",

@@ -16,7 +16,6 @@ from typing import Any, Final
 
 from gostore.check.deliveries import is_delivery_check
 from gostore.check.initial_value import FROM_HISTORY
-from gostore.check.observed_properties import describe_witness
 from gostore.check.predicates import (
     EVENTUALLY,
     EVENTUALLY_ALWAYS,
@@ -28,6 +27,7 @@ from gostore.check.predicates import (
     satisfies,
     subject_of,
 )
+from gostore.check.witnesses import describe_witness
 from gostore.explore.confirmation import confirm, confirm_witness
 from gostore.explore.findings import Counterexample, FailureKind, Findings, Violation
 from gostore.explore.limits import INTERRUPTED, SearchLimits

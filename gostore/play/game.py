@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
 from gostore.check.predicates import Invariants, Predicate, SkippedState, argument_of, functions_in, name_of, subject_of
+from gostore.check.witnesses import describe_witness
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.shortening import shrink_counterexample
@@ -242,7 +243,10 @@ class Game:
         steps = [one.step for one in path if one.step]
         for goal, model in self._goals:
             if (stall := stall_at_end(model, worlds, steps)) is not None:
-                position.wrong = stall.describe(subject_of(argument_of(goal), goal))
+                # The model caches its results, so only a new evaluation gives the witness of this execution.
+                is_missed = any(not is_reached_in(rules, goal, world) for world in worlds[: -stall.cycle - 2 : -1])
+                witness = describe_witness(goal).removesuffix(".") if is_missed else ""
+                position.wrong = ". ".join(filter(None, [stall.describe(subject_of(argument_of(goal), goal)), witness]))
                 position.kind = "eventually"
                 position.stalled = name_of(goal)
                 position.cycle = stall.cycle

@@ -13,7 +13,7 @@ from gostore.check.run_view import ObservedRequest, RunView
 from gostore.problems.messaging import Transfer, is_tuple, receipts_in, sends_in, sent_by, shortfall, surplus
 from gostore.problems.problem import Picture, Problem, goal, safety
 from gostore.problems.scenarios import SMALL_WORKLOAD
-from gostore.problems.witnesses import first
+from gostore.problems.witnesses import first, none_among
 from gostore.problems.workloads import Service, Workload, by_node, random_sends
 
 
@@ -265,7 +265,7 @@ class TerminationDetection(Service):
     def termination_is_announced(self, view: RunView) -> str | None:
         computation = self._computation(view)
         if not computation.announcers and computation.activity() is None:
-            return "the computation has terminated, but no node has announced that"
+            return f"the computation has terminated, but {none_among(view.names)} has announced that"
         return shortfall(view, computation.received, computation.sent)
 
     def requests(self, rng: Random, view: RunView, count: int) -> Workload:

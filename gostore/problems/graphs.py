@@ -13,7 +13,7 @@ from gostore.check.models import show_value
 from gostore.check.run_view import RunView
 from gostore.core.errors import ConfigError
 from gostore.problems.problem import Picture, Problem, goal, safety
-from gostore.problems.witnesses import first, repeated_delivery, silent_node, unreachable_node
+from gostore.problems.witnesses import first, none_among, repeated_delivery, silent_node, unreachable_node
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -138,7 +138,7 @@ class SpanningTree(OnGraph):
 
     @goal
     def size_is_announced(self, view: RunView) -> str | None:
-        return "the root has not delivered the size" if self.announces_size and not view.last else None
+        return f"the root {root_of(view)} has not delivered the size" if self.announces_size and not view.last else None
 
     def result(self, view: RunView) -> nx.Graph:
         return labelled_graph(view, _tree_edges(view, self.parent), is_directed=True)
@@ -226,7 +226,7 @@ class MinimumSpanningTree(OnWeightedGraph):
 
     @goal
     def end_is_announced(self, view: RunView) -> str | None:
-        return "no node has announced the end" if self.announces_end and not view.last else None
+        return f"{none_among(view.names)} has announced the end" if self.announces_end and not view.last else None
 
     def result(self, view: RunView) -> nx.Graph:
         return labelled_graph(view, self._edges(view), is_directed=False)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
-from gostore.check.observed_properties import witness_of
 from gostore.check.planned_requests import PlannedRequest, parse_client_requests
 from gostore.check.predicates import Invariants, describe_result
 from gostore.check.property_names import describe_check
@@ -17,6 +16,7 @@ from gostore.check.result import CheckResult
 from gostore.check.run_records import recorded
 from gostore.check.run_view import RunView, Scenario
 from gostore.check.specification import Specification
+from gostore.check.witnesses import witness_of
 from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem

@@ -7,11 +7,13 @@ from functools import partial, update_wrapper
 from random import Random
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.check.observed_properties import Unmet, observed
+from gostore.check.messages_in_flight import MessageInFlight
+from gostore.check.observed_properties import observed
 from gostore.check.predicates import describe_result, functions_in, name_of
 from gostore.check.run_records import with_records
 from gostore.check.run_view import RunView, Scenario
 from gostore.check.specification import BUDGET_MAX, Specification
+from gostore.check.witnesses import Unmet, none_of
 from gostore.core.errors import ConfigError, NotSupported
 from gostore.problems.declaration import declared_problem
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
@@ -137,7 +139,7 @@ def problem_is_solved(needs_all_requests: bool, /, *goals_and_view: Any) -> bool
     *goals, view = goals_and_view
     planned = view.scenario.requests
     if needs_all_requests and planned and len(view.requests) < planned:
-        return Unmet("not all requests have been sent")
+        return Unmet(f"only {len(view.requests)} of {planned} requests have been sent")
     for goal in goals:
         try:
             result = goal(view)
@@ -148,16 +150,20 @@ def problem_is_solved(needs_all_requests: bool, /, *goals_and_view: Any) -> bool
     return True
 
 
-def messages_cease(view: RunView, in_flight: Sequence[object]) -> bool | Unmet:
+def messages_cease(view: RunView, in_flight: Sequence[MessageInFlight]) -> bool | Unmet:
     """Return True if no message is in flight. Once faults stop, timers wait for messages, so they do not prevent it."""
-    return not in_flight or Unmet("the nodes never stop sending; if that is intended, give gs.solves terminates=False")
+    return none_of(
+        f"the nodes never stop sending, for example {sender} to {receiver}; "
+        "if that is intended, give gs.solves terminates=False"
+        for sender, receiver, _ in in_flight
+    )
 
 
 def problem_is_solved_undisturbed(*properties_and_view: Any) -> bool | Unmet:
     """Return True if the properties hold in the view after all requests, and no node has crashed."""
     view = properties_and_view[-1]
     if len(view.correct) < len(view.names):
-        return Unmet("a node has crashed")
+        return none_of(f"{node} has crashed" for node in view.names if node not in view.correct)
     return problem_is_solved(True, *properties_and_view)
 
 

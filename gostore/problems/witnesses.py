@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TypeVar
 
 from gostore.check.models import show_value
 from gostore.check.run_view import RunView
+from gostore.protocol.reasons import NAMES_MAX
 
 T = TypeVar("T")
 
@@ -14,6 +15,11 @@ T = TypeVar("T")
 def first(witnesses: Iterable[T]) -> T | None:
     """Return the first of the witnesses that a generator yields."""
     return next(iter(witnesses), None)
+
+
+def none_among(nodes: Sequence[str]) -> str:
+    """Return the subject of a sentence about something that any of the nodes should have done."""
+    return f"none of {', '.join(nodes)}" if len(nodes) <= NAMES_MAX else f"none of the {len(nodes):,} nodes"
 
 
 def silent_node(view: RunView, what: str) -> str | None:

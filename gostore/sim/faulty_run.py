@@ -13,6 +13,7 @@ from gostore.check.planned_requests import PlannedRequest
 from gostore.check.predicates import argument_of, subject_of
 from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
+from gostore.check.witnesses import with_witness
 from gostore.faults.generators import LASTING_S
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.specified_run import SpecifiedRun
@@ -73,7 +74,8 @@ class FaultyRun(SpecifiedRun):
                 self.fail_open_goal()
             goal = self.latest_miss.goal
             subject = subject_of(argument_of(goal), goal)
-            return f"{subject} has not settled on true {PATIENCE_S} s after the faults, while the nodes are busy"
+            clause = f"{subject} has not settled on true {PATIENCE_S} s after the faults, while the nodes are busy"
+            return with_witness(clause, goal)
         return self._judge_replies() if expects_replies else ""
 
     def _await_convergence(self) -> bool:

@@ -13,10 +13,10 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import permutations, product
 from typing import Any, NamedTuple
 
-from gostore.check.observed_properties import witness_of
 from gostore.check.planned_requests import PlannedRequest, parse_client_requests
 from gostore.check.predicates import EVENTUALLY_ALWAYS, Predicate, argument_of, name_of, satisfies, subject_of
 from gostore.check.specification import Specification
+from gostore.check.witnesses import with_witness
 from gostore.core.errors import GoStoreError, Timeout
 from gostore.protocol.activities import activities_of
 from gostore.sim.link_history import LinkHistory
@@ -132,7 +132,7 @@ class SpecifiedRun(WatchedRun, ABC):
         """Report :attr:`open_goal`, if there is one, in a run in which nothing is left to happen."""
         if (goal := self.open_goal) is not None:
             text = f"{subject_of(argument_of(goal), goal)} is false, and nothing is left to happen"
-            self.fail("eventually", name_of(goal), ": ".join(filter(None, [text, witness_of(goal)])))
+            self.fail("eventually", name_of(goal), with_witness(text, goal))
 
     def fail_unanswered(self, kind: str) -> None:
         """Report a request of this ``kind`` that waits for ever, in a run without faults."""

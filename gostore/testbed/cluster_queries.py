@@ -16,6 +16,7 @@ from gostore.check.history import failures_of
 from gostore.check.inconclusive_reasons import why_nodes_failed
 from gostore.check.predicates import name_of, subject_of, truth_of
 from gostore.check.result import CheckResult, inconclusive
+from gostore.check.witnesses import with_witness
 from gostore.client.nodes import ProcessState
 from gostore.client.status.wait_conditions import Condition, Missing, Statuses, successful_statuses
 from gostore.core.errors import ConfigError, GoStoreError, Timeout
@@ -172,7 +173,8 @@ class ClusterQueries(ClusterState):
         subject = subject_of("eventually", predicate)
         waited_s = await self._wait_for_predicate(predicate, within_s, peek)
         if waited_s is None:
-            raise Timeout("; ".join([f"{subject} is still false after {within_s:g} s", *self._obstacles()]))
+            clause = with_witness(f"{subject} is still false after {within_s:g} s", predicate)
+            raise Timeout("; ".join([clause, *self._obstacles()]))
         # The predicate may be true only because a node has died of a bug, which proves nothing.
         if node_failure := why_nodes_failed(failures_of(self)):
             verdict = inconclusive(node_failure)

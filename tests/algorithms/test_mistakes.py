@@ -184,6 +184,7 @@ def test_the_stored_counterexample_plays(mistake):
     """If it does not, run ``python -m tests.algorithms.write_counterexamples``."""
     played = gs.demo(mistake.cls)
     assert played.headlines[-1].startswith("Violation: ")
+    assert not played.headlines[-1].rstrip(".").endswith(("does not hold", "a fair cycle", "no timer is set"))
     assert played.picture["notices"] == []
 
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
+from gostore.check.predicates import without_witness
 from gostore.check.specification import specification_of
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest
@@ -83,7 +84,9 @@ class CounterexampleReplay(ReplayResult):
             return has_taken_all_steps and self._run.violation.kind != "always"
         if token.kind in ("check", "failed"):  # any violation counts, whatever its text
             return True
-        return self.violation == token.what
+        # An invariant of the library has named no witness in an earlier release.
+        is_unnamed = has_taken_all_steps and token.what == without_witness(self._run.violation.name)
+        return is_unnamed or self.violation == token.what
 
     def _has_reached_predicate(self) -> bool:
         """Return whether the replay has satisfied a predicate of ``sometimes`` for which the token is a witness."""

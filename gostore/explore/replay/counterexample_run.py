@@ -12,10 +12,10 @@ from typing import Any, Final, NamedTuple
 from gostore.check.deliveries import agreement
 from gostore.check.history import Operation
 from gostore.check.inconclusive_reasons import correct_nodes
-from gostore.check.observed_properties import describe_witness
 from gostore.check.planned_requests import PlannedRequest
 from gostore.check.predicates import Predicate, argument_of, name_of, subject_of
 from gostore.check.specification import PREDICATES
+from gostore.check.witnesses import describe_witness
 from gostore.core.errors import GoStoreError
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.liveness.trace_verdict import Stall, stall_of

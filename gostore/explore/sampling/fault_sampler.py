@@ -8,6 +8,7 @@ from random import Random
 from typing import Final, TypeVar
 
 from gostore.check.predicates import Invariants, Predicate, SkippedState
+from gostore.check.witnesses import with_witness
 from gostore.core.plural import plural
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.approximations import Approximation, Cause
@@ -312,4 +313,4 @@ class FaultSampler(Sampler):
         when = "at its end" if healing.is_idle else f"{PATIENT_STEPS:,} steps after the last fault"
         for goal in healing.missed_goals():
             text = f"in one execution it is still false {when}, but no cycle was found that keeps it false for ever"
-            self._false_goals.setdefault(goal, text)
+            self._false_goals.setdefault(goal, with_witness(text, goal))

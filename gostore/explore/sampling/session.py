@@ -7,9 +7,9 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from gostore.check.observed_properties import describe_witness
 from gostore.check.predicates import functions_in, name_of, subject_of
 from gostore.check.specification import Specification
+from gostore.check.witnesses import describe_witness
 from gostore.core.plural import plural
 from gostore.explore.confirmation import confirm, confirm_witness
 from gostore.explore.diagnosis.untried import Tried
