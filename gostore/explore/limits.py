@@ -1,4 +1,4 @@
-"""The limits on the time, the memory and the number of states of a search."""
+"""The limits on the time, the memory, the work and the number of states of a search."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import Final
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.memory_limit import MemoryLimit
 from gostore.explore.model.transitions import CallbackLimitReached
+from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.progress import SearchProgress
 from gostore.explore.search.selection import AnySearch
 from gostore.explore.symmetry.renaming import OutOfTime
@@ -30,6 +31,9 @@ LOOK_STATES: Final = 1_000
 LOOK_S: Final = 0.1
 """The target interval between two checks of the limits when states are slow to compute: a callback may take seconds."""
 
+WORK_SHARE: Final = 0.5
+"""The share of a call's remaining work that one search may use, so that each further property gets some."""
+
 SMALL_BYTES: Final = 1 << 26
 """If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
 
@@ -42,12 +46,14 @@ class SearchLimits:
     """Counts the states of a search, shows its progress, and ends it at ``end_s`` or after ``max_states`` states.
 
     ``limit_s`` is the user's argument from which ``end_s`` follows. ``stopped`` is the reason why the search was ended,
-    or "". All searches of one call share its ``memory`` and ``interrupts``. ``is_quiet`` hides the progress.
+    or "". All searches of one call share its ``memory``, ``interrupts`` and ``work``. ``is_quiet`` hides the
+    progress. With ``is_strict``, the time and the memory are also checked within a state.
     """
 
     def __init__(
         self, end_s: float, max_states: int, limit_s: float | None = None, memory: MemoryLimit | None = None,
-        interrupts: Interrupts | None = None, *, is_quiet: bool = False,
+        interrupts: Interrupts | None = None, work: WorkMeter | None = None, *, is_quiet: bool = False,
+        is_strict: bool = False,
     ) -> None:  # fmt: skip
         self.end_s = end_s
         self.max_states = max_states
@@ -59,10 +65,13 @@ class SearchLimits:
         self._time_limit = "its time limit" if limit_s is None else f"limit_s={limit_s:g}"
         self._memory = memory or MemoryLimit()
         self._interrupts = interrupts or Interrupts()
+        self._work = work = work or WorkMeter()
+        self._work_end = work.used + WORK_SHARE * (work.limit - work.used)
         self._looked_s = time.monotonic()
         self._look_states = 1
         self._progress = SearchProgress()
         self._is_quiet = is_quiet
+        self._is_strict = is_strict
 
     def with_allowance(self, states: int) -> SearchLimits:
         """Return limits that have counted nothing yet, and that allow at most so many ``states``."""
@@ -75,7 +84,8 @@ class SearchLimits:
     def applied(self) -> Iterator[None]:
         """End this block at a limit, an interrupt or a lack of memory, and record the reason in :attr:`stopped`."""
         try:
-            yield
+            with self._work.checked_by(self._check_work):
+                yield
         except _LimitReached as reached:
             self.stopped = str(reached)
         except OutOfTime:
@@ -93,6 +103,14 @@ class SearchLimits:
             self.is_aborted = True
         finally:
             self._progress.clear()
+
+    def _check_work(self) -> None:
+        """Check the limits in the middle of a state, whose continuations and callbacks may take any time."""
+        self._interrupts.check()
+        if self._work.used > self._work_end:
+            raise _LimitReached("the exhaustive search reached its limit of work")
+        if self._is_strict:
+            self.check_time()
 
     def count(self, states: int = 1) -> None:
         """Add visited states. If that exceeds a limit, end the block of :meth:`applied`."""

@@ -33,6 +33,8 @@ class SearchOptions:
     simulations: int = 0
     diagnoses: bool = True
     """Whether a search that a limit has stopped looks for the cause, which takes a long random execution."""
+    is_strict: bool = False
+    """Whether the limits on time and memory also end the search within a state, even while it confirms a cycle."""
 
     def validate(self, spec: Specification) -> None:
         """Raise :class:`ConfigError` unless these options are valid, and can be combined with ``spec``."""

@@ -6,6 +6,7 @@ the searches for safety.
 
 from __future__ import annotations
 
+import math
 import time
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -21,6 +22,7 @@ from gostore.explore.limits import INTERRUPTED, SearchLimits
 from gostore.explore.memory_limit import MemoryLimit, parse_max_memory
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget
+from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.properties import check_properties, simulate_properties, with_all_id_orders
 from gostore.explore.remedies import SearchOptions
 from gostore.explore.report import build_result
@@ -50,9 +52,13 @@ def search(
     limit_s: float,
     max_states: int,
     max_memory: float | str | None = None,
+    max_work: float = math.inf,
     interrupts: Interrupts | None = None,
 ) -> Exploration:
-    """Validate the options and limits, and run the model checker. :func:`gostore.explore` documents them."""
+    """Validate the options and limits, and run the model checker. :func:`gostore.explore` documents them.
+
+    ``max_work`` limits all searches together, in the units of :mod:`gostore.explore.model.work_meter`.
+    """
     limit_s = from_numpy_scalar(limit_s)
     max_states = from_numpy_scalar(max_states)
     _validate_limits(limit_s, max_states)
@@ -66,7 +72,7 @@ def search(
         spec = spec.replace(symmetric=None)
     options.validate(spec)
     memory = MemoryLimit(parse_max_memory(from_numpy_scalar(max_memory)), len(spec.names))
-    return _Run(spec, options, limit_s, max_states, memory, interrupts or Interrupts()).perform()
+    return _Run(spec, options, limit_s, max_states, memory, interrupts or Interrupts(), WorkMeter(max_work)).perform()
 
 
 @dataclass(slots=True)
@@ -79,6 +85,7 @@ class _Run:
     max_states: int
     memory: MemoryLimit
     interrupts: Interrupts
+    work: WorkMeter
     _parts: list[Findings] = field(default_factory=list)
     """The findings of the searches that have ended."""
     _latest: SearchLimits | None = None
@@ -101,6 +108,7 @@ class _Run:
                         simulations=options.simulations,
                         diagnoses=options.diagnoses,
                     )
+                    config.parts.work = self.work
                     if spec.crashes == TOLERATED:  # The groups of the layers are known only now.
                         spec = self.spec = spec.replace(crashes=config.spec.crashes)
                         budget = self._first_budget()
@@ -161,7 +169,10 @@ class _Run:
 
     def _limits_until(self, end_s: float) -> SearchLimits:
         """Return the limits for a search that is about to begin, and remember them for their count of states."""
-        self._latest = SearchLimits(end_s, self.max_states, self.limit_s, self.memory, self.interrupts)
+        self._latest = SearchLimits(
+            end_s, self.max_states, self.limit_s, self.memory, self.interrupts, self.work,
+            is_strict=self.options.is_strict,
+        )  # fmt: skip
         return self._latest
 
     def _record_stop(self, reason: str) -> None:

@@ -14,7 +14,6 @@ import pytest
 
 import gostore as gs
 from gostore.algorithms import Paxos
-from gostore.algorithms.blockchain import Blockchain
 from gostore.algorithms.mistakes import ghs, paxos
 from gostore.core.errors import BadRequest
 from gostore.entry_rules import TOKENS, key_of
@@ -60,13 +59,6 @@ SEARCH_LIMIT_S = 600
 
 REFUTED_BY_SEARCH = [mistake for mistake in MISTAKES if key_of(mistake.cls) not in SCHEDULES]
 """The other counterexamples were written as schedules. ``test_raft_bugs.py`` searches for several of these."""
-
-
-@pytest.fixture(autouse=True)
-def _only_sample_blockchains(request, monkeypatch):
-    """With ``runs``, the exhaustive stage has no time limit, and would follow an endless chain until memory is full."""
-    if "mistake" in request.fixturenames and issubclass(request.getfixturevalue("mistake").cls, Blockchain):
-        monkeypatch.setattr("gostore.explore.bugs.search.EXHAUSTIVE_STATES", 1)
 
 
 def each_of(mistakes):

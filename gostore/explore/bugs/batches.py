@@ -20,6 +20,7 @@ from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import SearchLimits
 from gostore.explore.memory_limit import MemoryLimit
 from gostore.explore.model.object_states import NODES_MAX
+from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.sampling.session import RandomSession, sampling_budget
 from gostore.explore.search_config import setup_for
 from gostore.protocol.group_budgets import TOLERATED
@@ -79,8 +80,8 @@ class BatchSampler:
         """Yield the reports of ``batch``, and call ``on_run`` after each run."""
         memory = MemoryLimit(nodes=NODES_MAX)
 
-        def limits() -> SearchLimits:
-            return SearchLimits(self.end_s, sys.maxsize, self.limit_s, memory, self.interrupts, is_quiet=True)
+        def limits(work: WorkMeter) -> SearchLimits:
+            return SearchLimits(self.end_s, sys.maxsize, self.limit_s, memory, self.interrupts, work, is_quiet=True)
 
         with memory.applied():  # A fork does not inherit the timer that limits a callback.
             yield from sample_batch(self.instances, self.instances.seed, batch, limits, on_run)
@@ -92,7 +93,11 @@ class BatchSampler:
 
 
 def sample_batch(
-    instances: Instances, seed: int | str, batch: Batch, limits: Callable[[], SearchLimits], on_run: Callable[[], None]
+    instances: Instances,
+    seed: int | str,
+    batch: Batch,
+    limits: Callable[[WorkMeter], SearchLimits],
+    on_run: Callable[[], None],
 ) -> Iterator[Report]:
     """Yield a report for each instance of ``batch``, until its runs are done, one is wrong, or a limit is reached."""
     left = batch.runs
@@ -111,7 +116,8 @@ def sample_batch(
 
         def attempt() -> list[Findings]:
             budget = sampling_budget(config.spec)  # noqa: B023
-            return RandomSession(config, budget, f"{seed} {batch.number} {number}", limits()).run(is_done)  # noqa: B023
+            own_limits = limits(config.parts.work)  # noqa: B023
+            return RandomSession(config, budget, f"{seed} {batch.number} {number}", own_limits).run(is_done)  # noqa: B023
 
         *witnesses, findings = config.settled(attempt)
         yield Report(batch.number, number, [*witnesses, replace(findings, remedies=())], tolerated)

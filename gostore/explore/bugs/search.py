@@ -42,7 +42,11 @@ EXHAUSTIVE_S_MAX: Final = 5.0
 """The share of ``limit_s`` that the exhaustive search gets, and its longest time."""
 
 EXHAUSTIVE_STATES: Final = 1_000
-"""The states of the exhaustive search if ``runs`` is given, because its end must then not depend on the time."""
+EXHAUSTIVE_WORK: Final = 4_000_000
+"""The limits of the exhaustive search if ``runs`` is given, because its end must then not depend on the time.
+
+The states are those of each property. The work is that of all properties together, and takes a few seconds.
+"""
 
 JOBS_MAX: Final = 1_024
 
@@ -93,15 +97,19 @@ class BugSearch:
     def _search_exhaustively(self) -> Exploration:
         limit_s = min(EXHAUSTIVE_SHARE * self._limit_s, EXHAUSTIVE_S_MAX)
         max_states = MAX_STATES
+        max_work = math.inf
         if self._runs < math.inf:
             limit_s = self._limit_s
             max_states = EXHAUSTIVE_STATES
+            max_work = EXHAUSTIVE_WORK
         spec = self._instances.small()
         if clock_error_of(spec) is not None:
             # Only start the nodes. A search would have equal clocks, and could take minutes for one state.
             max_states = 1
-        options = SearchOptions(None, diagnoses=False)
-        return search(spec, options, limit_s=limit_s, max_states=max_states, interrupts=self._interrupts)
+        options = SearchOptions(None, diagnoses=False, is_strict=True)
+        return search(
+            spec, options, limit_s=limit_s, max_states=max_states, max_work=max_work, interrupts=self._interrupts
+        )
 
     def _sample(self, reports: list[Report]) -> None:
         """Add the reports of the batches to ``reports``, up to the first violation."""

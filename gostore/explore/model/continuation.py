@@ -20,6 +20,7 @@ from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
 from gostore.explore.model.step import Step, StepKind, ViolationFound
 from gostore.explore.model.transitions import Event, Outcome
+from gostore.explore.model.work_meter import STEP_WORK
 
 if TYPE_CHECKING:
     from gostore.explore.model.global_state import GlobalState, Rules
@@ -162,6 +163,7 @@ class Continuations:
         nodes, clients, in_flight, timers = state
         kind, node, what = step[:3]
         rules = self.rules
+        self._transitions.work.spend(STEP_WORK + len(in_flight))
         outcome = outcome or self.outcome(state, step)
         if outcome.failed is not None:
             raise ViolationFound(rules.explain(node, outcome.failed), "failed")

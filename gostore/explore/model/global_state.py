@@ -36,6 +36,7 @@ from gostore.explore.model.steering import Steering
 from gostore.explore.model.step import Step, StepKind, ViolationFound
 from gostore.explore.model.timing import Timing
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
+from gostore.explore.model.work_meter import STEP_WORK
 from gostore.protocol.node import Deliver, Failed
 from gostore.protocol.values import unpack
 from gostore.usercode.runtime.error_reports import failure_facts, line_below
@@ -595,6 +596,7 @@ class Rules:
 
     def after(self, current: GlobalState, step: Step) -> GlobalState:
         """Return the global state that follows ``step``. Raises :class:`ViolationFound` for a violation."""
+        self.nodes.work.spend(STEP_WORK)
         after = self._after_callback(current, step)
         if not self.steering.renumbers_calls:
             return after

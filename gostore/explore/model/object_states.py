@@ -20,7 +20,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Collection, Hashable, Iterator
-from typing import Any, Final, NamedTuple, Protocol, Self, cast, runtime_checkable
+from typing import Any, Final, NamedTuple, Protocol, cast, runtime_checkable
 
 from gostore.core.errors import PolicyError
 from gostore.explore.model.activity_log import ActivityLog
@@ -44,6 +44,7 @@ from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, Hidde
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
 from gostore.explore.model.running_line import LineFinder, callback_boundary
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
+from gostore.explore.model.work_meter import LOAD_WORK, WorkMeter
 from gostore.protocol.call_messages import answered_call
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.message_labels import attributes_of
@@ -69,6 +70,9 @@ See :mod:`gostore.explore.model.call_numbers`.
 
 SHOWN_DRAWS_MAX: Final = 8
 """The number of a callback's random draws that the description of its step lists."""
+
+PROBE_COPIES: Final = 2
+"""How often a probe copies a node's state: to restore it, and to watch its sets."""
 
 _LOCAL_ACTIONS: Final = frozenset({SetTimer, WatchCrash, CancelTimer, Write})
 """The actions whose effect depends on the node's timers or disk."""
@@ -176,6 +180,7 @@ class LocalCallbacks:
         self, programs: list[Runnable], answers: FixedRandom, shared: set[tuple[str, str]], clock: bool
     ) -> None:
         self._log = ActivityLog()
+        self._work = WorkMeter()
         self._programs = programs
         self._answers = answers
         self._shared = shared
@@ -201,6 +206,8 @@ class LocalCallbacks:
         """Each stored state with the instance that can restore it. The index is the state's number, ``object_id``."""
         self._facts: list[StateFacts] = []
         """The facts of each stored state, by its number."""
+        self._copying_work: list[int] = []
+        """The work of restoring each stored state, by its number."""
         self._with_sets: set[int] = set()
         """The states that hold a set whose order the protocol's code may use."""
         self._numbers: dict[Any, int] = {}
@@ -212,10 +219,10 @@ class LocalCallbacks:
         self._constants_of = functools.cache(self._number_constants)
         self.open_calls = functools.cache(self._open_calls)
 
-    def logging_to(self, log: ActivityLog) -> Self:
-        """Record in ``log`` which methods run, and return this object."""
+    def log_to(self, log: ActivityLog, work: WorkMeter) -> None:
+        """Record in ``log`` which methods run, and in ``work`` what they cost."""
         self._log = log
-        return self
+        self._work = work
 
     def _open_calls(self, object_id: int) -> OpenCalls:
         """Return the unfinished calls from and to the node in the stored state ``object_id``."""
@@ -353,6 +360,7 @@ class LocalCallbacks:
         core.on_life_read = None if LIFE in self._shared else functools.partial(self._report_untracked, LIFE)
         core.on_saved_read = self._note_surroundings
         self._log.add_class(core)
+        self._work.add(LOAD_WORK)
         # The search keeps its own recipes, so the core need not record its inputs.
         if isinstance(history := getattr(core, "history", None), InputHistory):
             history.drop()
@@ -391,12 +399,14 @@ class LocalCallbacks:
 
         def execute(draws: Probe | Draws) -> tuple[Batches, Callable[[], CallbackResult]]:
             """Run the callback. Return its actions, and a function that stores the resulting state."""
+            self._work.add(self._copying_work[object_id])
             self._restore(instance, stored)
             batches = self._apply_watched(instance, step, draws)
             return batches, lambda: self._finish(instance, batches, (stored, step))
 
         def probed(draws: Draws, probe: OrderProbe) -> tuple[NodeInstance, Batches]:
             """Run the callback with sets that have the order of ``probe``."""
+            self._work.add(PROBE_COPIES * self._copying_work[object_id])
             self._restore_for_probe(instance, stored)
             with instance.watched_by(probe):
                 batches = self._apply_watched(instance, step, draws)
@@ -523,6 +533,7 @@ class LocalCallbacks:
             batches = [_checked(getattr(core, callback)(*args))]
         while any(isinstance(action, Write) for action in batches[-1]):
             batches.append(core.written())  # The released actions may contain a further write.
+        self._work.add_callback(core, batches)
         self._answers.chooser = None  # an invariant or a finalizer may draw too
         self._answers.on_stray_draw = self._note_stray_draw
         if not _LOCAL_ACTIONS.isdisjoint(map(type, batches[0])):
@@ -682,6 +693,8 @@ class LocalCallbacks:
             key, unidentified = instance.key()
         except UncomparableValue as error:
             raise PolicyError(instance.explain(error)) from None
+        copying_work = self._work.work_of_state(key)
+        self._work.add(copying_work)
         unused_number = len(self._states)
         tasks = instance.core.tasks
 
@@ -694,6 +707,7 @@ class LocalCallbacks:
 
         if number == unused_number:  # The state is new.
             self._states.append((instance, stored))
+            self._copying_work.append(copying_work)
             unordered_attributes = set_uses(*self.texts_of(instance)).attributes
             if instance.has_sets_outside(unordered_attributes):
                 self._with_sets.add(number)
@@ -730,6 +744,7 @@ class LocalCallbacks:
         If :meth:`has_variables`, the copy is valid only until the next callback or view of the same node.
         """
         instance, stored = self._states[object_id]
+        self._work.add(self._copying_work[object_id])
         if isinstance(stored, Recipe):
             stored = self._readable(instance, stored)
         # The copy gets a core of its own, so that its `me` shows the disk and the incarnation of this state.

@@ -47,6 +47,7 @@ from gostore.explore.model.object_states import (
 from gostore.explore.model.record_monitor import RECORDS, Detail, PackedRecord, RecordMonitor
 from gostore.explore.model.source_lines import TracedEffect
 from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
+from gostore.explore.model.work_meter import STEP_WORK, WorkMeter
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.durable_state import state_after
@@ -218,6 +219,14 @@ class TrackedStateParts:
         self.id_orders = IdOrders()
         self.shared: set[tuple[str, str]] = set()
         self.log = ActivityLog()
+        self.work = WorkMeter()
+
+    def new_generator(self, kind: str) -> FixedRandom:
+        """Return a random generator of this ``kind`` for the nodes, whose unique IDs are tracked here."""
+        generator = FixedRandom(kind)
+        generator.ids = self.ids
+        generator.orders = self.id_orders
+        return generator
 
     def add(self, error: HiddenStateFound) -> None:
         """Track the part of the state that ``error`` names, in the searches that follow."""
@@ -269,9 +278,7 @@ class NodeTransitions:
         self.rounds: LockStep | None = None
         self.callbacks = 0  # the number that have run
         self.callbacks_max = float("inf")
-        self.answers = FixedRandom(answers)
-        self.answers.ids = parts.ids
-        self.answers.orders = parts.id_orders
+        self.answers = parts.new_generator(answers)
         self.source: random.Random | None = None
         """The generator of all draws within :meth:`drawing_from`."""
         self.redraws = 0
@@ -295,7 +302,8 @@ class NodeTransitions:
         self._restarts: dict[tuple[Draws, int, bytes | None, int, float, PackedRecord], Outcome] = {}
         """The memoized restarts, by the arguments of :meth:`_start`."""
         self._indexes = {name: index for index, name in enumerate(names)}
-        local_runner = self.callbacks_type(programs, self.answers, parts.shared, parts.clock).logging_to(parts.log)
+        local_runner = self.callbacks_type(programs, self.answers, parts.shared, parts.clock)
+        local_runner.log_to(parts.log, parts.work)
         # A program that runs in another process has a runner of its own, which all of its nodes share.
         remote_runners = {
             id(program): program.callbacks(answers, parts.shared, parts.clock)
@@ -394,6 +402,11 @@ class NodeTransitions:
     def requests(self) -> Mapping[int, tuple[RequestNumber, str, tuple[Any, ...]]]:
         """The arguments for :meth:`Core.request` of each request, by its number."""
         return self._requests
+
+    @property
+    def work(self) -> WorkMeter:
+        """The meter of all searches of the present call."""
+        return self._parts.work
 
     @property
     def reads_clock(self) -> bool:
@@ -496,6 +509,7 @@ class NodeTransitions:
         if event.kind == "start":
             return self._restart(before, event.draws)
         assert before.is_up, "a node that is down gets no events"
+        self.work.add(len(before.record) + len(before.timers) ** 2)  # Each pair of timers has a bound.
         effects = _EffectCollector.continuing(before)
         args = self._arguments(effects, event)
         self._count()
@@ -522,6 +536,7 @@ class NodeTransitions:
             raise CallbackLimitReached
         if self.before_callback is not None:
             self.before_callback()
+        self.work.spend(STEP_WORK)
         self.callbacks += 1
 
     def _arguments(self, effects: _EffectCollector, event: Event) -> tuple[Any, ...]:

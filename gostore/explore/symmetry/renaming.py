@@ -29,6 +29,7 @@ from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import NAMES
 from gostore.explore.model.transitions import Event, NodeTransitions, Outcome, TrackedStateParts, VisibleEffects
+from gostore.explore.model.work_meter import STEP_WORK
 from gostore.explore.symmetry.blame import asymmetric_line
 from gostore.explore.symmetry.groups import swaps_of
 from gostore.explore.symmetry.shapes import Shape, attributes_in, shape_of
@@ -91,7 +92,8 @@ class Symmetry:
         return [[group[0].first, *(swap.second for swap in group)] for group in self.groups]
 
     def check_time(self) -> None:
-        """Raise :class:`OutOfTime` if the time limit has passed."""
+        """Raise :class:`OutOfTime` if the time limit has passed. Each call counts as a step of work."""
+        self._nodes.work.spend(STEP_WORK)
         if time.monotonic() > self.end_s:
             raise OutOfTime
 

@@ -137,7 +137,7 @@ class ContinuousTime(Timing):
         self.is_symbolic = self._symbolic is not None
         self.max_delay_s = spec.max_delay_s
         self.zones = Zones(
-            len(nodes.names), spec.clock_drift or 0, spec.max_delay_s, scales if self.is_symbolic else None
+            len(nodes.names), spec.clock_drift or 0, spec.max_delay_s, scales if self.is_symbolic else None, nodes.work
         )
         self.longest_comparison = 0.0, ""
         self.inexact = ""

@@ -26,6 +26,7 @@ from operator import le
 from typing import Final, NamedTuple
 
 from gostore.explore.model.observations import TimeScales
+from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.timing.constraints import (
     CONSTANT,
     NANOSECONDS,
@@ -44,6 +45,9 @@ UNIT: Final = 1 << 16
 """The entry for one nanosecond. A strict bound is 1 less, so that the sum of a few bounds is strict if any is."""
 
 CACHED_MAX: Final = 100_000
+
+OPERATION_WORK: Final = 50
+"""The work of an operation on a zone, besides one unit for each of its bounds."""
 
 _PAST_KINDS: Final = (VariableKind.ORIGIN, VariableKind.READING, VariableKind.JITTERED)
 """The kinds of variable that can fall behind the present without limit."""
@@ -80,7 +84,11 @@ class ZoneUpdate(NamedTuple):
 class Zones:
     """The memoized operations on the zones of ``nodes`` nodes. ``scales`` is None if no clock is read."""
 
-    def __init__(self, nodes: int, drift: float, max_delay_s: float | None, scales: TimeScales | None) -> None:
+    def __init__(
+        self, nodes: int, drift: float, max_delay_s: float | None, scales: TimeScales | None,
+        work: WorkMeter | None = None,
+    ) -> None:  # fmt: skip
+        self.work = work or WorkMeter()
         self.drift = drift
         self.max_delay_s = max_delay_s
         self.scales = scales
@@ -148,6 +156,7 @@ class _Matrices:
     """A zone while it is changed. The first matrix is in real time, and the last on the clocks."""
 
     def __init__(self, zones: Zones, zone: Zone) -> None:
+        zones.work.add(OPERATION_WORK + len(zone.bounds))
         self._zones = zones
         self._variables = list(zone.variables)
         size = len(zone.variables)
