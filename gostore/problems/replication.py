@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Sequence
 from random import Random
 from typing import Any, Final
 
@@ -16,6 +16,7 @@ from gostore.problems.problem import goal, safety
 from gostore.problems.skipped_commands import with_skipped_commands
 from gostore.problems.witnesses import first
 from gostore.problems.workloads import Service, Workload, by_node, honest_nodes, replies_by_client
+from gostore.protocol.assumptions import assumptions_of
 
 CLIENTS: Final = ("alice", "bob", "carol")
 
@@ -29,6 +30,19 @@ CONCURRENT_CLIENTS_SHARE: Final = 0.6
 
 CONCURRENT_NODES_MAX: Final = 3
 """The number of nodes with clients in such a test. The time to check a history is exponential in the clients."""
+
+READS_EVERYWHERE_SHARE: Final = 0.5
+"""The share of random tests in which each write is followed by a read at every other node, if a class trusts clocks."""
+
+
+def _reads_after_writes(rng: Random, nodes: Sequence[str]) -> Workload:
+    """Return clients that each write at a node of their own, and then read at all others."""
+    workload: Workload = {}
+    homes = rng.sample(nodes, min(len(nodes), len(CLIENTS)))
+    for index, home in enumerate(homes):
+        reads = [(node, "read") for node in rng.sample(nodes, len(nodes)) if node != home]
+        workload[CLIENTS[index]] = [(home, "write", index + 1), *reads]
+    return workload
 
 
 def _with_busy_node(workload: Workload) -> Workload:
@@ -115,6 +129,11 @@ class Register(Service):
         return workload
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
+        # A node that trusts its clock may answer a read alone, and so miss a write that has just completed elsewhere.
+        trusts_clocks = assumptions_of(spec.protocol).clock_error_s is not None
+        if trusts_clocks and {"read", "write"} <= set(self.kinds) and rng.random() < READS_EVERYWHERE_SHARE:
+            honest = [node for node in spec.names if node not in spec.byzantine_nodes]
+            return spec.replace(ask=_reads_after_writes(rng, honest))
         # A client that visits several nodes soon waits at one that is cut off, and then asks no other.
         requests: list[Any] = [request for planned in (spec.ask or {}).values() for request in planned]
         name_nodes = all(isinstance(request, tuple) and request[0] in spec.names for request in requests)

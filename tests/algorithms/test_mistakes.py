@@ -39,13 +39,7 @@ UNCONFIRMED = {
     "pbft.ForgetsPrepared": "a command that only some replicas execute, and then a whole view change",
     "pbft.SkipsCommitPhase": "a single prepared replica, which a whole view change then leaves out",
     "raft.CommitsOldTerms": "four terms, in which two leaders alternate as in Figure 8",
-    "raft_deployed.LeaseNeverEnds": "a leader that is cut off with a lease, a write elsewhere, and then a read there",
-    "raft_lease.LeaseCountsFromAnswers": "a slow answer, and then an election, a write and a read within the lease",
-    "raft_lease.VotesDuringLease": "an election, a write and a read at the old leader, all within one lease",
     "raft_membership.ChangesBeforeFirstCommit": "two leaders that remove different servers, and a third election",
-    "spanner.IgnoresLocks": "two overlapping transactions on one key; a run takes seconds, so few were tried",
-    "spanner.ReadsBeforeSafeTime": "a read between a prepare and its commit; a run takes seconds, so few were tried",
-    "spanner.SkipsCommitWait": "a read at a slow clock just after a commit; a run takes seconds, so few were tried",
     "streamlet.FinalizesAtOnce": "a notarization that the next leader misses, and a rival block with a quorum",
     "streamlet.SmallQuorums": "twins that get two rival chains notarized, behind one lasting partition",
 }

@@ -23,6 +23,7 @@ from gostore.explore.sampling.healing import Healing
 from gostore.explore.sampling.live_nodes import LiveNodes, can_run_live
 from gostore.explore.sampling.model_nodes import ModelNodes
 from gostore.explore.sampling.model_share import FIRST_CREDIT, ModelShare
+from gostore.explore.sampling.outages import TimedSearch
 from gostore.explore.sampling.random_search import RandomSearch
 from gostore.explore.sampling.sampler import Found, Sampler
 from gostore.explore.sampling.scheduler import SEED_BITS
@@ -102,7 +103,8 @@ class FaultSampler(Sampler):
         else:
             self._system = System(self.rules, ModelNodes(self.rules), config.names, config.invariants)
         self._system.sought = self.sought
-        return RandomSearch(self._system, self._rng, self._count_steps)
+        search_class = TimedSearch if isinstance(self._system, TimedSystem) else RandomSearch
+        return search_class(self._system, self._rng, self._count_steps)
 
     def _track_clock(self) -> None:
         """Let the model know that a live node has read its clock, so that it records what this leaves out."""
