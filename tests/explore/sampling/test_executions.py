@@ -19,6 +19,7 @@ from gostore.explore.sampling.healing import Healing
 from gostore.explore.sampling.live_nodes import LiveNodes
 from gostore.explore.sampling.model_nodes import ModelNodes
 from gostore.explore.sampling.model_steps import ModelRun
+from gostore.explore.sampling.outages import TimedSearch
 from gostore.explore.sampling.random_search import RandomSearch
 from gostore.explore.sampling.session import sample
 from gostore.explore.sampling.timed_execution import TimedSystem
@@ -113,7 +114,7 @@ def as_listed(model, step):
     return step
 
 
-def compare_with_model(config, executions, *, is_live):
+def compare_with_model(config, executions, *, is_live, search_class=RandomSearch):
     spec = config.spec
     counts_copies = spec.is_timed or config.sees_losses
     doubles = 100 if counts_copies and spec.channels == "lossy" else 0
@@ -127,7 +128,7 @@ def compare_with_model(config, executions, *, is_live):
     nodes = LiveNodes(config, rules.nodes, count_read) if is_live else ModelNodes(rules)
     system = (TimedSystem if spec.is_timed else System)(rules, nodes, config.names, config.invariants)
     system.reads_messages = bool(spec.message_functions)
-    search = RandomSearch(system, Random(1), lambda: None)
+    search = search_class(system, Random(1), lambda: None)
     kinds = set()
     for number in range(executions):
         execution = search.sample()
@@ -162,6 +163,12 @@ def compare_with_model(config, executions, *, is_live):
 def test_the_model_takes_the_steps_of_live_cores_and_reaches_the_same_state(name):
     config = setup_for((SPECIFICATIONS | SLOW)[name]())
     config.settled(lambda: compare_with_model(config, 12, is_live=True))
+
+
+@pytest.mark.parametrize("name", [pytest.param("drift", marks=pytest.mark.slow), "bounded delays", "bounded queues"])
+def test_the_model_takes_the_steps_of_executions_with_outages(name):
+    config = setup_for(SPECIFICATIONS[name]())
+    config.settled(lambda: compare_with_model(config, 8, is_live=True, search_class=TimedSearch))
 
 
 @pytest.mark.parametrize("name", ["lossy", "fifo", "synchronous", "oracle"])
