@@ -265,11 +265,17 @@ class DistributedHashTable(JoinedNetwork, Service):
         return workload
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
-        if not self.joined or rng.random() < 0.5:
-            return spec.replace(ask=None)
-        # A timeout would make a node pass over a running owner.
+        # After an early timeout, a node takes a running one for crashed. A lookup may then pass over the owner, and
+        # the network may split for ever. The properties therefore apply only to runs without early timeouts.
+        timely = spec.replace(timers=0)
+        test = rng.choice(["join", "join", "early timeouts", *(["lookup", "lookup", "repair"] if self.joined else [])])
+        if test == "early timeouts":  # Nodes must still not raise an exception.
+            return spec.replace(ask=None).without("eventually", "eventually_always")
+        if test == "join":
+            return timely.replace(ask=None)
         parameters = {**self.joined, **getattr(spec.protocol, "parameters", {})}
-        return spec.replace(protocol=role(spec.protocol, **parameters), crashes=0, timers=0)
+        joined = timely.replace(protocol=role(spec.protocol, **parameters))
+        return joined.replace(ask=None) if test == "repair" else joined.replace(crashes=0)
 
     def result(self, view: RunView) -> nx.Graph:
         graph = self._graph(view, is_directed=True)

@@ -98,3 +98,12 @@ def test_a_class_that_assumes_no_faults_gets_no_crash():
         pass
 
     assert [specification_for(cls, 3, 0).crashes for cls in (NeverRelays, Modest)] == [1, 0]
+
+
+@pytest.mark.parametrize("cls", [library.Chord, library.Kademlia])
+def test_a_hash_table_must_become_correct_only_without_early_timeouts(cls):
+    """Early timeouts can split a correct ring for ever."""
+    specs = [specification_for(cls, 3, seed) for seed in range(40)]
+    assert {(spec.timers == 0, spec.eventually is not None) for spec in specs} == {(True, True), (False, False)}
+    joined = [spec for spec in specs if getattr(spec.protocol, "parameters", {}).get("is_joined")]
+    assert {(bool(spec.ask), bool(spec.crashes)) for spec in joined} == {(True, False), (False, True)}
