@@ -83,6 +83,7 @@ class Exploration(Verdict):
     untried: tuple[str, ...] = ()
     """What no execution has tried, such as a declared fault or a method that never ran; empty for a violation."""
     _tried: Tried | None = None
+    _shows_replies: bool = False
     _display: str
     _setup: Setup | None
     _budget: Budget
@@ -223,7 +224,8 @@ class Exploration(Verdict):
 
     def __str__(self) -> str:
         shown = self.witness.trace if self.witness and not self.violation else self.trace
-        return "\n".join([self._display, *self.violation.splitlines()[1:], *(shown.lines() if shown else ())])
+        steps = shown.lines(shows_replies=self._shows_replies) if shown else []
+        return "\n".join([self._display, *self.violation.splitlines()[1:], *steps])
 
     __repr__ = __str__
 

@@ -62,9 +62,9 @@ class Trace:
         """Draw the steps as a space-time diagram."""
         return (self.continued or self.replayed).space_time(**options)
 
-    def lines(self) -> list[str]:
-        """Return the numbered steps as lines of text."""
-        numbered = list(map(str, self.step_lines))
+    def lines(self, *, shows_replies: bool = False) -> list[str]:
+        """Return the numbered steps as lines of text, with the replies in each if it ``shows_replies``."""
+        numbered = ["; ".join([str(line), *(line.replies if shows_replies else ())]) for line in self.step_lines]
         return [self.first_draws, *numbered] if self.first_draws else numbered
 
     def _require_token(self) -> None:

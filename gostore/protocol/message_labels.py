@@ -166,9 +166,13 @@ def attributes_of(app: Any, hidden: HiddenLayers = NOTHING_HIDDEN) -> list[list[
 
 def describe_request(client: str, kind: str, args: list[Any], node: str) -> str:
     """Describe a request as a step: ``client alice sends write(1) to n1``. ``client`` is "" if it has no name."""
-    call = kind
-    if args:
-        arguments = stable_repr(args, ARGUMENTS_CHARACTERS)[1:-1]  # without the brackets
-        call = f"{kind}({arguments})"
     sender = f"client {client}" if client else "a client"
-    return f"{sender} sends {call} to {node}"
+    return f"{sender} sends {describe_call(kind, args)} to {node}"
+
+
+def describe_call(kind: str, args: list[Any]) -> str:
+    """Describe a request alone: ``write(1)``, or ``read`` if it has no arguments."""
+    if not args:
+        return kind
+    arguments = stable_repr(args, ARGUMENTS_CHARACTERS)[1:-1]  # without the brackets
+    return f"{kind}({arguments})"

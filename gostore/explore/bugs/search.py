@@ -10,6 +10,7 @@ from dataclasses import replace
 from itertools import islice, takewhile
 from typing import Any, Final
 
+from gostore.check.deliveries import is_delivery_check
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import ConfigError
 from gostore.core.plural import plural
@@ -22,7 +23,7 @@ from gostore.explore.bugs.instances import Instances, clock_error_of
 from gostore.explore.bugs.parallel import ForkedBatches
 from gostore.explore.bugs.spawned import SpawnedBatches, pack_subject
 from gostore.explore.diagnosis.step_text import RETRY_MARK
-from gostore.explore.findings import Violation
+from gostore.explore.findings import FailureKind, Violation
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.progress import SHOWN_LIMIT_S_MAX
@@ -78,7 +79,7 @@ class BugSearch:
         """Search until a run is wrong or a limit is reached, and return the result."""
         exhaustive = self._search_exhaustively()
         if exhaustive.violation or exhaustive.stopped == INTERRUPTED:
-            return exhaustive
+            return _with_replies(exhaustive)
         reports: list[Report] = []
         try:
             with fewer_collections(), self._interrupts.allowed():
@@ -89,7 +90,7 @@ class BugSearch:
             self._status.clear()
         wall_s = time.monotonic() - self._started_s
         if reports and reports[-1].parts[-1].violation:
-            return self._violated(reports, wall_s)
+            return _with_replies(self._violated(reports, wall_s))
         instances = [(self._sampler.spec_of(report), report.parts) for report in reports]
         stopped = INTERRUPTED if self._interrupts.has_occurred else ""
         return clean_verdict(exhaustive, instances, self._seed, stopped, wall_s, runs_min=self._runs_so_far)
@@ -168,6 +169,12 @@ class BugSearch:
             seen={**findings.seen, "executions": sum(report.parts[-1].seen["executions"] for report in reports)},
         )
         return build_result(spec, config, sampling_budget(spec), [*witnesses, findings], wall_s)
+
+
+def _with_replies(result: Exploration) -> Exploration:
+    """Let the printed steps show the replies, if the violation is about them. The user has not chosen the requests."""
+    check = result.spec.check
+    return replace(result, _shows_replies=result.kind is FailureKind.CHECK and not is_delivery_check(check))
 
 
 def _with_retry_hint(violation: Violation) -> Violation:

@@ -58,6 +58,20 @@ def test_a_deep_bug_is_short_and_has_a_token_a_diagram_and_a_game():
     assert gs.play(found.spec, token=found.token).game.positions[-1].wrong
 
 
+class ForgetsWrites:
+    def on_request(self, request):
+        request.reply(None)
+
+
+def test_the_printed_steps_show_which_request_got_which_reply():
+    spec = gs.Specification(ForgetsWrites, 1, ask={"n1": ["read", ("write", 4), "read"]}, check="register")
+    assert str(gs.find_bugs(spec, runs=1)).splitlines()[1:] == [
+        "  1. a client sends read to n1; n1 answers the read of step 1 with None",
+        "  2. a client sends write(4) to n1; n1 answers the write(4) of step 2 with None",
+        "  3. a client sends read to n1; n1 answers the read of step 3 with None",
+    ]
+
+
 def test_a_shallow_bug_is_found_by_the_exhaustive_search():
     found = gs.find_bugs(gs.Specification(Ticking, 1, always=lambda nodes: nodes["n1"].ticks < 2), runs=10)
     assert (len(found.steps), "executions" in found.checked.seen) == (2, False)
