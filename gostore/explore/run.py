@@ -19,6 +19,7 @@ from gostore.core.user_arguments import check_positive_number, from_numpy_scalar
 from gostore.explore.findings import Findings
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED, SearchLimits
+from gostore.explore.loaded_classes import loaded_classes_released
 from gostore.explore.memory_limit import MemoryLimit, parse_max_memory
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget
@@ -112,7 +113,8 @@ class _Run:
                     if spec.crashes == TOLERATED:  # The groups of the layers are known only now.
                         spec = self.spec = spec.replace(crashes=config.spec.crashes)
                         budget = self._first_budget()
-                    self._search(config, budget, started_s + self.limit_s)
+                    with loaded_classes_released():
+                        self._search(config, budget, started_s + self.limit_s)
             except KeyboardInterrupt:  # between two searches, or while a counterexample is confirmed
                 self.interrupts.has_occurred = True
             except MemoryError:

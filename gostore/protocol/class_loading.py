@@ -233,6 +233,7 @@ class Program:
         core.routing = ROUTING
         core.modules = outside.modules
         global_names = self._code.latest
+        self._code.latest = {}  # This program may outlive the node, and must not keep its cluster or search alive.
         core.classes = NodeClasses(partial(self._node_classes, global_names, outside.modules), self._codecs)
         if BYZANTINE in global_names:
             core.is_byzantine = True

@@ -323,6 +323,11 @@ def _other(depth: int, value: Any) -> Any:
     return _new_tuple(_ExtType, (code, _limited(packer.pack(parts))))
 
 
+def forget_last_classes() -> None:
+    """Drop the reference to the classes of the latest call of :func:`pack`, which is too frequent to do so itself."""
+    _sender[0] = NO_CLASSES
+
+
 def _encoded(value: Any) -> Encoded | None:
     """Return the extension code and the parts of a value that travels as an extension, or None for any other value."""
     classes = _sender[0]

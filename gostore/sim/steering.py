@@ -7,6 +7,7 @@ and clocks. Crashes need no steering, as ``cluster.faults`` injects them at any 
 
 from __future__ import annotations
 
+import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
@@ -106,24 +107,33 @@ class TimerSetting(NamedTuple):
 class SteeredNodes(ABC):
     """Stands between the nodes of a simulation and their drivers. A runner overrides the methods that it steers."""
 
-    cluster: SimProtocolCluster
+    _cluster: weakref.ref[SimProtocolCluster]
+    """A simulation keeps its nodes until its cluster is dropped, so a strong reference would keep both for ever."""
 
     def __init__(self) -> None:
         self.timers: dict[tuple[str, Hashable], TimerSetting] = {}
         """The latest setting of each timer, by its node and name."""
+
+    @property
+    def cluster(self) -> SimProtocolCluster:
+        """The cluster that :meth:`simulate` has returned. Its caller must keep it."""
+        cluster = self._cluster()
+        assert cluster is not None, "the nodes of a dropped cluster do not run"
+        return cluster
 
     def simulate(
         self, names: tuple[str, ...], programs: Mapping[str, Runnable], classes: ClassTable, **options: Any
     ) -> SimProtocolCluster:
         """Create the cluster of these nodes. ``options`` are those of :func:`gostore.simulate`."""
         steered: Any = {name: _SteeredProgram(program, self) for name, program in programs.items()}
-        cluster = self.cluster = simulate(names, protocol=steered[names[0]], others=steered, **options)
+        cluster = simulate(names, protocol=steered[names[0]], others=steered, **options)
+        self._cluster = weakref.ref(cluster)
         cluster.classes = classes
         cluster.printed = PRINTED_MAX  # The nodes' output appears only in the diagram.
         # As in a search, a reply reaches its client at once, even if the node crashes right afterwards.
         links = cluster.sim.net.links
         links.default = replace(links.default, latency_s=0.0)
-        return self.cluster
+        return cluster
 
     @abstractmethod
     def read_clock(self, node: str) -> float:

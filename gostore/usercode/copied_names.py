@@ -16,7 +16,7 @@ import inspect
 import types
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
-from weakref import WeakKeyDictionary, WeakSet
+from weakref import WeakKeyDictionary, WeakMethod, WeakSet, ref
 
 from gostore.core.errors import ConfigError
 from gostore.usercode.free_names import codes_in
@@ -43,7 +43,7 @@ _HARMLESS: Final = (*_ATTRIBUTES, *_CONSTANTS, "FORMAT_", "CONVERT_VALUE", "POP_
 
 
 _accepted: Final[WeakKeyDictionary[type, list[object]]] = WeakKeyDictionary()
-"""The functions that were last accepted for each loaded class of a node."""
+"""The functions that were last accepted for each loaded class of a node, as :func:`_reference_to` gives them."""
 
 _testing_subtypes: Final[WeakSet[type]] = WeakSet()
 """The loaded classes of nodes for which an accepted function uses ``isinstance`` or ``issubclass``."""
@@ -56,14 +56,15 @@ def refuse_copied_names(function: Callable[..., object], nodes: Mapping[str, Any
     """
     if len(nodes) > _COMPARED_MAX:
         nodes = _representatives(nodes)
+    reference = _reference_to(function)
     for node in nodes.values():
         cls = type(node)
         accepted = _accepted.get(cls, [])
-        if function not in accepted and _Uses(function).tests_subtypes:
+        if reference not in accepted and _Uses(function).tests_subtypes:
             _testing_subtypes.add(cls)
         if cls in _testing_subtypes:  # Any node may have restarted, and so have new copies.
             link_copies()
-        if function not in accepted:
+        if reference not in accepted:
             if name := _copied_name(function, cls):
                 raise ConfigError(
                     f"the function {getattr(function, '__name__', type(function).__name__)} compares with {name}, but "
@@ -82,7 +83,15 @@ def refuse_copied_names(function: Callable[..., object], nodes: Mapping[str, Any
                     f"between nodes, but each node has its own copy of the class {compared[1]}, so two nodes would "
                     f"never match. Compare {compared[0]}.__name__ instead"
                 )
-            _accepted[cls] = [function, *accepted[: _ACCEPTED_MAX - 1]]
+            _accepted[cls] = [reference, *accepted[: _ACCEPTED_MAX - 1]]
+
+
+def _reference_to(function: Callable[..., object]) -> object:
+    """Return a weak reference if possible. A function that remembers nodes would keep their classes in the cache."""
+    try:
+        return WeakMethod(function) if type(function) is types.MethodType else ref(function)
+    except TypeError:
+        return function
 
 
 def _representatives(nodes: Mapping[str, Any]) -> dict[str, Any]:

@@ -18,6 +18,7 @@ from gostore.explore.bugs.instances import Instances
 from gostore.explore.findings import Findings
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import SearchLimits
+from gostore.explore.loaded_classes import loaded_classes_released
 from gostore.explore.memory_limit import MemoryLimit
 from gostore.explore.model.object_states import NODES_MAX
 from gostore.explore.model.work_meter import WorkMeter
@@ -119,7 +120,8 @@ def sample_batch(
             own_limits = limits(config.parts.work)  # noqa: B023
             return RandomSession(config, budget, f"{seed} {batch.number} {number}", own_limits).run(is_done)  # noqa: B023
 
-        *witnesses, findings = config.settled(attempt)
+        with loaded_classes_released():
+            *witnesses, findings = config.settled(attempt)
         yield Report(batch.number, number, [*witnesses, replace(findings, remedies=())], tolerated)
         left -= findings.seen["executions"]
         if not left or findings.violation or findings.stopped or instances.is_fixed:

@@ -24,6 +24,7 @@ from gostore.explore.replay.step_performer import StepPerformer
 from gostore.explore.search.state_checker import is_reached_in, violation_in
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk, draws_by_incarnation
+from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.testbed.state_history import StateHistory
 
 VIRTUAL_S_MAX: Final = 1e9
@@ -55,8 +56,7 @@ class Director:
         stalled = find_stalled_goal(token, found)
 
         self._walk = Walk(self._new_rules())
-        self._nodes = self._create_nodes(draws)
-        self.cluster = self._nodes.cluster
+        self._nodes, self.cluster = self._create_nodes(draws)
         self.run = CounterexampleRun(token, found, self._walk, self.cluster, stalled)
         self._performer = StepPerformer(found, self._nodes, self._walk, self.run)
 
@@ -69,7 +69,7 @@ class Director:
         """Return fresh rules of the model, with a budget of faults and timers that suffices for the token's steps."""
         return self.found.rules(self.token.network, budget_of(self.token.steps), self.token.answers)
 
-    def _create_nodes(self, draws: Mapping[tuple[int, int], Sequence[Any]]) -> DirectedNodes:
+    def _create_nodes(self, draws: Mapping[tuple[int, int], Sequence[Any]]) -> tuple[DirectedNodes, SimProtocolCluster]:
         """Create the nodes and their cluster. ``draws`` has the random numbers of each node's index and incarnation."""
         found = self.found
         programs = dict(zip(found.names, found.programs, strict=True))
@@ -83,7 +83,7 @@ class Director:
         logged_states = cast(Callable[[], StateHistory], cluster.events.states)
         cluster.events.states = partial(nodes.states.with_inputs, logged_states)
         cluster.events.cluster = type(None)  # Calling this returns None, as for a journal without a cluster.
-        return nodes
+        return nodes, cluster
 
     def _crashes_in_first_starts(self) -> dict[str, Outcome]:
         """Return the crash point of each node that crashes during its first start.

@@ -7,12 +7,12 @@ with those of the node's own copy of the source fall back to the general impleme
 
 from __future__ import annotations
 
-import functools
 import io
 import pickle
 import types
 from typing import Any, Final
 
+from gostore.core.class_cache import cache_by_class
 from gostore.explore.model.copying.state_copy import defeats_pickle, defines_slots, uses_default_pickling
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.protocol.class_loading import is_node_module
@@ -45,7 +45,7 @@ class _PlainPickler(pickle.Pickler):
         return NotImplemented
 
 
-@functools.lru_cache(maxsize=10_000)
+@cache_by_class
 def _needs_general_copier(cls: Any) -> bool:
     """Return whether plain pickling would copy an instance of ``cls`` wrongly, or copy what must be shared."""
     return issubclass(cls, (Core, Me, FixedRandom, types.MethodType, types.BuiltinMethodType)) or defeats_pickle(cls)
@@ -129,6 +129,7 @@ class FastCopier:
             attributes["me"] = core.me
         for name, *request_fields in requests:
             attributes[name] = _request(*request_fields)
+        _thawing[0] = None  # The core leads to its whole search, which must not outlive its result.
         node_object: Any = object.__new__(self._cls)
         vars(node_object).update(attributes)
         return node_object

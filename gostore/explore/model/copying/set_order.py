@@ -84,6 +84,8 @@ class OrderProbe:
         finally:
             for scope, original_builtins in originals:
                 scope.update(original_builtins)
+            # This probe stays the current one, so it must forget the values that it has watched.
+            self.watch = Substitution(_stand_in).apply
 
     @contextlib.contextmanager
     def applied_to_new_sets(self) -> Iterator[None]:

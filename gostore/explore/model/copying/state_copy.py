@@ -28,6 +28,7 @@ import types
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, Final, NoReturn
 
+from gostore.core.class_cache import cache_by_class
 from gostore.core.errors import PolicyError
 from gostore.explore.model.copying.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
 from gostore.explore.model.copying.set_order import WATCHED, WatchedFrozenSet, builtin_class, unwatched
@@ -194,7 +195,7 @@ def _is_found_by_name(method: types.MethodType) -> bool:
     return getattr(type(method.__self__), name, None) is method.__func__
 
 
-@functools.lru_cache(maxsize=10_000)
+@cache_by_class
 def defeats_pickle(cls: Any) -> bool:
     """Return whether ``pickle`` would rebuild an instance of ``cls`` wrongly, although the class asks for nothing.
 
@@ -667,7 +668,7 @@ _CONTAINERS: Final = (dict, list, set, frozenset, tuple, int, float, str, bytes)
 """The built-in types whose subclasses have content besides their attributes."""
 
 
-@functools.lru_cache(maxsize=10_000)
+@cache_by_class
 def uses_default_pickling(cls: Any) -> bool:
     """Return whether ``cls`` uses the default pickling, overriding neither ``__reduce__`` nor ``__reduce_ex__``."""
     return _is_pickled_as(cls, object)
@@ -678,7 +679,7 @@ def _is_pickled_as(cls: type, base: type) -> bool:
     return all(getattr(cls, name) is getattr(base, name) for name in ("__reduce_ex__", "__reduce__"))
 
 
-@functools.lru_cache(maxsize=10_000)
+@cache_by_class
 def defines_slots(cls: type) -> bool:
     """Return whether ``cls`` or one of its bases stores attributes in ``__slots__``."""
     return any(vars(base).get("__slots__") for base in cls.__mro__)
