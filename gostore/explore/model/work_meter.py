@@ -65,8 +65,13 @@ class WorkMeter:
     def spend(self, work: int) -> None:
         """Count ``work``, and check the limits if that is due. The search must be able to end here."""
         self.used += work
-        if self.used >= self._next_check and self._check is not None:
-            self._next_check = self.used + CHECK_WORK
+        if self.used >= self._next_check:
+            self.check()
+
+    def check(self) -> None:
+        """Check the limits now, within a block of :meth:`checked_by`."""
+        self._next_check = self.used + CHECK_WORK
+        if self._check is not None:
             self._check()
 
     def add_callback(self, core: Core, batches: Iterable[list[Action]]) -> None:

@@ -51,6 +51,7 @@ class _Shrinker:
         """Return the moves of ``candidate`` that happen, if they pass the test and are no more than ``moves``."""
         if self._system.steps >= self._end:
             return moves
+        self._system.rules.nodes.work.check()  # An interrupt may be waiting.
         unchanged = sum(1 for _ in takewhile(bool, map(is_, moves, candidate)))
         execution = self._system.run(candidate, known=min(unchanged, len(moves) - 1))
         taken = execution.moves[:]
@@ -99,6 +100,7 @@ class _Shrinker:
         outputs: Counter[Hashable] = Counter()
         end = system.steps + min(POLISHING_STEPS, 20 * len(moves) ** 2)
         while system.steps < end and len(moves) > self._first + 1:
+            system.rules.nodes.work.check()
             execution = system.run(moves[: rng.randrange(self._first, len(moves))])
             scheduler = Scheduler(execution, Mixture.drawn(rng, rng.choice(list(Style))), rng, outputs)
             for _ in range(4):

@@ -15,6 +15,8 @@ from gostore.explore.bugs import search
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.model.work_meter import WorkMeter
+from gostore.explore.sampling import shrinking
+from tests.explore.sampling.test_random_mode import STALE_READ
 
 WORK = 100_000
 
@@ -141,3 +143,18 @@ def test_an_interrupt_that_could_not_be_raised_ends_the_search_within_a_state(sp
     result, work = exhaustive_stage(spec, interrupts=interrupts)
     assert result.stopped == INTERRUPTED
     assert work < 2 * WORK
+
+
+def test_an_interrupt_that_could_not_be_raised_ends_the_shrinking(monkeypatch):
+    interrupts = Interrupts()
+    attempts = []
+    tried = shrinking._Shrinker._tried
+
+    def tried_after_interrupt(shrinker, moves, candidate):
+        interrupts.has_occurred = True
+        attempts.append(candidate)
+        return tried(shrinker, moves, candidate)
+
+    monkeypatch.setattr(shrinking._Shrinker, "_tried", tried_after_interrupt)
+    result = search.BugSearch(STALE_READ, None, 0, 5_000, 1, interrupts).perform()
+    assert (result.stopped, len(attempts)) == (INTERRUPTED, 1)
