@@ -93,6 +93,12 @@ class Nakamoto(Blockchain):
         ask: dict[str, list[Any]] = {"n1": [("write", 1), "read"]}
         return gs.problems.specify(gs.role(cls, confirmations=2), 1, ask=ask, timers=4, progress="sometimes")
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return two miners that must confirm a write and a read in the time of about 40 blocks. For sampling."""
+        ask: dict[str, list[Any]] = {"n1": [("write", 1)], "n2": ["read"]}
+        return gs.problems.specify(cls, 2, ask=ask, deadline_s=40)
+
     def on_start(self) -> None:
         for block in self.me.storage.values():
             self.add(block)

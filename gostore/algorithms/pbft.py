@@ -172,6 +172,12 @@ class PBFT(SignedReplica):
         ask = {"n2": [("write", 1)]}
         return gs.problems.specify(cls, 4, channels="fifo", partition=[["n4"]], ask=ask, timers=0, progress="sometimes")
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write and a read that need a view change, because the first primary is silent. For sampling."""
+        ask: dict[str, list[Any]] = {"n2": [("write", 1)], "n3": ["read"]}
+        return gs.problems.specify(cls, 4, byzantine={"n1": "silent"}, ask=ask, max_delay_s=0.05, deadline_s=4)
+
     def primary_of(self, view: int) -> str:
         """Return the node that assigns the sequence numbers in a view."""
         return self.primaries[view % len(self.primaries)]

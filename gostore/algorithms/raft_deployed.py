@@ -49,3 +49,12 @@ class DeployedRaft(ReconfigurableRaft, SnapshotRaft, LeaseRaft, PreVoteRaft):
         return gs.problems.specify(
             protocol, 4, ask=ask, kinds=kinds, crashes=1, clock_drift=0, timers=60, progress=None
         )
+
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write and a read while a spare becomes a member, which must all be answered. For sampling."""
+        ask = {"ann": [("n2", "write", 1)], "bob": [("n2", "read")], "operator": [("n1", ADD, "n3")]}
+        protocol = gs.role(cls, leader="n1", members=["n1", "n2"], snapshot_interval=1)
+        return gs.problems.specify(
+            protocol, 3, channels="reliable", ask=ask, kinds={ADD: None}, max_delay_s=0.05, deadline_s=2
+        )

@@ -57,6 +57,13 @@ class LeaseRaft(ReadIndexRaft, StickyRaft):
         }
         return gs.problems.specify(cls, 3, ask=ask, clock_drift=0, timers=40, progress=None)
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write at a follower, and a read at each server, which must all be answered. For sampling."""
+        ask = {"ann": [("n2", "write", 1)], "bob": [("n2", "read")], "eve": [("n1", "read")]}
+        protocol = gs.role(cls, leader="n1")
+        return gs.problems.specify(protocol, 2, channels="reliable", ask=ask, max_delay_s=0.05, deadline_s=2)
+
     def on_start(self) -> None:
         if self.term:  # before its crash, this server may have answered a round
             self.stay_loyal()

@@ -116,6 +116,12 @@ class Streamlet(Blockchain):
             cls, 4, byzantine={"n1": "twins"}, ask=ask, always=invariants, timers=timers, check=None, progress=None
         )
 
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write and a read that must become final, although the first leader is silent. For sampling."""
+        ask: dict[str, list[Any]] = {"n2": [("write", 1)], "n3": ["read"]}
+        return gs.problems.specify(cls, 4, byzantine={"n1": "silent"}, ask=ask, max_delay_s=0.05, deadline_s=7)
+
     def leader_of(self, epoch: int) -> str:
         """Return the node that may propose in an epoch."""
         nodes = self.me.nodes()

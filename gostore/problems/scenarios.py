@@ -15,8 +15,10 @@ from gostore.check.run_view import RunView, Scenario
 from gostore.check.specification import BUDGET_MAX, Specification
 from gostore.check.witnesses import Unmet, none_of
 from gostore.core.errors import ConfigError, NotSupported
+from gostore.core.user_arguments import check_positive_number
 from gostore.problems.declaration import declared_problem
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
+from gostore.problems.witnesses import first
 from gostore.protocol.assumptions import ASSUMED, assumptions_of
 from gostore.protocol.solving_layers import solver_of
 from gostore.system.extras import how_to_install
@@ -45,6 +47,7 @@ def specify(
     *,
     progress: str | None = "eventually",
     without: str | Collection[str] = (),
+    deadline_s: float | None = None,
     **fields: Any,
 ) -> Specification:
     """Return a specification with the properties of the problem that a class declares.
@@ -61,6 +64,10 @@ def specify(
             ``"sometimes"``, one execution must reach the goals, after all requests; use that if timers make the others
             too expensive. None leaves the goals out.
         without: The name of a property to leave out, or several, such as a goal that a ``partition`` rules out.
+        deadline_s: A time from which on the goals must hold, by the nodes' ``me.now()``. This makes progress an
+            invariant, which a finite run can violate even if no state repeats. Only those executions are checked whose
+            requests are all sent in the first half of that time. It needs ``max_delay_s``, channels without losses, and
+            neither crashes nor ``prune``.
         **fields: Further fields of ``gs.Specification``. Functions are added to the problem's own, and ``check``
             replaces its check. Without ``ask``, there are about two requests of the problem's workload.
 
@@ -70,6 +77,8 @@ def specify(
     problem = declared_problem(protocol)
     spec = _specify(problem, protocol, nodes, fields, progress, without)
     _, goals, undisturbed = _properties_without(problem, without)
+    if deadline_s is not None:
+        spec = _with_deadline(spec, goals, deadline_s)
     # These fields may rule out every undisturbed execution.
     if progress is None or not undisturbed or spec.partition or spec.prune or spec.byzantine:
         return spec
@@ -105,6 +114,22 @@ def _specify(
         changes["fair_draws"] = fields.get("fair_draws", progress != "sometimes")
     spec = spec.replace(**changes)
     return _with_quiescence(spec) if progress == "quiescence" else spec
+
+
+def _with_deadline(spec: Specification, goals: Sequence[Callable[..., object]], deadline_s: float) -> Specification:
+    """Add the invariant of bounded liveness. Raises :class:`ConfigError` if a fault could excuse any delay."""
+    check_positive_number("deadline_s", deadline_s, expected="seconds, more than 0")
+    obstacles = {
+        "the problem has no goal": not goals,
+        "messages may take any time; pass max_delay_s=": spec.max_delay_s is None,
+        'messages may be lost; pass channels="reliable"': spec.channels.startswith("lossy"),
+        "a node may crash at any time; pass crashes=0": spec.crash_budget > 0,
+        "it steers the search itself; leave prune= out": spec.prune is not None,
+    }
+    if obstacle := first(text for text, applies in obstacles.items() if applies):
+        raise ConfigError(f"deadline_s = {deadline_s:g} cannot be checked, because {obstacle}")
+    invariant = _combined(problem_is_solved_in_time, deadline_s, *goals)
+    return spec.replace(always=[*spec.invariants, invariant], prune=_combined(a_request_is_late, deadline_s / 2))
 
 
 def _with_quiescence(spec: Specification) -> Specification:
@@ -148,6 +173,24 @@ def problem_is_solved(needs_all_requests: bool, /, *goals_and_view: Any) -> bool
         if missing := describe_result(goal, result):
             return Unmet(f"{missing} (goal {name_of(goal)})" if isinstance(result, str) else missing)
     return True
+
+
+def problem_is_solved_in_time(deadline_s: float, /, *goals_and_view: Any) -> bool | Unmet:
+    """Return True before the deadline, and then if all goals hold in the view, which is the last argument."""
+    view = goals_and_view[-1]
+    if len(view.requests) < view.scenario.requests or not _has_passed(deadline_s, view):
+        return True
+    result = problem_is_solved(False, *goals_and_view)
+    return result or Unmet(f"after {deadline_s:g} s, {result}")
+
+
+def a_request_is_late(latest_s: float, view: RunView, /) -> bool:
+    """Return whether a client has still not sent one of its requests at the time ``latest_s``."""
+    return len(view.requests) < view.scenario.requests and _has_passed(latest_s, view)
+
+
+def _has_passed(time_s: float, view: RunView) -> bool:
+    return any(me.now() >= time_s for me in view.attribute("me").values())
 
 
 def messages_cease(view: RunView, in_flight: Sequence[MessageInFlight]) -> bool | Unmet:

@@ -14,15 +14,17 @@ TWINS = {"n1": "twins"}
 GRAPH_SIZES = tuple(range(5, 13))
 
 PROGRESS = "example_progress"
-UNSEARCHED_PROGRESS = {
+SAMPLED_PROGRESS = {
     "LeaseRaft": "it reads its clock",
     "DeployedRaft": "it reads its clock",
     "Streamlet": "its epochs never repeat",
     "Nakamoto": "its chain grows for ever",
     "PBFT": "the smallest cluster has too many states",
-    "HybridLogicalClock": "it reads its clock; an invariant says that no request waits",
 }
-"""The entries whose progress in every execution no exhaustive search can decide, with the reason."""
+"""The entries whose scenario of progress no exhaustive search can decide, with the reason. Random runs check it."""
+
+UNSEARCHED_PROGRESS = {"HybridLogicalClock": "it reads its clock; an invariant says that no request waits"}
+"""The entries without a scenario in which every execution must reach the goals, with the reason."""
 
 
 class Cost(NamedTuple):
@@ -96,8 +98,14 @@ class Entry:
     def scenarios(self) -> list[str]:
         """The names of the methods that return the entry's further scenarios."""
         names = [name for name in vars(self.cls) if name.startswith("example_")]
-        is_inherited = hasattr(self.cls, PROGRESS) and PROGRESS not in names and self.name not in UNSEARCHED_PROGRESS
+        is_inherited = hasattr(self.cls, PROGRESS) and PROGRESS not in names
         return [*names, PROGRESS] if is_inherited else names
+
+    def is_sampled(self, scenario: str) -> bool:
+        """Return whether the method ``scenario`` returns a specification that is too large for an exhaustive search."""
+        if scenario == "example":
+            return self.sampling is not None
+        return scenario == PROGRESS and self.name in SAMPLED_PROGRESS
 
 
 def sent(cluster: Any, *labels: str) -> int:

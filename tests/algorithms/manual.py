@@ -5,7 +5,7 @@ from gostore.check.predicates import name_of
 from gostore.core.plural import plural
 from gostore.core.verdict import property_term
 from gostore.problems.declaration import problem_of
-from gostore.problems.scenarios import problem_is_solved
+from gostore.problems.scenarios import problem_is_solved, problem_is_solved_in_time
 from gostore.protocol.assumptions import assumptions_of
 from tests.algorithms.entries import FAMILIES
 
@@ -43,6 +43,12 @@ def goals_in(predicate):
     return predicate.__wrapped__.args[1:] if name_of(predicate) == problem_is_solved.__name__ else ()
 
 
+def deadline_of(spec):
+    """Return the ``deadline_s`` with which a specification was made, or None."""
+    timed = (one for one in spec.invariants if name_of(one) == problem_is_solved_in_time.__name__)
+    return next((one.__wrapped__.args[0] for one in timed), None)
+
+
 def properties(spec):
     names = [property_term(spec.check_name)] if spec.check is not None else []
     names += spec.invariant_names
@@ -59,6 +65,7 @@ def blind_spots(entry, spec):
     spots = {
         "a lack of progress": goal_field(spec) is None,
         "a lack of progress in only some executions": goal_field(spec) == "sometimes",
+        "a lack of progress after longer delays": deadline_of(spec) is not None,
         "errors in serving requests": not spec.ask and isinstance(problem, gs.problems.Service),
         "errors after a crash": may_crash and not spec.crashes,
         "errors after a restart": model.faults == "crash-recovery" and spec.crashes and not spec.restarts,
@@ -85,7 +92,6 @@ def assumed(entry):
 
 
 def checked(entry, method="example"):
-    is_sampled = entry.sampling is not None and method == "example"  # The further scenarios are searched exhaustively.
     spec = getattr(entry.cls, method)()
     bounds = [plural(len(spec.names), "node")]
     if requests := sum(map(len, (spec.ask or {}).values())):
@@ -96,6 +102,8 @@ def checked(entry, method="example"):
         bounds.append("1 crash" if spec.crashes == 1 else f"{spec.crashes} crashes")
     if spec.byzantine:
         bounds.append(f"{len(spec.byzantine)} Byzantine")
+    if (deadline_s := deadline_of(spec)) is not None:
+        bounds.append(f"delays ≤ {spec.max_delay_s:g} s, a deadline of {deadline_s:g} s")
     if spec.channels != (assumptions_of(entry.cls).channels or "lossy"):
         bounds.append(f"{spec.channels} channels")
     steering = {
@@ -105,4 +113,4 @@ def checked(entry, method="example"):
     }
     used = [name for name, value in steering.items() if value]
     steered = f"; steered by {' and '.join(used)}" if used else ""
-    return f"{'sampled' if is_sampled else 'exhaustive'}: {', '.join(bounds)}{steered}"
+    return f"{'sampled' if entry.is_sampled(method) else 'exhaustive'}: {', '.join(bounds)}{steered}"

@@ -114,8 +114,12 @@ def test_a_search_finds_no_violation_in_the_example(entry):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "scenario"), [(entry.name, one) for entry in ENTRIES for one in entry.scenarios])
+@pytest.mark.parametrize(
+    ("name", "scenario"),
+    [(entry.name, one) for entry in ENTRIES for one in entry.scenarios if not entry.is_sampled(one)],
+)
 def test_a_search_finds_no_violation_in_a_further_scenario(name, scenario):
+    """``test_progress.py`` has the sampled ones."""
     assert gs.explore(getattr(getattr(gs.algorithms, name), scenario)(), limit_s=SEARCH_LIMIT_S)
 
 
