@@ -83,6 +83,7 @@ class ShuffleReply:
     neighbours="active",
     size="active_size",
     is_symmetric=True,
+    announces_evictions=True,
     cost="KeepAlive <= active_size * n * time_s / period_s",
 )
 @gs.assumes(

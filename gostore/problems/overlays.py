@@ -5,13 +5,14 @@ from __future__ import annotations
 import hashlib
 import math
 import statistics
-from collections.abc import Collection, Hashable, Mapping
+from collections.abc import Collection, Hashable, Mapping, Sequence
 from functools import lru_cache
 from itertools import pairwise
 from random import Random
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.models import freeze, show_value
+from gostore.check.observed_properties import observed
 from gostore.check.run_view import ObservedRequest, RunView
 from gostore.check.specification import Specification
 from gostore.problems.problem import Picture, Problem, goal, safety
@@ -23,6 +24,9 @@ if TYPE_CHECKING:
     import networkx as nx
 
 IDENTIFIERS: Final = 2**160
+
+EVICTION_TESTS_SHARE: Final = 0.3
+"""The share of the larger random tests of an overlay that check how it announces evictions."""
 
 
 class Averaging(Problem):
@@ -144,6 +148,9 @@ class Overlay(JoinedNetwork):
     """The parameter of the class that limits a view. Views must then fill at least half of it."""
     is_symmetric: bool = False
     """Whether two nodes must have each other in their views, or neither."""
+    announces_evictions: bool = False
+    """Whether a node tells a neighbour that it drops it, except after a timeout. It must then deliver its view at each
+    change. Some random tests have neither timeouts nor crashes, and check this."""
 
     @safety
     def views_hold_other_nodes(self, view: RunView) -> str | None:
@@ -181,6 +188,26 @@ class Overlay(JoinedNetwork):
         tables = self._tables(view).items()
         return first(f"the view of {node} has only {len(peers)} nodes" for node, peers in tables if len(peers) < least)
 
+    def adapt(self, rng: Random, spec: Specification) -> Specification:
+        # The smallest size is searched exhaustively, and then simulated with timeouts, whatever their budget is.
+        if not self.announces_evictions or len(spec.names) <= self.sizes[0] or rng.random() >= EVICTION_TESTS_SHARE:
+            return spec
+        invariants = [*spec.invariants, observed(self.evictions_are_announced)]
+        return spec.without("eventually", "eventually_always").replace(timers=0, crashes=0, always=invariants)
+
+    def evictions_are_announced(self, view: RunView, in_flight: Sequence[object]) -> str | None:
+        """The invariant of runs without timeouts and crashes: a link that one end has never dropped has both ends.
+
+        Other links may have one end until a timeout, because a request for a link can cross the notice of its eviction.
+        """
+        if in_flight:
+            return None
+        tables = self._tables(view)
+        for node, peer in self._edges(view):
+            if node not in tables[peer] and not _has_dropped(view.delivered[node], peer):
+                return f"no message is in flight, and {node} has kept {peer} in its view, but not the other way round"
+        return None
+
     def result(self, view: RunView) -> nx.Graph:
         return self._graph(view, is_directed=not self.is_symmetric)
 
@@ -188,6 +215,11 @@ class Overlay(JoinedNetwork):
         edges = self._edges(view)
         caption = f"the overlay, with {len(edges) / len(view.names):.1f} neighbours per node"
         return Picture(edges, is_directed=not self.is_symmetric, caption=caption)
+
+
+def _has_dropped(views: Sequence[Any], peer: str) -> bool:
+    """Return whether ``peer`` has ever left the successive ``views`` of a node."""
+    return any(peer in _nodes_in(earlier) and peer not in _nodes_in(later) for earlier, later in pairwise(views))
 
 
 @lru_cache(maxsize=2**17)

@@ -35,7 +35,6 @@ UNCONFIRMED = {
     "dolev_strong.IgnoresChainLength": "two Byzantine nodes that withhold a signed value until the last round",
     "epaxos.OneBallotVariable": "four recoveries of one instance, with particular losses in each",
     "hotstuff.TrustsCertificates": "a Byzantine leader that builds two chains on certificates with too few votes",
-    "hyparview.EvictsSilently": "symmetry whenever no message is in flight; the problem requires it only eventually",
     "pbft.ForgetsPrepared": "a command that only some replicas execute, and then a whole view change",
     "pbft.SkipsCommitPhase": "a single prepared replica, which a whole view change then leaves out",
     "raft.CommitsOldTerms": "four terms, in which two leaders alternate as in Figure 8",
