@@ -51,6 +51,7 @@ class Store:
     tolerates="minority",
     membership="fixed",
     timely_delay_s=("timeout_s", 2),  # A round trip must fit into the longest wait, which is four timeouts.
+    only_for_progress=["timely_delay_s"],
 )
 @gs.shows("gostore.algorithms.demos.abd")
 class ABD(QuorumRegister):

@@ -32,7 +32,9 @@ class Decided:
 
 
 @gs.solves("consensus", request="propose", values=(0, 1), cost="Decided == n * (n - 1)")
-@gs.assumes(channels="reliable", topology="complete", faults="crash-stop", membership="fixed")
+@gs.assumes(
+    channels="reliable", topology="complete", faults="crash-stop", membership="fixed", only_for_progress=["tolerates"]
+)
 @gs.shows("gostore.algorithms.demos.ben_or")
 class BenOr:
     """Agrees on a bit in an asynchronous system, where no deterministic algorithm can tolerate a crash.

@@ -79,7 +79,14 @@ class Master:
 
 
 @gs.solves("state machine replication", cost="InEpoch ~ 2 * (n - 1) * requests")
-@gs.assumes(channels="fifo", topology="complete", faults="crash-stop", tolerates="minority", membership="fixed")
+@gs.assumes(
+    channels="fifo",
+    topology="complete",
+    faults="crash-stop",
+    tolerates="minority",
+    membership="fixed",
+    only_for_progress=["tolerates"],
+)
 @gs.shows("gostore.algorithms.demos.chain_with_master")
 class ChainWithMaster(Chain):
     """Chain replication in which a replicated master decides the chain, so that a false suspicion cannot split it.

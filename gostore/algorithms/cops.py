@@ -86,6 +86,7 @@ class Committed:
     tolerates="all but one",
     membership="fixed",
     timely_delay_s=("timeout_s", BACKOFF_STEPS_MAX / 2),
+    only_for_progress=["timely_delay_s"],
 )
 @gs.shows("gostore.algorithms.demos.cops")
 class COPS:

@@ -110,6 +110,7 @@ def position(name: str) -> bytes:
     tolerates=1,
     membership="fixed",
     timely_delay_s=("timeout_s", 2),  # A round trip must fit into the longest wait, which is four timeouts.
+    only_for_progress=["timely_delay_s"],
 )
 @gs.shows("gostore.algorithms.demos.dynamo")
 class Dynamo(QuorumRegister):

@@ -65,6 +65,7 @@ SILENT_REPEATS_MAX: Final = 2
     tolerates="minority",
     membership="fixed",
     timely_delay_s=("timeout_s", 4),  # The round trips of a recovery must fit into the longest wait.
+    only_for_progress=["timely_delay_s"],
 )
 @gs.shows("gostore.algorithms.demos.epaxos")
 class EPaxos(Replica):

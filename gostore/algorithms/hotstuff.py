@@ -80,6 +80,7 @@ class NextView:
     tolerates="third",
     membership="fixed",
     conditions=["messages that arrive within the longest timeout"],
+    only_for_progress=["tolerates", "messages that arrive within the longest timeout"],
 )
 @gs.shows("gostore.algorithms.demos.hotstuff")
 class HotStuff(Blockchain):

@@ -66,6 +66,7 @@ class Decide:
     tolerates="minority",
     membership="fixed",
     timely_delay_s=("timeout_s", 1),  # The two round trips of a ballot must fit into the longest wait.
+    only_for_progress=["timely_delay_s"],
 )
 @gs.shows("gostore.algorithms.demos.paxos")
 class Paxos:

@@ -71,6 +71,7 @@ def matching(votes: Mapping[str, Any], vote: object) -> int:
     tolerates="third",
     membership="fixed",
     conditions=["messages that arrive within the longest timeout"],
+    only_for_progress=["tolerates", "messages that arrive within the longest timeout"],
 )
 @gs.shows("gostore.algorithms.demos.pbft")
 class PBFT(SignedReplica):

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.replica import LeaderReplica
+from gostore.algorithms.replica import TIMELY_NETWORK, LeaderReplica
 from gostore.algorithms.state_machines import Command
 from gostore.algorithms.view_service import View, ViewService
 
@@ -43,6 +43,7 @@ class Stored:
     tolerates=1,
     membership="fixed",
     timely_delay_s=("timeout_s", 0.5),
+    only_for_progress=["timely_delay_s", TIMELY_NETWORK],
 )
 @gs.shows("gostore.algorithms.demos.primary_backup")
 class PrimaryBackup(LeaderReplica[Command | None]):

@@ -25,6 +25,9 @@ from gostore.algorithms.state_machines import Command, Register, Result, run_com
 EXECUTIONS_MAX: Final = 256
 """The number of commands after which a callback leaves the rest of the log to a timer."""
 
+TIMELY_NETWORK: Final = "a network that is not much slower than timeout_s"
+"""The condition under which an election can succeed."""
+
 PATIENCE: Final = (1, 1, 2, 4, 8, 8, 8, 8, 8, 8, 8, 8)
 """The factor of the timeouts after each further election with late messages. After the last one, a node warns."""
 
@@ -215,7 +218,7 @@ class MempoolReplica(Replica):
         self.pool.pop(command.id, None)
 
 
-@gs.assumes(conditions=["a network that is not much slower than timeout_s"])
+@gs.assumes(conditions=[TIMELY_NETWORK], only_for_progress=[TIMELY_NETWORK])
 class LeaderReplica(Replica, Generic[T]):
     """A replica of a protocol in which an elected leader orders the commands in a ``log`` on stable storage.
 
@@ -359,7 +362,7 @@ class LeaderReplica(Replica, Generic[T]):
         self.calm_periods = 0
         if len(self.late_elections) == len(PATIENCE) and self.pending:
             cause = f"{len(PATIENCE)} elections in a row had messages that came too late"
-            self.me.report_breach("a network that is not much slower than timeout_s", cause, "raise timeout_s")
+            self.me.report_breach(TIMELY_NETWORK, cause, "raise timeout_s")
 
     def patience(self) -> int:
         """Return the factor by which this node has lengthened its timeouts."""

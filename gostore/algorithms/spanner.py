@@ -49,6 +49,7 @@ class TrueTime:
     membership="fixed",
     clock_error_s=EPSILON_S,
     timely_delay_s=("timeout_s", 0.5),
+    only_for_progress=["timely_delay_s"],
 )
 @gs.shows("gostore.algorithms.demos.spanner")
 class Spanner:

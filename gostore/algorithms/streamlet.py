@@ -66,6 +66,7 @@ def one_block_per_epoch(nodes: Mapping[str, Any]) -> bool | gs.check.Unmet:
     tolerates="third",
     membership="fixed",
     conditions=["epochs that last for two message delays"],
+    only_for_progress=["tolerates", "epochs that last for two message delays"],
 )
 @gs.shows("gostore.algorithms.demos.streamlet")
 class Streamlet(Blockchain):

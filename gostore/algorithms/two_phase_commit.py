@@ -23,6 +23,7 @@ from gostore.algorithms.parameters import check_seconds
     tolerates="all but one",
     membership="fixed",
     timely_delay_s=("timeout_s", 0.5),  # With slower votes, every transaction aborts.
+    only_for_progress=["timely_delay_s"],
 )
 @gs.shows("gostore.algorithms.demos.two_phase_commit")
 class TwoPhaseCommit(AtomicCommit):

@@ -40,9 +40,12 @@ _VARIABILITY: Final = ("fixed", "dynamic")
 
 _ONLY_COMPARED: Final = (
     "membership", "links", "undirected", "stable_storage", "pairwise", "timely_delay_s", "tolerance_attribute",
-    "weight_attribute", "symmetric_weight", "conditions",
+    "weight_attribute", "symmetric_weight", "conditions", "only_for_progress",
 )  # fmt: skip
 """The fields that give an engine no default, so that the roles of a cluster need not agree on them."""
+
+_PROGRESS_FIELDS: Final = ("channels", "tolerates", "timely_delay_s")
+"""The fields that ``only_for_progress`` may name, besides the class's conditions."""
 
 OVERRIDDEN: Final = "overridden assumptions"
 """The key under which the ``checked.bounds`` of a result list the assumptions that its runs break."""
@@ -86,6 +89,7 @@ class Assumptions:
     symmetric_weight: str | None = None
     """The value of the attribute ``weight_attribute``, once a node has reported it."""
     conditions: tuple[str, ...] | None = None
+    only_for_progress: tuple[str, ...] | None = None
 
     def __post_init__(self) -> None:
         """Validate the fields. Raises :class:`ConfigError`."""
@@ -124,6 +128,16 @@ class Assumptions:
                 f"conditions = {self.conditions!r:.60}: expected a list of noun phrases, such as ['unique keys']"
             )
 
+    def is_safe_without(self, assumption: str) -> bool:
+        """Return whether the class declares that only its progress needs ``assumption``, a field or a condition."""
+        return assumption in (self.only_for_progress or ())
+
+    @property
+    def is_safe_with_any_delay(self) -> bool:
+        """Whether the class's safety relies on no bound on delays, and so cannot tell a crash from a slow node."""
+        has_bound = self.max_delay_s is not None or self.channels == SYNCHRONOUS
+        return not has_bound and (self.timely_delay_s is None or self.is_safe_without("timely_delay_s"))
+
     @property
     def delay_limit_s(self) -> float:
         """The delay above which a message breaks the model. It is infinite without a bound, or until that is known."""
@@ -151,6 +165,10 @@ class Assumptions:
             # At least one node stays correct.
             return min(self.tolerance, nodes - 1)
         return _TOLERANCES[self.tolerance](nodes)
+
+    def describe_tolerance(self, nodes: int) -> str:
+        """Return the assumption about the number of faulty nodes among ``nodes``, as a noun phrase."""
+        return f"at most {plural(self.faulty_max(nodes), 'faulty node')}"
 
     def default_nodes(self, usual: int) -> int:
         """Return the number of nodes for an engine that has ``usual`` nodes unless it is told otherwise."""
@@ -182,7 +200,7 @@ class Assumptions:
         has_recovered = restarts and self.restarts
         faulty = byzantine if has_recovered else byzantine + crashes
         if faulty > self.faulty_max(nodes):
-            broken.append(f"at most {plural(self.faulty_max(nodes), 'faulty node')}")
+            broken.append(self.describe_tolerance(nodes))
         return broken
 
     def broken_by_clocks(self, offset_s: float, drift: float) -> list[str]:
@@ -207,6 +225,14 @@ def _is_positive(number: object) -> bool:
 
 def _are_phrases(phrases: object) -> bool:
     return isinstance(phrases, tuple) and all(isinstance(phrase, str) and phrase for phrase in phrases)
+
+
+def _check_only_for_progress(named: object, conditions: Sequence[str]) -> None:
+    allowed = (*_PROGRESS_FIELDS, *conditions)
+    if not isinstance(named, tuple) or any(one not in allowed for one in named):
+        raise ConfigError(
+            f"only_for_progress = {named!r:.60}: expected a list with some of {', '.join(map(repr, allowed))}"
+        )
 
 
 def _check_timely_delay(delay_s: object) -> None:
@@ -250,6 +276,7 @@ def assumes(
     clock_error_s: float | None = None,
     weight_attribute: str | None = None,
     conditions: Sequence[str] | None = None,
+    only_for_progress: Sequence[str] | None = None,
 ) -> Callable[[C], C]:
     """Declare the system model of a protocol class, which engines and random faults then take as their defaults.
 
@@ -291,6 +318,9 @@ def assumes(
             must have the same weight.
         conditions: The assumptions that only a node can observe, each as a noun phrase, such as ``"keys that are put
             once"``. The node calls ``me.report_breach`` when it finds one broken. A subclass adds to those of its base.
+        only_for_progress: The assumptions without which the class may stall, but stays safe: some of its
+            ``conditions``, and of ``"channels"``, ``"timely_delay_s"`` and ``"tolerates"``. The last refers to crashes.
+            A warning then states that consequence. A subclass that replaces such a field must list it again.
 
     Returns:
         A class decorator.
@@ -316,6 +346,7 @@ def assumes(
         "clock_error_s": clock_error_s,
         "weight_attribute": weight_attribute,
         "conditions": tuple(conditions) if isinstance(conditions, list) else conditions,
+        "only_for_progress": tuple(only_for_progress) if isinstance(only_for_progress, list) else only_for_progress,
     }
 
     def declare(cls: C) -> C:
@@ -327,6 +358,10 @@ def assumes(
         Assumptions(**declared)  # validates them, together with the inherited ones
         if inherited := dict(declaration_of(cls)).get("conditions"):  # The base's code still relies on these.
             declared["conditions"] = tuple(dict.fromkeys([*inherited, *declared["conditions"]]))
+        if only_for_progress is not None:
+            _check_only_for_progress(declared["only_for_progress"], declared.get("conditions", ()))
+        elif claimed := declared.get("only_for_progress"):  # The base has made no claim about the new values.
+            declared["only_for_progress"] = tuple(one for one in claimed if given.get(one) is None)
         setattr(cls, ASSUMPTIONS, tuple(declared.items()))
         return cls
 
@@ -363,6 +398,9 @@ def _agreed(models: Sequence[Assumptions]) -> Assumptions:
         if len(declared) > 1 and field.name not in _ONLY_COMPARED:
             raise _contradiction(field.name, declared)
         merged[field.name] = declared[0] if declared else None
+    if claimed := merged["only_for_progress"]:
+        declaring = [model for model in models if model != Assumptions()]
+        merged["only_for_progress"] = tuple(one for one in claimed if all(m.is_safe_without(one) for m in declaring))
     return Assumptions(**merged)
 
 

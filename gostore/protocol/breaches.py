@@ -23,6 +23,8 @@ SUFFICIENT_CHANNELS: Final = {
 """The kinds of channel that guarantee at least as much as each kind."""
 
 WRONG_OR_STUCK: Final = "its result may be wrong, or never come"
+ONLY_STUCK: Final = "it may make no progress, although its safety does not depend on that"
+"""The consequence of breaking an assumption that a class needs only for its progress."""
 
 _GRAPH_REMEDIES: Final = {
     "complete": "pass a number of nodes instead of a graph, or nx.complete_graph(n)",
@@ -58,12 +60,18 @@ class Breach(NamedTuple):
         return f"{owner} assumes {self.assumption}, but {self.cause}; so {self.consequence}. {remedy}."
 
 
+def consequence_of(assumed: Assumptions, assumption: str) -> str:
+    """Return what follows if a run breaks ``assumption``, which is the name of a field or a condition."""
+    return ONLY_STUCK if assumed.is_safe_without(assumption) else WRONG_OR_STUCK
+
+
 def channel_breaches(assumed: Assumptions, channels: str) -> list[Breach]:
     """Return the breach if ``channels`` guarantee less than a class assumes."""
     if assumed.channels is None or channels in SUFFICIENT_CHANNELS[assumed.channels]:
         return []
     remedy = f'pass channels="{assumed.channels}"'
-    return [Breach(f"{assumed.channels} channels", f"these are {channels}", WRONG_OR_STUCK, remedy)]
+    consequence = consequence_of(assumed, "channels")
+    return [Breach(f"{assumed.channels} channels", f"these are {channels}", consequence, remedy)]
 
 
 def node_breaches(assumed: Assumptions, nodes: int | Sequence[str]) -> list[Breach]:

@@ -18,9 +18,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.call_site import user_stacklevel
-from gostore.core.plural import plural
 from gostore.protocol.assumptions import Assumptions, AssumptionWarning
-from gostore.protocol.breaches import WRONG_OR_STUCK, Breach
+from gostore.protocol.breaches import ONLY_STUCK, WRONG_OR_STUCK, Breach, consequence_of
 from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.fixed_membership import is_reconfigurable, keeps_first_nodes, with_first_nodes
 from gostore.protocol.groups import UNGROUPED, roles_by_group
@@ -84,6 +83,8 @@ class ModelWatch:
         """The nodes that have crashed at any time."""
         self._restarted: dict[str, None] = {}
         self._without_disk: dict[str, None] = {}
+        self._altered: set[str] = set()
+        """The nodes whose messages a fault has altered."""
         self._paused: set[str] = set()
         self._joined: dict[str, None] = {}
         self._removed: dict[str, None] = {}
@@ -126,7 +127,7 @@ class ModelWatch:
         breach = Breach(report.condition, report.cause, WRONG_OR_STUCK, report.remedy, self._cluster.protocol)
         for model in self._models:
             if report.condition in (model.assumed.conditions or ()):
-                self._note(model, [breach])
+                self._note(model, [breach._replace(consequence=consequence_of(model.assumed, report.condition))])
         self.breaches.setdefault(report.condition, breach)  # It counts even if no class has declared it.
 
     def _note_membership(self, declared: Declaration) -> None:
@@ -198,6 +199,8 @@ class ModelWatch:
             self._paused.add(node)
         elif kind == "resume":
             self._paused.discard(node)
+        elif kind == "alter":
+            self._altered.update(arguments.get("source", self._cluster.nodes))
         elif kind == "skew":
             self._note_skew(node, arguments["offset_s"], arguments["drift"])
         for model in self._models:
@@ -247,6 +250,9 @@ class ModelWatch:
         remedy = "leave out faults= and max_down=, whose defaults are within the model"
         breaches = [Breach(one, "random_faults is asked for more", WRONG_OR_STUCK, remedy) for one in broken]
         for breach in breaches:
+            for model in self._models:
+                if breach.assumption == model.assumed.describe_tolerance(self._size_of(model)):
+                    self._note(model, [breach._replace(consequence=self._consequence_of_crashes(model))])
             self.breaches.setdefault(breach.assumption, breach._replace(owner=self._cluster.protocol))
         before = self.has_random_faults
         self.has_random_faults = True
@@ -270,7 +276,9 @@ class ModelWatch:
 
     def _note(self, model: ScopedModel, breaches: Iterable[Breach]) -> None:
         for breach in model.attributed(breaches):
-            self.breaches.setdefault(breach.assumption, breach)
+            known = self.breaches.setdefault(breach.assumption, breach)
+            if known.consequence == ONLY_STUCK != breach.consequence:  # A warning must state the worse consequence.
+                self.breaches[breach.assumption] = breach
 
     def _compare_network(self, model: ScopedModel) -> None:
         cluster = self._cluster
@@ -307,9 +315,12 @@ class ModelWatch:
                 "nodes that keep their disks", cause, consequence, "use kill or power_cut, which keep the disk"
             )
         if not assumed.restarts:
-            yield from self._count_breaches(model, {*crashed, *byzantine} if byzantine else crashed)
+            faulty = {*crashed, *byzantine} if byzantine else crashed
+            yield from self._count_breaches(model, faulty, self._consequence_of_crashes(model))
+            return
         # In the crash-recovery model, a node that comes back is not faulty. Even all may restart together.
-        elif outage := next(self._count_breaches(model, self._among(model, self._down)), None):
+        down = self._among(model, self._down)
+        if outage := next(self._count_breaches(model, down, self._consequence_of_crashes(model)), None):
             since_s, _ = self._outages.get(model, (self._cluster._time()[0], None))
             self._outages[model] = since_s, outage
         else:
@@ -321,18 +332,22 @@ class ModelWatch:
             if not self._cluster._running or self._cluster._time()[0] >= since_s + OUTAGE_S_MAX:
                 self._note(model, [outage])
 
-    def _count_breaches(self, model: ScopedModel, faulty: Collection[str]) -> Iterator[Breach]:
+    def _count_breaches(self, model: ScopedModel, faulty: Collection[str], consequence: str) -> Iterator[Breach]:
         size = self._size_of(model)
-        faulty_max = model.assumed.faulty_max(size)
-        if faulty and len(faulty) > faulty_max:
+        if faulty and len(faulty) > model.assumed.faulty_max(size):
             cause = f"{len(faulty):,} of {size:,} are faulty"
-            if model.assumed.restarts:
-                consequence = "it may make no progress meanwhile"
-                remedy = "restart a node, or start more nodes"
-            else:
-                consequence = WRONG_OR_STUCK
-                remedy = "let fewer nodes fail, or start more nodes"
-            yield Breach(f"at most {plural(faulty_max, 'faulty node')}", cause, consequence, remedy)
+            remedy = "restart a node" if model.assumed.restarts else "let fewer nodes fail"
+            yield Breach(model.assumed.describe_tolerance(size), cause, consequence, f"{remedy}, or start more nodes")
+
+    def _consequence_of_crashes(self, model: ScopedModel) -> str:
+        """Return what follows if more nodes are down than the model tolerates."""
+        assumed = model.assumed
+        if assumed.restarts:  # Nobody can tell a node that will recover from a slow one.
+            return ONLY_STUCK if assumed.is_safe_with_any_delay else consequence_of(assumed, "tolerates")
+        # A node that has restarted without its state may contradict itself, as a Byzantine node does.
+        misleading = self._among(model, {*(self._byzantine or ()), *self._restarted, *self._altered})
+        misleading_max = assumed.faulty_max(self._size_of(model)) if assumed.faults == "byzantine" else 0
+        return consequence_of(assumed, "tolerates") if len(misleading) <= misleading_max else WRONG_OR_STUCK
 
     def _link_fault_breaches(self, model: ScopedModel, kind: str, arguments: Mapping[str, Any]) -> Iterator[Breach]:
         """Yield the breaches by a fault of the network. Those that only delay a message show when it arrives."""
@@ -342,7 +357,7 @@ class ModelWatch:
             return
         if kind == "alter" and assumed.faults == "byzantine" and "source" in arguments:
             senders = self._among(model, [*arguments["source"], *self._crashed, *(self._byzantine or ())])
-            yield from self._count_breaches(model, set(senders))
+            yield from self._count_breaches(model, set(senders), self._consequence_of_crashes(model))
         elif kind == "alter" and assumed.channels is not None and not assumed.pairwise:
             yield Breach("messages that arrive unchanged", "a fault alters them", WRONG_OR_STUCK, _OTHER_MODEL)
         elif kind == "alter" or _allows_loss(model):
@@ -437,9 +452,10 @@ def _nodes_named_in(arguments: Mapping[str, Any]) -> list[str]:
 
 
 def _delay_breach(model: ScopedModel, cause: str, limit_s: float) -> Breach:
+    is_safe = model.assumed.is_safe_with_any_delay
     return Breach(
         f"delays of at most {limit_s:.3g} s",
         cause,
-        "it may act before a message has arrived, and its results may be wrong",
+        ONLY_STUCK if is_safe else "it may act before a message has arrived, and its results may be wrong",
         "make the network faster, or raise its timeouts with gs.role, and any constant bound in its gs.assumes",
     )

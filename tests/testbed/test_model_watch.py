@@ -2,7 +2,7 @@
 
 import asyncio
 import warnings
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import networkx as nx
 import pytest
@@ -10,7 +10,8 @@ import pytest
 import gostore as gs
 from gostore import algorithms
 from gostore.core.errors import ConfigError, PolicyError, Timeout
-from gostore.protocol.assumptions import OVERRIDDEN, AssumptionWarning
+from gostore.protocol.assumptions import OVERRIDDEN, AssumptionWarning, assumptions_of
+from gostore.protocol.breaches import ONLY_STUCK
 
 
 class Ping:
@@ -286,3 +287,80 @@ def test_the_replay_of_a_token_names_the_breaches():
     found = gs.explore(protocol, 2, always=has_not_restarted, channels="lossy", crashes=1)
     replayed = gs.replay(found.token, protocol, always=has_not_restarted)
     assert replayed.summary.endswith("overridden: fifo channels; no faulty node.")
+
+
+SLOW = [("delay", 0.5), PING]
+TWO_CRASHES = [("kill", "n2"), ("kill", "n3")]
+TWO_RESTARTS = [("restart", "n2"), ("restart", "n3")]
+BYZANTINE_QUORUMS = {"faults": "byzantine", "only_for_progress": ["tolerates"]}
+
+
+@pytest.mark.parametrize(
+    ("fields", "steps", "is_safe"),
+    [
+        (TIMELY, SLOW, False),
+        ({**TIMELY, "only_for_progress": ["timely_delay_s"]}, SLOW, True),
+        ({**TIMELY, "max_delay_s": 0.2, "only_for_progress": ["timely_delay_s"]}, SLOW, False),
+        (RECOVERY, TWO_CRASHES, True),
+        ({**RECOVERY, "max_delay_s": 0.2}, TWO_CRASHES, False),
+        (CRASH_STOP, TWO_CRASHES, False),
+        ({**CRASH_STOP, "only_for_progress": ["tolerates"]}, TWO_CRASHES, True),
+        (BYZANTINE_QUORUMS, TWO_CRASHES, True),
+        (BYZANTINE_QUORUMS, TWO_RESTARTS, False),
+    ],
+)
+def test_a_warning_says_that_only_progress_is_at_risk_if_the_declaration_implies_that(fields, steps, is_safe):
+    with warned() as texts, gs.simulate(assuming(**fields), 4) as cluster:
+        run(cluster, steps)
+    [text] = texts
+    assert (ONLY_STUCK in text, "may be wrong" in text) == (is_safe, not is_safe)
+
+
+def test_weaker_channels_may_risk_only_progress():
+    with warned() as texts, gs.simulate(assuming(channels="fifo", only_for_progress=["channels"]), 2, channels="lossy"):
+        pass
+    assert ONLY_STUCK in texts[0]
+
+
+def test_a_warning_states_the_worse_consequence_of_an_owner_and_its_layer():
+    @gs.assumes(channels="fifo", only_for_progress=["channels"])
+    class SafeOwner(Owner):
+        pass
+
+    with (
+        warned() as texts,
+        gs.simulate(gs.role(SafeOwner, layer=assuming(channels="fifo")), 2, channels="lossy") as run,
+    ):
+        run.sleep_sync(1)
+        assert "may be wrong" in str(run.model_watch.breaches["fifo channels"])
+    assert len(texts) == 1
+
+
+def test_a_subclass_that_replaces_a_field_does_not_inherit_the_claim_about_it():
+    @gs.assumes(timely_delay_s=0.1)
+    class Hasty(algorithms.Paxos):
+        pass
+
+    assert assumptions_of(algorithms.Paxos).is_safe_with_any_delay
+    assert not assumptions_of(Hasty).is_safe_with_any_delay
+
+
+@pytest.mark.parametrize("named", ["tolerates", ["max_delay_s"], ["an undeclared condition"]])
+def test_only_for_progress_refuses_other_names(named):
+    with pytest.raises(ConfigError, match="expected a list with some of 'channels'"):
+        assuming(only_for_progress=named)
+
+
+@pytest.mark.parametrize(
+    ("name", "request_", "is_safe"),
+    [
+        ("Paxos", ("propose", 1), True),
+        ("ViewstampedReplication", ("write", 1), True),
+        ("Kademlia", ("lookup", "a"), False),
+    ],
+)
+def test_the_warning_of_an_entry_about_a_slow_network_states_its_consequence(name, request_, is_safe):
+    with warned() as texts, gs.simulate(getattr(algorithms, name), 3, latency=3) as cluster, suppress(Timeout):
+        cluster.ask_sync("n2", *request_, timeout_s=150)
+    [text] = texts
+    assert (ONLY_STUCK in text, "may be wrong" in text) == (is_safe, not is_safe)
