@@ -11,9 +11,9 @@ from contextlib import asynccontextmanager, nullcontext, suppress
 from random import Random
 
 import gostore as gs
-from gostore.check.observed_properties import witness_of
 from gostore.check.planned_requests import parse_client_requests
 from gostore.check.predicates import Invariants
+from gostore.check.witnesses import witness_of
 from gostore.problems.declaration import declared_problem
 from gostore.problems.problem_run import ProblemRun
 from gostore.problems.scenarios import WORKLOADS, random_specification, with_workload
