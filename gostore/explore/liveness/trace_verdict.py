@@ -86,6 +86,8 @@ def stall_at_end(model: FairModel, states: Sequence[GlobalState], steps: Sequenc
         return None  # Only a search over zones can tell that timed steps repeat.
     if not model.pending(end):
         return Stall(len(steps), 0)
+    if not any(state[:3] == last[:3] for state in states[:-1]):  # This is much faster than the walk below.
+        return None
     for index in reversed(range(len(steps))):
         state = states[index]
         step = steps[index]
