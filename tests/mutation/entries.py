@@ -158,10 +158,10 @@ class Measurement:
         return hashlib.sha256(f"{entry.__name__} {SEED} {self.runs} {stage} {source}".encode()).hexdigest()
 
     def outcomes(self, entry: type) -> dict[EntryMutant, str]:
-        """Return the outcome of each mutant of an entry's sample. A later stage gets only the survivors."""
+        """Return the outcome of each mutant of an entry's sample. A later stage gets those that are not yet caught."""
         outcomes = dict.fromkeys(sample_of(entry, self.sample), "missed")
         for stage in self.stages:
-            survivors = [mutant for mutant, outcome in outcomes.items() if outcome == "missed"]
+            survivors = [mutant for mutant, outcome in outcomes.items() if outcome not in CAUGHT]
             outcomes |= self._outcomes_in(stage, entry, survivors)
         return outcomes
 
