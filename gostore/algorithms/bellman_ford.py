@@ -19,7 +19,13 @@ class Distance:
     """The length of the edge to the receiver, which knows only that of the opposite edge. None means the same."""
 
 
-@gs.solves("shortest paths", only_improves=True, cost="messages <= 2 * m * (n - 1)")
+@gs.solves(
+    "shortest paths",
+    only_improves=True,
+    has_default_weight=True,
+    has_directed_weights=True,
+    cost="messages <= 2 * m * (n - 1)",
+)
 @gs.assumes(channels="reliable", topology="connected", faults="none", membership="fixed", links="fixed")
 @gs.shows("gostore.algorithms.demos.bellman_ford")
 class BellmanFord:

@@ -65,7 +65,9 @@ class ChangeRoot:
 Message = Connect | Initiate | Test | Accept | Reject | Report | ChangeRoot
 
 
-@gs.solves("minimum spanning tree", announces_end=True, cost="messages <= 5 * n * log2(n) + 2 * m")
+@gs.solves(
+    "minimum spanning tree", announces_end=True, has_default_weight=True, cost="messages <= 5 * n * log2(n) + 2 * m"
+)
 @gs.assumes(
     channels="fifo", topology="connected", faults="none", membership="fixed", links="fixed", weight_attribute="weight"
 )

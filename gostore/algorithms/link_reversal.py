@@ -16,7 +16,7 @@ class Height:
     level: int
 
 
-@gs.solves("routing")
+@gs.solves("routing", deliveries_max="n * n")
 @gs.assumes(channels="fifo", topology="connected", faults="none")
 @gs.shows("gostore.algorithms.demos.link_reversal")
 class LinkReversal:

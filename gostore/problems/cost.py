@@ -106,13 +106,21 @@ def evaluate_formula(
         if match is None:
             raise ValueError("expected a quantity, ==, <= or ~, and an expression, as in 'messages <= 2 * m'")
         expression = match["expression"].strip()
-        expected = _value_of(ast.parse(expression, mode="eval").body, variables, kinds)
-    except (SyntaxError, ValueError, TypeError, ArithmeticError) as error:
+        expected = evaluate_expression(expression, variables, kinds)
+    except ValueError as error:
         raise ConfigError(f"gs.solves: cost = {text!r:.100}: {error}") from None
     quantity = match["quantity"]
     measured = _quantities(totals)
     remark = "" if quantity in measured else f"this run has no {quantity}, only {', '.join(measured)}"
     return Formula(quantity, match["relation"], expression, measured.get(quantity, 0), expected, remark)
+
+
+def evaluate_expression(expression: str, variables: Mapping[str, float], kinds: Counter[str]) -> float:
+    """Return the value of the right side of a formula. Raises ``ValueError`` if it has none."""
+    try:
+        return _value_of(ast.parse(expression, mode="eval").body, variables, kinds)
+    except (SyntaxError, TypeError, ArithmeticError) as error:
+        raise ValueError(error) from None
 
 
 def _quantities(totals: Mapping[str, Any]) -> dict[str, int]:

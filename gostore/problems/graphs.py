@@ -7,18 +7,24 @@ from collections.abc import Hashable, Iterable, Mapping
 from itertools import pairwise
 from numbers import Real
 from random import Random
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.check.models import show_value
 from gostore.check.run_view import RunView
+from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.problems.problem import Picture, Problem, goal, safety
+from gostore.problems.scenarios import first_view
 from gostore.problems.witnesses import first, none_among, repeated_delivery, silent_node, unreachable_node
+from gostore.protocol.solving_layers import solver_of
 
 if TYPE_CHECKING:
     import networkx as nx
 
 Edge = tuple[str, str]
+
+DIRECTED_SHARE: Final = 0.3
+"""The share of random instances in which each direction of a link has its own weight, if the class allows that."""
 
 
 def root_of(view: RunView) -> str:
@@ -68,7 +74,8 @@ class OnGraph(Problem):
 
     topology = "connected"
     sizes: tuple[int, ...] = (4, 5, 6, 8, 12)
-    first_steps: int | None = 600
+    sparse_share = 0.5
+    first_steps: int | None = 150
     terminates = True
 
 
@@ -79,7 +86,9 @@ class OnWeightedGraph(OnGraph):
     """The attribute of an edge that holds its weight, unless the class has a parameter ``weight``. With None, all
     weights are 1."""
     weight_min: int = 1
-    """The least weight of an edge in a random instance."""
+    """The least weight of an edge in a random instance, in units of 1 or of a quarter."""
+    has_default_weight: bool = False
+    """Whether the class accepts an edge without a weight. Some random instances then have such edges."""
 
     def _weight(self, view: RunView) -> str | None:
         weight: str | None = view.parameters.get("weight", self.weight)
@@ -102,10 +111,14 @@ class OnWeightedGraph(OnGraph):
                 )
 
     def instance(self, rng: Random, graph: nx.Graph) -> None:
-        if self.weight is not None:
-            heaviest = rng.choice([2, 9, 99])  # small weights cause ties
-            for _, _, attributes in graph.edges(data=True):
-                attributes[self.weight] = rng.randint(self.weight_min, heaviest)
+        if self.weight is None:
+            return
+        heaviest = rng.choice([2, 9, 99])  # small weights cause ties
+        unit = rng.choice([1, 1, 0.25])  # sums of quarters have no rounding errors
+        bare_share = rng.choice([0, 0, 0.3]) if self.has_default_weight else 0
+        for _, _, attributes in graph.edges(data=True):
+            if rng.random() >= bare_share:
+                attributes[self.weight] = unit * rng.randint(self.weight_min, heaviest)
 
 
 class SpanningTree(OnGraph):
@@ -157,6 +170,7 @@ class MinimumSpanningTree(OnWeightedGraph):
 
     name = "minimum spanning tree"
     sizes = (4, 6, 8, 10, 12, 16)
+    first_steps = 300
     branches: str = "branches"
     """The attribute that holds a node's neighbours in the tree."""
     announces_end: bool = False
@@ -255,6 +269,16 @@ class ShortestPaths(OnWeightedGraph):
     """The attribute that holds the previous node on a shortest path."""
     only_improves: bool = False
     """Whether each delivery of a node must be less than its previous one."""
+    has_directed_weights: bool = False
+    """Whether the two directions of a link may have different weights. They then do in some random instances."""
+
+    def adapt(self, rng: Random, spec: Specification) -> Specification:
+        is_stack = bool(solver_of(spec.protocol).path)  # Its lower layer may need symmetric weights.
+        if not self.has_directed_weights or is_stack or rng.random() >= DIRECTED_SHARE:
+            return spec
+        graph = first_view(spec).graph.to_directed()
+        self.instance(rng, graph)
+        return spec.replace(nodes=graph)
 
     def _distances(self, view: RunView) -> Mapping[str, float]:
         import networkx as nx
@@ -383,6 +407,7 @@ class Colouring(OnGraph):
 
     name = "colouring"
     sizes = (7, 8, 9, 12, 16)
+    first_steps = 300
     colours: int | None = None
     """The number of colours that may be used. The default is one more than the largest degree."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Mapping
 from itertools import cycle, islice, pairwise
 from random import Random
 from typing import Any, Final, NamedTuple
@@ -14,14 +14,18 @@ from gostore.check.run_view import ObservedRequest, RunView
 from gostore.check.specification import Specification
 from gostore.problems.happened_before import Position, is_at_most, is_vector, unordered_pairs
 from gostore.problems.problem import goal, safety
+from gostore.problems.scenarios import SMALL_WORKLOAD
 from gostore.problems.witnesses import first
 from gostore.problems.workloads import Service, Workload, by_node, honest_nodes, random_sends
 
 CLOCK_DRIFT: Final = 0.25
 """The fraction by which a clock's rate may be off, so that a sender's clock can get ahead of its receiver's."""
 
-LONE_BROADCAST_SHARE: Final = 0.3
-"""The share of a uniform broadcast's random tests that have only one value."""
+SHORT_WORKLOADS: Final = ((1,), (1,), (2,), (3,), (2, 1))
+"""The numbers of values of each origin in the short workloads of a broadcast."""
+
+SHORT_WORKLOAD_SHARE: Final = 0.6
+"""The share of a broadcast's random tests that have a short workload."""
 
 
 class Transfer(NamedTuple):
@@ -134,13 +138,33 @@ def with_labelled_senders(view: RunView) -> dict[Hashable, list[Any]]:
     }
 
 
+def _broadcasts_by(origins: Iterable[str]) -> Workload:
+    """Return the workload with one distinct value for each occurrence of a node."""
+    return by_node((origin, "broadcast", f"v{number}") for number, origin in enumerate(origins, 1))
+
+
+def _is_split_by_faults(view: RunView) -> bool:
+    """Return whether some correct nodes can reach each other only through faulty ones."""
+    others = len(view.names) - 1
+    if len(view.correct) > others or all(len(view.neighbours(node)) == others for node in view.correct):
+        return False
+
+    import networkx as nx
+
+    graph = view.graph.to_directed(as_view=True)
+    return nx.is_strongly_connected(graph) and not nx.is_strongly_connected(graph.subgraph(view.correct))
+
+
 class Broadcast(Service):
     """The request ``broadcast(value)`` makes every node deliver ``(origin, value)`` once, the origin included.
+
+    No delivery is due once faulty nodes have split the graph of the correct ones.
 
     Result: each node's deliveries, with the label of the origin.
     """
 
     name = "broadcast"
+    first_steps: int | None = 600
     order: str | None = None
     """The order of deliveries: ``"fifo"``, ``"causal"``, ``"total"``, or None for any."""
     agreement: str | None = "correct"
@@ -179,7 +203,10 @@ class Broadcast(Service):
     def validity(self, view: RunView) -> str | None:
         correct = set(view.correct)
         due = Counter({one: count for one, count in self._broadcasts(view).items() if one.origin in correct})
-        return first(f"{node} has not delivered {transfer}" for node, transfer in self._missing(view, due))
+        if (missing := self._missing(view, due)) is None:
+            return None
+        node, transfer = missing
+        return f"{node} has not delivered {transfer}"
 
     @goal
     def agreement_on_deliveries(self, view: RunView) -> str | None:
@@ -193,24 +220,34 @@ class Broadcast(Service):
                 counted = self._counted(view, values)
                 witnesses |= dict.fromkeys(counted - due, node)
                 due |= counted
-        return first(f"{witnesses[one]} delivered {one}, but {node} has not" for node, one in self._missing(view, due))
+        if (missing := self._missing(view, due)) is None:
+            return None
+        node, transfer = missing
+        return f"{witnesses[transfer]} delivered {transfer}, but {node} has not"
 
-    def _missing(self, view: RunView, due: Counter[Transfer]) -> Iterator[tuple[str, Transfer]]:
-        for node in view.correct:
-            for transfer in due - self._counted(view, view.delivered[node]):
-                yield node, transfer
+    def _missing(self, view: RunView, due: Counter[Transfer]) -> tuple[str, Transfer] | None:
+        """Return a correct node and a value that it still owes, or None."""
+        missing = ((node, one) for node in view.correct for one in due - self._counted(view, view.delivered[node]))
+        found = first(missing)
+        return None if found is None or _is_split_by_faults(view) else found
 
     def requests(self, rng: Random, view: RunView, count: int) -> Workload:
         # Few origins make several values of one origin likely, and a Byzantine one can equivocate.
         origins = [*sorted(view.byzantine), *rng.sample(honest_nodes(view), min(len(honest_nodes(view)), 3))]
         turns = rng.sample(origins * count, count) if count <= len(origins) else islice(cycle(origins), count)
-        return by_node((origin, "broadcast", f"v{number}") for number, origin in enumerate(turns, 1))
+        return _broadcasts_by(turns)
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
-        if self.agreement != "uniform" or rng.random() >= LONE_BROADCAST_SHARE:
+        requests = sum(map(len, (spec.ask or {}).values()))
+        if requests <= SMALL_WORKLOAD or rng.random() >= SHORT_WORKLOAD_SHARE:
             return spec
-        # Amid the retransmissions of other values, a search seldom proves that a delivery never comes.
-        return spec.replace(ask={rng.choice(spec.names): [("broadcast", "v1")]})
+        # Amid the retransmissions of many values, a search seldom proves that a delivery never comes.
+        counts = rng.choice(SHORT_WORKLOADS)
+        origins = rng.sample(spec.names, len(spec.names))
+        if rng.random() < 0.5:  # A Byzantine origin can equivocate.
+            origins.sort(key=lambda node: node not in spec.byzantine_nodes)
+        turns = [origin for origin, count in zip(origins, counts, strict=False) for _ in range(count)]
+        return spec.replace(ask=_broadcasts_by(turns))
 
     def result(self, view: RunView) -> dict[Hashable, list[Any]]:
         return with_labelled_senders(view)

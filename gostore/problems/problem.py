@@ -118,6 +118,8 @@ class Problem:
     """The numbers of nodes of random instances, in ascending order. The first is searched exhaustively."""
     topology: str = "complete"
     """The shape of random instances, unless the class assumes one."""
+    sparse_share: float = 0.0
+    """The share of random connected graphs that have long paths and at most two edges more than a tree."""
     first_steps: int | None = None
     """The steps that the first runs of :func:`gostore.find_bugs` spend on one instance. Set a few hundred if faults
     depend more on the instance than on the order of events."""
@@ -130,6 +132,9 @@ class Problem:
     """Whether the goals must stay true. If not, they need only be true together at some time."""
     terminates: bool = False
     """Whether the nodes must stop sending messages in the end. Those that a periodic timer sends are allowed."""
+    deliveries_max: str | None = None
+    """The most deliveries of one node in a run of :func:`gostore.find_bugs`, as a formula of the ``n`` nodes and ``m``
+    edges. It turns a livelock in which no state repeats, such as counting to infinity, into a violation."""
     waits_for_goals: bool = False
     """Whether requests get the right replies only once the goals are reached, so that a run sends them after that."""
     think_s: float = 0.0

@@ -17,6 +17,7 @@ from gostore.check.witnesses import Unmet, none_of
 from gostore.core.errors import ConfigError, NotSupported
 from gostore.core.user_arguments import check_positive_number
 from gostore.problems.declaration import declared_problem
+from gostore.problems.delivery_bound import with_delivery_bound
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
 from gostore.problems.witnesses import first
 from gostore.protocol.assumptions import ASSUMED, assumptions_of
@@ -226,6 +227,8 @@ def specification_for(protocol: Any, size: int, seed: int | str, *, is_small: bo
     spec = random_specification(problem, protocol, size, rng, is_small=is_small)
     if problem.terminates:
         spec = _with_quiescence(spec)
+    if problem.deliveries_max is not None and not solver_of(protocol).path:  # a stack supplies other, changing links
+        spec = with_delivery_bound(spec, problem.deliveries_max, first_view(spec))
     undisturbed = problem.properties(UNDISTURBED)
     # An exhaustive search is followed by simulations, in which timers expire whatever their budget is.
     if is_small or not undisturbed or rng.random() >= UNDISTURBED_SHARE:
@@ -240,7 +243,7 @@ def random_specification(
     shape = assumptions_of(protocol).topology or problem.topology
     if assumptions_of(solver_of(protocol).protocol).topology == "complete":  # a stack cannot add links
         shape = "complete"
-    graph = random_graph(rng, shape, size)
+    graph = random_graph(rng, shape, size, problem.sparse_share)
     problem.instance(rng, graph)
     # A class on a complete graph may rely on having no graph at all, as it does with a number of nodes.
     nodes = size if shape == "complete" and not _has_inputs(graph) else graph
@@ -273,7 +276,7 @@ def _tolerated_faults(problem: Problem, rng: Random, protocol: Any, names: list[
     return {"byzantine": {node: rng.choice(["twins", "twins", "silent"]) for node in chosen} or None}
 
 
-def random_graph(rng: Random, shape: str, size: int) -> nx.Graph:
+def random_graph(rng: Random, shape: str, size: int, sparse_share: float = 0.0) -> nx.Graph:
     """Return a random graph of one of the shapes of ``gs.assumes``, with the nodes ``n1``, ``n2``, ... in order."""
     try:
         import networkx as nx
@@ -290,7 +293,9 @@ def random_graph(rng: Random, shape: str, size: int) -> nx.Graph:
     if shape in ("ring", "directed ring"):
         nx.add_cycle(graph, shuffled)
         return graph
-    graph.add_edges_from((shuffled[index], rng.choice(shuffled[:index])) for index in range(1, size))
+    is_sparse = sparse_share > 0 and rng.random() < sparse_share
+    reach = 2 if is_sparse else size  # A node's parent is among so many nodes before it.
+    graph.add_edges_from((shuffled[index], rng.choice(shuffled[:index][-reach:])) for index in range(1, size))
     if shape != "tree":
-        graph.add_edges_from(rng.sample(names, 2) for _ in range(rng.randint(0, 2 * size)))
+        graph.add_edges_from(rng.sample(names, 2) for _ in range(rng.randint(0, 2 if is_sparse else 2 * size)))
     return graph

@@ -1,0 +1,111 @@
+"""The random instances of graphs and broadcasts reach rare rules, and demand nothing that is impossible."""
+
+import networkx as nx
+import pytest
+
+import gostore as gs
+from gostore.algorithms.bellman_ford import Distance
+from gostore.core.errors import ConfigError
+from gostore.problems.scenarios import first_view, specification_for
+
+library = gs.algorithms
+
+
+def graphs_of(cls, size):
+    return [first_view(specification_for(cls, size, seed)).graph for seed in range(30)]
+
+
+class IgnoresDirections(library.BellmanFord):
+    def on_message(self, sender, message):
+        super().on_message(sender, Distance(message.length))
+
+
+class MissingWeightIsZero(library.BellmanFord):
+    def __init__(self, me):
+        super().__init__(me)
+        self.lengths = {peer: me.edge(peer).get("weight", 0) for peer in me.peers}
+
+
+class RoundsDistances(library.BellmanFord):
+    def adopt(self, parent, distance):
+        super().adopt(parent, int(distance))
+
+
+class RisesForEver(library.LinkReversal):
+    def repair(self):
+        self.height += 1
+        self.me.deliver(self.height)
+        self.announce()
+
+
+class NeverCounts(library.FifoBroadcast):
+    def next_of(self, origin):
+        return origin, 0
+
+
+@pytest.mark.parametrize(
+    ("cls", "witness"),
+    [
+        (IgnoresDirections, "has the length"),
+        (MissingWeightIsZero, "has the length"),
+        (RoundsDistances, "has the length"),
+        (RisesForEver, "deliveries_max is 16"),
+        pytest.param(NeverCounts, "has not delivered", marks=pytest.mark.slow),
+    ],
+)
+def test_a_search_finds_a_bug_that_needs_a_special_instance(cls, witness, monkeypatch):
+    monkeypatch.setattr("gostore.explore.bugs.search.EXHAUSTIVE_STATES", 1)
+    found = gs.find_bugs(cls, seed=0, runs=1_000, jobs=1)
+    assert witness in found.summary
+    assert not found.spec.broken_assumptions
+    assert gs.replay(found.token, found.spec).outcome == "violated"
+
+
+def test_random_graphs_are_connected_and_range_from_long_to_dense():
+    graphs = graphs_of(library.Echo, 12)
+    assert all(map(nx.is_connected, graphs))
+    assert sum(nx.diameter(graph) >= 6 for graph in graphs) >= 8
+    assert max(graph.size() for graph in graphs) >= 20
+
+
+def test_a_class_gets_directed_and_missing_weights_only_if_it_declares_them():
+    @gs.solves("shortest paths")
+    class Modest(library.BellmanFord):
+        pass
+
+    for graph in graphs_of(Modest, 5):
+        assert not graph.is_directed()
+        assert all("weight" in data for _, _, data in graph.edges(data=True))
+
+
+def test_a_stack_gets_no_directed_weights():
+    assert not any(graph.is_directed() for graph in graphs_of(library.over(library.BellmanFord, library.GHS), 4))
+
+
+@pytest.mark.parametrize("formula", ["n *", "nodes", "n / 0"])
+def test_an_invalid_bound_on_deliveries_is_refused(formula):
+    @gs.solves("routing", deliveries_max=formula)
+    class Bounded(library.LinkReversal):
+        pass
+
+    with pytest.raises(ConfigError, match="deliveries_max = "):
+        gs.find_bugs(Bounded, runs=1, jobs=1)
+
+
+class NeverGrafts(library.Plumtree):
+    def on_announcement(self, sender, missing):
+        pass
+
+
+def with_one_crash(cls, graph):
+    ask = {0: [("broadcast", "a"), ("broadcast", "b")]}
+    return gs.explore(gs.problems.specify(cls, graph, ask=ask, crashes=1, timers=0))
+
+
+def test_a_broadcast_owes_nothing_across_a_crashed_node():
+    assert with_one_crash(library.Plumtree, nx.path_graph(3)).outcome == "holds"
+
+
+@pytest.mark.slow
+def test_a_broadcast_must_take_a_detour_around_a_crashed_node():
+    assert "has not delivered" in with_one_crash(NeverGrafts, nx.cycle_graph(4)).summary
