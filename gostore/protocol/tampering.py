@@ -2,7 +2,8 @@
 
 An altered message keeps its form: one part is replaced by a value that the node has seen in the same place, or by a
 near one. The node signs its own statements again. It can only copy the signatures of others, as ideal signatures allow.
-Calls and their replies are not altered.
+Calls and their replies are not altered. In synchronous rounds, where the network delays nothing, the node also sends
+messages in a later round.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from collections.abc import Callable, Hashable, Iterator
 from itertools import islice
 from random import Random
 from typing import Any, ClassVar, Final, NamedTuple
+from zlib import crc32
 
 from gostore.protocol.layer_messages import is_layer_message
 from gostore.protocol.node import Me
@@ -20,10 +22,21 @@ from gostore.protocol.twins import Twins
 from gostore.protocol.values import pack
 
 CHOICES: Final = 1 << 12
-"""The range of the one random draw that decides what happens to a message."""
+"""The range of the node's only random draw. With the latest messages, it decides what happens to the next one.
+
+A draw for each message would make the model checker run every callback dozens of times, also in a replay.
+"""
+
+DECIDING_MESSAGES: Final = 3
+"""The number of these latest messages."""
 
 FAULTY_EVERY: Final = 3
 """One in so many messages is altered, or followed by a replayed one."""
+
+LATE_SHARES: Final = (0.0, 0.5, 1.0)
+"""The shares of its messages that a node in synchronous rounds may send late. It draws one when it starts."""
+
+DELAYS_S: Final = (0.01, 0.1, 1.0)
 
 REMEMBERED_MAX: Final = 16
 """The number of latest messages, and of its own latest signatures, that the node remembers."""
@@ -55,6 +68,11 @@ class Tampering(Twins):
         """The latest messages that the node has received or was about to send."""
         self.signed: dict[str, Any] = {}
         """The values of the node's latest signatures."""
+        self.late: dict[int, tuple[str, Any]] = {}
+        """The receiver and the content of each message that waits for the timer ``(None, number)``."""
+        self.me = me
+        self.choice: int = self.draw_choice()
+        self.late_share = Random(self.choice).choice(LATE_SHARES) if me._core.is_synchronous else 0.0
         super().__init__(me, **parameters)
 
     def side_of(self, peer: str) -> int:
@@ -80,17 +98,30 @@ class Tampering(Twins):
             self.me.send(to, message)
             return
         self._remember(message)
-        choice = self.draw_choice()
-        if choice % FAULTY_EVERY != FAULTY_EVERY - 1:
-            self.me.send(to, message)
-            return
-        rng = Random(choice)
-        if rng.random() < 0.3:
-            self.me.send(to, message)
+        rng = Random(crc32(pack([self.choice, to, self.seen[-DECIDING_MESSAGES:]])))
+        is_late = rng.random() < self.late_share
+        for outgoing in self._tampered(message, rng):
+            if is_late:
+                number = max(self.late, default=0) + 1
+                self.late[number] = to, copy.deepcopy(outgoing)
+                self.me.timer((None, number), rng.choice(DELAYS_S))
+            else:
+                self.me.send(to, outgoing)
+
+    def on_timer(self, name: tuple[Any, Any]) -> None:
+        side, number = name
+        if side is None:
+            self.me.send(*self.late.pop(number))
+        else:
+            super().on_timer(name)
+
+    def _tampered(self, message: Any, rng: Random) -> Iterator[Any]:
+        """Yield ``message`` as it is or altered, or yield it and a replayed one."""
+        is_faulty = not rng.randrange(FAULTY_EVERY)
+        if is_faulty and rng.random() < 0.3:
+            yield message
             message = rng.choice(self.seen)
-        if rng.random() < 0.8:
-            message = self._altered(message, rng)
-        self.me.send(to, message)
+        yield self._altered(message, rng) if is_faulty and rng.random() < 0.8 else message
 
     def _altered(self, message: Any, rng: Random) -> Any:
         """Return ``message`` with another value in one part, or in all equal parts; or unchanged if there is none."""

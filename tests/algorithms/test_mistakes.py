@@ -31,16 +31,10 @@ RUNS = 20_000
 UNCONFIRMED = {
     "bracha_broadcast.NoAmplification": "a fair cycle without the delivery, amid the retransmissions of lossy links",
     "bracha_broadcast.SmallEchoQuorum": "two values under one number, and then a fair cycle amid retransmissions",
-    "chain_replication.NeverResends": "a crash in the middle of the chain, and then a fair cycle amid heartbeats",
-    "dolev_strong.IgnoresChainLength": "two Byzantine nodes that withhold a signed value until the last round",
     "epaxos.OneBallotVariable": "four recoveries of one instance, with particular losses in each",
     "hotstuff.TrustsCertificates": "a Byzantine leader that builds two chains on certificates with too few votes",
-    "pbft.ForgetsPrepared": "a command that only some replicas execute, and then a whole view change",
-    "pbft.SkipsCommitPhase": "a single prepared replica, which a whole view change then leaves out",
     "raft.CommitsOldTerms": "four terms, in which two leaders alternate as in Figure 8",
     "raft_membership.ChangesBeforeFirstCommit": "two leaders that remove different servers, and a third election",
-    "streamlet.FinalizesAtOnce": "a notarization that the next leader misses, and a rival block with a quorum",
-    "streamlet.SmallQuorums": "twins that get two rival chains notarized, behind one lasting partition",
 }
 """The mistakes that several CPU seconds of search from the class alone have missed, with what a catch needs."""
 

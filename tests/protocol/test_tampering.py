@@ -77,3 +77,45 @@ def test_random_runs_find_and_replay_a_bug_that_twins_cannot_show():
 def test_it_runs_on_real_processes():
     with gs.launch(Stating, 3, byzantine={"n3": "tampering"}) as cluster:
         cluster.eventually_sync(lambda nodes: any(sender == "n3" for sender, *_ in nodes["n1"].heard))
+
+
+class Greeting:
+    """Every node greets the others before the first round, and notes the rounds in which n3's messages arrive."""
+
+    async def on_start(self):
+        self.rounds = set()
+        for peer in self.me.peers:
+            self.me.send(peer, "hello")
+        for number in range(1, 4):
+            self.rounds |= {number for sender, _ in await self.me.round() if sender == "n3"}
+
+
+def is_punctual(nodes):
+    return nodes["n1"].rounds <= {1}
+
+
+def test_it_sends_late_in_synchronous_rounds():
+    spec = gs.Specification(Greeting, 3, byzantine={"n3": "tampering"}, channels="synchronous", always=is_punctual)
+    found = gs.explore(spec, mode="random", max_states=20_000)
+    assert gs.replay(found.token, found.spec).outcome == "violated"
+
+
+class AsksForSwap:
+    """n2 says that the swap has failed. If n1 hears anything else, it replies None instead of a truth value."""
+
+    def on_request(self, request):
+        self.request = request
+        self.me.send("n2", "swap")
+
+    def on_message(self, sender, message):
+        if self.me.name == "n2":
+            self.me.send(sender, False)
+        elif not self.request.answered:
+            self.request.reply(False if message is False else None)
+
+
+def test_a_lie_that_the_check_cannot_judge_is_named_and_does_not_end_the_search():
+    ask = {"n1": [("cas", 1, 2)]}
+    spec = gs.Specification(AsksForSwap, 2, byzantine={"n2": "tampering"}, ask=ask, check="register")
+    result = gs.explore(spec, mode="random", max_states=1_000)
+    assert "a client got a reply that the check cannot judge" in result.reason

@@ -105,6 +105,10 @@ class CycleSearch:
                 self._edges = {}
         return self._failed.get(root)
 
+    def add_counterexample(self, root: FairState, steps: list[Step]) -> None:
+        """Let :meth:`counterexample` return ``steps`` for ``root``. They end with a cycle that has been confirmed."""
+        self._failed[root] = steps
+
     def _search(self, root: FairState) -> None:
         """Run Gabow's search from ``root``, and test each component that it completes.
 

@@ -10,13 +10,14 @@ is skipped, and a similar message or timer stands in for one that does not exist
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, NamedTuple
 
 from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
 from gostore.check.predicates import Invariants, Predicate, satisfies
+from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.monitors import Rejection
 from gostore.explore.model.network import Network
@@ -34,6 +35,9 @@ SAVE: Final = ("save",)
 
 PRUNED: Final = "pruned"
 """The ending of an execution that has reached a state in which ``prune`` is true."""
+
+MALFORMED: Final = "malformed"
+"""The ending of an execution with a reply whose form the check refuses, such as None for a truth value."""
 
 
 class Move(NamedTuple):
@@ -55,7 +59,7 @@ class System:
     """What all executions of a search share. Of ``rules``, they use the clients, the budget and the steering.
 
     ``sought`` lists the predicates of ``sometimes`` that end an execution. ``reads_messages`` says that a property
-    receives the messages in flight.
+    receives the messages in flight. ``byzantine`` has the indexes of the Byzantine nodes.
     """
 
     rules: Rules
@@ -64,6 +68,9 @@ class System:
     invariants: Invariants
     sought: Sequence[Predicate] = ()
     reads_messages: bool = False
+    byzantine: Sequence[int] = ()
+    on_malformed: Callable[[BadRequest], None] | None = None
+    """Receives the check's error for a malformed reply. Without it, the error ends the search."""
     steps: int = 0
     """The number of steps that all executions have taken."""
     has_timers: bool = False
@@ -104,7 +111,7 @@ class Execution:
 
     ``steps`` has the same execution as a token stores it, except that a crash and its restart are always two steps.
     ``outputs`` and ``sent`` belong to the latest move. ``ending`` is None while the execution can continue. It is then
-    the kind of a violation, :data:`PRUNED`, or the predicate of ``sometimes`` that has become true.
+    the kind of a violation, :data:`PRUNED`, :data:`MALFORMED`, or the predicate of ``sometimes`` that has become true.
     """
 
     def __init__(self, system: System, starts: Sequence[Move]) -> None:
@@ -392,7 +399,14 @@ class Execution:
 
     def _observe(self, node: int, visible: VisibleEffects) -> None:
         self.outputs.add(RESULT)
-        successor = self._rules.clients.after_effects(self.clients, node, visible)
+        try:
+            successor = self._rules.clients.after_effects(self.clients, node, visible)
+        except BadRequest as error:
+            if self.system.on_malformed is None:
+                raise
+            self.system.on_malformed(error)
+            self.ending = MALFORMED
+            return
         if isinstance(successor, Rejection):
             self.ending = "check"
         else:

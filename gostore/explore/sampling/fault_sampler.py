@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from random import Random
 from typing import Final, TypeVar
 
 from gostore.check.predicates import Invariants, Predicate, SkippedState
 from gostore.check.witnesses import with_witness
+from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.approximations import Approximation, Cause
@@ -18,8 +19,8 @@ from gostore.explore.model.observations import AssumptionRevised
 from gostore.explore.model.record_monitor import RECORDS, Detail
 from gostore.explore.properties import describe_undecided
 from gostore.explore.sampling import model_checks
-from gostore.explore.sampling.execution import PRUNED, Execution, System
-from gostore.explore.sampling.healing import Healing
+from gostore.explore.sampling.execution import MALFORMED, PRUNED, Execution, System
+from gostore.explore.sampling.healing import Healing, Moment
 from gostore.explore.sampling.live_nodes import LiveNodes, can_run_live
 from gostore.explore.sampling.model_nodes import ModelNodes
 from gostore.explore.sampling.model_share import FIRST_CREDIT, ModelShare
@@ -42,12 +43,18 @@ HEALING_STEPS_PER_NODE: Final = 60
 PATIENT_STEPS: Final = 3_000
 """The further length after which a verdict mentions a missing goal, although the model has not confirmed it."""
 
+STALL_SHRINKING_STEPS: Final = 20_000
+"""The number of steps for shrinking the faults before such a stall. Each attempt needs a long continuation."""
+
 CALLBACK_COST: Final = 15
 """The number of live steps that take as long as one callback in the model, which copies and compares its state."""
 
 SUSPICION_SHARE: Final = 0.5
 SPOT_CHECK_SHARE: Final = 0.1
 """The model's time for executions that seem to make no progress, and for others, relative to that of the executions."""
+
+SHORTENING_WORK: Final = 60_000
+"""The model's work, in live steps, for shortening a stall. Each attempt is a search for cycles of its own."""
 
 CLIENT_STATES_MAX: Final = 100_000
 """The number of states of the clients and their monitor after which the live executions forget those."""
@@ -73,10 +80,12 @@ class FaultSampler(Sampler):
         """The number of the system's steps that the limits have counted."""
         self._healing_steps = 0
         self._mismatches = 0
+        self._has_malformed_reply = False
         self._suspicions = ModelShare(
             SUSPICION_SHARE, lambda: self._system.steps, self._model_work, granted=FIRST_CREDIT
         )
         self._spot_checks = ModelShare(SPOT_CHECK_SHARE, lambda: self._system.steps, self._model_work)
+        self._shortening: ModelShare | None = None
         self._false_goals: dict[Predicate, str] = {}
         """Describes an execution for each goal that has stayed false, without a confirmation by the model."""
 
@@ -103,6 +112,9 @@ class FaultSampler(Sampler):
         else:
             self._system = System(self.rules, ModelNodes(self.rules), config.names, config.invariants)
         self._system.sought = self.sought
+        self._system.byzantine = [config.names.index(name) for name in config.spec.byzantine_nodes]
+        if "tampering" in config.spec.byzantine_nodes.values():
+            self._system.on_malformed = self._note_malformed
         search_class = TimedSearch if isinstance(self._system, TimedSystem) else RandomSearch
         return search_class(self._system, self._rng, self._count_steps)
 
@@ -115,6 +127,13 @@ class FaultSampler(Sampler):
 
     def _note_skipped(self, skipped: SkippedState) -> None:
         self.config.observed.approximations.add(Cause.UNEVALUATED, str(skipped))
+
+    def _note_malformed(self, error: BadRequest) -> None:
+        """Note a reply that may be a tampering node's lie. The search goes on, to find one that the check can judge."""
+        if not self._has_malformed_reply:
+            text = f"with a tampering node, a client got a reply that the check cannot judge ({error})"
+            self.config.observed.approximations.add(Cause.NOT_REPRODUCED, text)
+        self._has_malformed_reply = True
 
     def _count_steps(self) -> None:
         steps = self._system.steps - self._counted
@@ -169,7 +188,7 @@ class FaultSampler(Sampler):
         self.limits.states += system.steps - self._counted
         self._counted = system.steps
         found = None
-        if execution.ending not in (None, PRUNED) and execution.steps_in_bounds is None:
+        if execution.ending not in (None, PRUNED, MALFORMED) and execution.steps_in_bounds is None:
             found = self._shrunk(execution)
         elif healing is not None:
             found = self._missing_output(healing) or self._missed_goal(healing)
@@ -231,6 +250,8 @@ class FaultSampler(Sampler):
             return
         self._suspicions.check()
         self._spot_checks.check()
+        if self._shortening is not None:
+            self._shortening.check()
 
     def _can_decide(self, healing: Healing) -> bool:
         """Return whether the model can tell that ``healing`` is stuck. With exact times, no state repeats."""
@@ -277,8 +298,7 @@ class FaultSampler(Sampler):
         for goal in decidable:
             if found := self._violation_of(goal, healing, is_missed=goal in missed):
                 return found
-        self._note_false_goals(healing)
-        return None
+        return self._long_stall(healing)
 
     def _violation_of(self, goal: Predicate, healing: Healing, *, is_missed: bool) -> Found | None:
         """Ask the model whether ``goal`` can stay false after the faults of ``healing``, and return such a run."""
@@ -298,20 +318,61 @@ class FaultSampler(Sampler):
         if is_missed:
             shrunk = self._shrunk_healing(healing, lambda one: goal in one.missed_goals())
             moments = [shrunk.first, shrunk.last, moment]
-        for candidate in moments:
-            if found := self._in_model(partial(model_checks.missed_goal, self, candidate, goal)):
-                return found
+        if found := self._short_violation(goal, moments):
+            return found
+        if found := self._in_model(partial(model_checks.missed_goal, self, moment, goal, steps_max=0)):
+            return found
         text = "the model found an execution that keeps it false, but could not repeat that execution"
         self.config.observed.approximations.add(Cause.NOT_REPRODUCED, describe_undecided(goal, text))
         return None
 
-    def _note_false_goals(self, healing: Healing) -> None:
-        """Go on with ``healing`` for much longer if it misses a goal, and note the goals that are still false then."""
+    def _short_violation(self, goal: Predicate, moments: Sequence[Moment]) -> Found | None:
+        """Return a shortened violation of ``goal`` from the first of ``moments`` with one, unless that takes long."""
+
+        def first_found() -> Found | None:
+            questions = (partial(model_checks.missed_goal, self, moment, goal) for moment in moments)
+            return next(filter(None, map(self._in_model, questions)), None)
+
+        self._shortening = ModelShare(0, lambda: 0, self._model_work, granted=SHORTENING_WORK)
+        return self._shortening.ask(first_found)
+
+    def _long_stall(self, healing: Healing) -> Found | None:
+        """Go on with ``healing`` for much longer if it misses a goal. Return the stall that the model then finds."""
         if all(goal in self._false_goals for goal in healing.missed_goals()):
-            return
+            return None
         before = self._system.steps
         healing.run(PATIENT_STEPS)
         self._healing_steps += self._system.steps - before
+        for goal in healing.missed_goals():
+            if found := self._in_model(partial(model_checks.endless_stall, self, healing, goal)):
+                return self._shrunk_stall(healing, goal, found)
+        self._note_false_goals(healing)
+        return None
+
+    def _shrunk_stall(self, healing: Healing, goal: Predicate, found: Found) -> Found:
+        """Return a shorter counterexample than ``found``, if fewer moves before ``healing`` give one."""
+        system = self._system
+        # The clients' remaining requests take longer than an ordinary continuation lasts.
+        length = healing.active_steps + HEALING_STEPS_PER_NODE * self.rules.count
+
+        def healed(execution: Execution, steps: int) -> Healing:
+            continuation = Healing(execution, [goal], healing.seed)
+            continuation.run(steps)
+            return continuation
+
+        def test(execution: Execution) -> bool:
+            return bool(healed(execution, length).missed_goals())
+
+        before_healing = healing.execution.moves[: healing.first_move]
+        moves = shrink(system, before_healing, test, tries_other_endings=False, steps_max=STALL_SHRINKING_STEPS)
+        shrunk = healed(system.run(moves), length + model_checks.STEADY_STEPS)
+        if not shrunk.missed_goals():
+            return found
+        other = self._in_model(partial(model_checks.endless_stall, self, shrunk, goal))
+        return min(found, other or found, key=lambda one: len(one.failure.steps))
+
+    def _note_false_goals(self, healing: Healing) -> None:
+        """Note the goals that are still false at the end of ``healing``, although the model has found no cycle."""
         when = "at its end" if healing.is_idle else f"{PATIENT_STEPS:,} steps after the last fault"
         for goal in healing.missed_goals():
             text = f"in one execution it is still false {when}, but no cycle was found that keeps it false for ever"

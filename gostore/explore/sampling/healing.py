@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from gostore.check.predicates import EVENTUALLY_ALWAYS, Predicate, argument_of, satisfies
 from gostore.explore.model.step import StepKind
 from gostore.explore.sampling.channels import Packet
-from gostore.explore.sampling.execution import PRUNED, Execution, Move, move_of
+from gostore.explore.sampling.execution import PRUNED, RESULT, Execution, Move, move_of
 from gostore.explore.sampling.scheduler import SEED_BITS
 from gostore.explore.walk import TokenStep
 
@@ -33,17 +33,21 @@ class Moment(NamedTuple):
 class Healing:
     """The fault-free continuation of ``execution``, which watches the ``goals``. ``seed`` decides its choices.
 
-    ``first`` is the moment at which it begins. ``is_idle`` says that nothing is left to happen.
+    ``first`` is the moment at which it begins. ``is_idle`` says that nothing is left to happen. ``active_steps`` counts
+    the steps of the execution up to the latest request, restart, result, random draw or reading of a clock.
     """
 
     def __init__(self, execution: Execution, goals: Sequence[Predicate], seed: int) -> None:
         self.execution = execution
         self.seed = seed
         self.is_idle = False
+        self.active_steps = len(execution.steps)
         self.first_move = len(execution.moves)
         self.first = Moment(execution.steps[:], execution.channels.in_flight[:])
         self._quiet_steps: int | None = None
         """The number of steps up to the latest state within the bounds in which no message was in flight."""
+        self._settled_steps: int | None = None
+        """The same for the first such state after the ``active_steps``."""
         self._rng = Random(seed)
         self._is_in_order = self._rng.random() < 0.5
         self._rules = execution.system.rules
@@ -56,17 +60,24 @@ class Healing:
         """The latest moment within the bounds at which no message was in flight, or else the first one."""
         return self.first if self._quiet_steps is None else Moment(self.execution.steps[: self._quiet_steps], ())
 
+    @property
+    def settled(self) -> Moment:
+        """The first moment like :attr:`last` that follows the ``active_steps``, or else the last one."""
+        return self.last if self._settled_steps is None else Moment(self.execution.steps[: self._settled_steps], ())
+
     def run(self, steps: int) -> None:
         """Take up to so many further ``steps``, until nothing is missing any more."""
         execution = self.execution
         end = len(execution.steps) + steps
         self._leave_pruned_state()
         while execution.ending is None:
+            clock_reads = execution.system.clock_reads
             self._evaluate_goals()
             if execution.down and execution.channels.has_silent_losses and self._rules.has_final_crashes:
                 execution.channels.drop_to(execution.down)
             if not execution.channels.in_flight and execution.steps_in_bounds is None:
                 self._quiet_steps = len(execution.steps)
+                self._settled_steps = self._settled_steps or self._quiet_steps
             if len(execution.steps) >= end or self._has_healed():
                 return
             if (move := self._next_move()) is None:
@@ -76,7 +87,15 @@ class Healing:
                 if execution.steps_in_bounds is not None:
                     return
                 execution.lift_bounds()
+            elif self._was_active(move) or execution.system.clock_reads > clock_reads:
+                self.active_steps = len(execution.steps)
+                self._settled_steps = None
             self._leave_pruned_state()
+
+    def _was_active(self, move: Move) -> bool:
+        """Return whether ``move``, which is the latest one, has done more than a retransmission or a heartbeat does."""
+        _, _, _, _, *draws = self.execution.steps[-1]
+        return move.kind in (StepKind.REQUEST, StepKind.RESTART) or RESULT in self.execution.outputs or bool(draws)
 
     def _leave_pruned_state(self) -> None:
         if self.execution.ending == PRUNED:

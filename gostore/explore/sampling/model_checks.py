@@ -7,15 +7,18 @@ from typing import Final
 
 from gostore.check.predicates import Predicate
 from gostore.core.errors import BadRequest
+from gostore.explore.counterexample_token import budget_of
 from gostore.explore.diagnosis.shortening import shorten
 from gostore.explore.liveness.counterexample import build_counterexample
+from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.liveness.lassos import lasso_from, steps_before_cycle
 from gostore.explore.liveness.trace_verdict import Stall
 from gostore.explore.model.continuation import FairState
 from gostore.explore.model.global_state import GlobalState, Rules
 from gostore.explore.model.network import Network
 from gostore.explore.model.rescue import RescueSearch
 from gostore.explore.sampling.execution import Execution
-from gostore.explore.sampling.healing import Moment
+from gostore.explore.sampling.healing import Healing, Moment
 from gostore.explore.sampling.model_steps import ModelRun
 from gostore.explore.sampling.sampler import Found, Sampler, subject_of_goal
 from gostore.explore.search.state_checker import is_reached_in, violation_in
@@ -24,6 +27,9 @@ from gostore.explore.walk import TokenStep, state_after
 
 SHORTENING_STEPS: Final = 5_000
 """The number of steps that the model may take to shorten an execution further, after its faults were shrunk."""
+
+STEADY_STEPS: Final = 1_000
+"""The number of steps without any result within which the retransmissions and heartbeats of a stall must repeat."""
 
 
 def reproduce(sampler: Sampler, steps: Sequence[TokenStep], ending: str | Predicate) -> Found | None:
@@ -89,15 +95,18 @@ def misses_goal(sampler: Sampler, moment: Moment, goal: Predicate) -> bool:
     return _stem_to_cycle(sampler, moment, goal) is not None
 
 
-def missed_goal(sampler: Sampler, moment: Moment, goal: Predicate) -> Found | None:
-    """Return a counterexample to ``goal`` in which faults stop at ``moment`` or earlier, if there is one."""
+def missed_goal(sampler: Sampler, moment: Moment, goal: Predicate, steps_max: int = SHORTENING_STEPS) -> Found | None:
+    """Return a counterexample to ``goal`` in which faults stop at ``moment`` or earlier, if there is one.
+
+    Shortening it takes up to ``steps_max`` steps.
+    """
     if sampler.rules.timing is not None:
         return _timed_stall(sampler, moment, goal)
     if (stem := _stem_to_cycle(sampler, moment, goal)) is None:
         return None
     run, root = stem
     cycles = sampler.cycles[goal]
-    return Found(*build_counterexample(cycles, run.steps, root, subject_of_goal(goal), SHORTENING_STEPS), goal)
+    return Found(*build_counterexample(cycles, run.steps, root, subject_of_goal(goal), steps_max), goal)
 
 
 def _timed_stall(sampler: Sampler, moment: Moment, goal: Predicate) -> Found | None:
@@ -112,15 +121,53 @@ def _timed_stall(sampler: Sampler, moment: Moment, goal: Predicate) -> Found | N
     return Found(sampler.rules, Failure(text, "eventually", run.steps), goal)
 
 
-def _stem_to_cycle(sampler: Sampler, moment: Moment, goal: Predicate) -> tuple[ModelRun, FairState] | None:
-    rules = _with_old_messages(sampler)
+def endless_stall(sampler: Sampler, healing: Healing, goal: Predicate) -> Found | None:
+    """Return a counterexample to ``goal`` if ``healing`` ends in a stuck state, or with steps that repeat for ever."""
+    if healing.is_idle:
+        return missed_goal(sampler, healing.last, goal, steps_max=0)
+    steps = healing.execution.steps
+    if len(steps) - healing.active_steps < STEADY_STEPS:
+        return None
+    length = healing.active_steps + STEADY_STEPS
+    if sampler.rules.timing is not None:
+        return _endless_timed_stall(sampler, steps[:length], goal)
+    if (stem := _stem_to(sampler, healing.settled, goal)) is None:
+        return None
+    run, root = stem
     cycles = sampler.cycles[goal]
+    if (lasso := lasso_from(cycles.model, root, length)) is None:
+        return None
+    cycles.add_counterexample(root, lasso)
+    # The search for cycles has missed this one, so it could not tell whether a shorter stem leads to one either.
+    return Found(*build_counterexample(cycles, run.steps, root, subject_of_goal(goal), steps_max=0), goal)
+
+
+def _endless_timed_stall(sampler: Sampler, encoded: Sequence[TokenStep], goal: Predicate) -> Found | None:
+    rules = sampler.rules.again(sampler.rules.network, budget_of(encoded))
+    rules.steering = rules.steering.without_bounds()
+    run = _any_run_of(rules, encoded)
+    if run is None or run.error is not None:
+        return None
+    model = FairModel(rules, goal)
+    if (steps := steps_before_cycle(model, run.steps, STEADY_STEPS)) is None:
+        return None
+    text = Stall(len(steps), 0, goes_on=True, must_last=model.must_last).describe(subject_of_goal(goal))
+    return Found(rules, Failure(text, "eventually", steps), goal)
+
+
+def _stem_to_cycle(sampler: Sampler, moment: Moment, goal: Predicate) -> tuple[ModelRun, FairState] | None:
+    stem = _stem_to(sampler, moment, goal)
+    return None if stem is None or sampler.cycles[goal].counterexample(stem[1]) is None else stem
+
+
+def _stem_to(sampler: Sampler, moment: Moment, goal: Predicate) -> tuple[ModelRun, FairState] | None:
+    """Return the model's run up to ``moment``, and the state in which the search for ``goal`` would begin there."""
+    rules = _with_old_messages(sampler)
     run = _any_run_of(rules, moment.steps)
     if run is None or run.error is not None:
         return None
     in_flight = run.numbers_of(moment.in_flight) if rules.network.is_lossy else rules.in_flight(run.state)
-    root = cycles.model.state(run.state.nodes, run.state.clients, in_flight)
-    return None if cycles.counterexample(root) is None else (run, root)
+    return run, sampler.cycles[goal].model.state(run.state.nodes, run.state.clients, in_flight)
 
 
 def _with_old_messages(sampler: Sampler) -> Rules:

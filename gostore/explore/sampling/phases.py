@@ -9,6 +9,8 @@ testing", 2012), and one of three styles of phase:
   long stretches of normal work.
 * A *chaotic* phase takes steps in almost any order. This reaches races between messages, timers and crashes.
 
+Byzantine nodes add a fourth style, which :mod:`gostore.explore.sampling.scenes` draws.
+
 In any style, the messages with one label may be *diverted*: they have other cut links than the rest. A node can then
 win an election and replicate to nobody, or have different quorums in two rounds.
 """
@@ -41,6 +43,20 @@ class Style(Enum):
     QUORUM = auto()
     TIMELY = auto()
     CHAOTIC = auto()
+    SCENES = auto()
+
+
+BASIC_STYLES: Final = (Style.QUORUM, Style.TIMELY, Style.CHAOTIC)
+"""The styles that need no Byzantine node."""
+
+
+class Scene(Enum):
+    """The kinds of phase in the style ``SCENES``."""
+
+    CONNECTED = auto()
+    SPLIT = auto()
+    LONE_WITNESS = auto()
+    WITHOUT_WITNESS = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +110,8 @@ class Phase:
     the label ``diverted``, the ``diverted_cut_links`` hold instead. The timers of the nodes ``ticking`` expire until
     ``timeouts`` of them have sent something. The clients send at most so many ``requests``. A client of the nodes
     ``asked`` sends a request before the messages in flight with the probability ``request``, and a timer expires before
-    them with the probability ``timer``. The clients of the nodes ``eager`` send one whenever no message can arrive.
+    them with the probability ``timer``. The clients of the nodes ``eager`` send one whenever no message can arrive. The
+    messages of the nodes ``rushing`` overtake all others, and the ``withheld`` ones do not arrive.
     """
 
     length: int
@@ -111,6 +128,8 @@ class Phase:
     may_retry: bool = True
     diverted: Hashable = None
     diverted_cut_links: int = ALL_LINKS
+    rushing: Collection[int] = ()
+    withheld: Collection[Packet] = ()
     sent: set[Hashable] = field(default_factory=set)
     """The messages of this phase so far."""
     duplicates: set[Packet] = field(default_factory=set)
@@ -125,12 +144,15 @@ class Cast(NamedTuple):
     """What the phases of an execution share: the ``order`` of the nodes, and the label that may be ``diverted``.
 
     The order begins with the actor of a quorum phase and its rival. The actor reaches the last nodes. The ``delayed``
-    packets are exempt from the losses between two phases.
+    packets are exempt from the losses between two phases. The style ``SCENES`` also remembers its latest ``scene``, and
+    the packets that it has ``withheld``.
     """
 
     order: tuple[int, ...]
     diverted: Hashable
     delayed: tuple[Packet, ...] = ()
+    scene: Scene | None = None
+    withheld: frozenset[Packet] = frozenset()
 
 
 class _Plan(NamedTuple):
@@ -244,7 +266,7 @@ class Phases:
             length=STEPS_PER_NODE * self._count,
             goal=plan.goal,
             times=plan.times,
-            cut_links=_links_outside(group, self._count) & ~replies,
+            cut_links=links_outside(group, self._count) & ~replies,
             ticking=nodes_at(plan.ticking),
             timeouts=plan.timeouts,
             asked=group,
@@ -252,7 +274,7 @@ class Phases:
             request=plan.request,
             requests=plan.requests,
             diverted=self.cast.diverted,
-            diverted_cut_links=_links_outside(reach, self._count),
+            diverted_cut_links=links_outside(reach, self._count),
         )
 
     def _next_order(self) -> list[int]:
@@ -295,7 +317,7 @@ class Phases:
         )
 
 
-def _links_outside(group: Sequence[int], nodes: int) -> int:
+def links_outside(group: Sequence[int], nodes: int) -> int:
     """Return the links that do not connect two nodes of ``group``, as :attr:`Phase.cut_links`."""
     members = sum(1 << node for node in group)
     return ~sum(members << sender * nodes for sender in group)

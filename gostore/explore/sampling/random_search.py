@@ -25,6 +25,9 @@ SHARES: Final = {Style.QUORUM: 0.7, Style.TIMELY: 0.1, Style.CHAOTIC: 0.2}
 SHARES_WITHOUT_TIMERS: Final = {Style.QUORUM: 0.35, Style.TIMELY: 0.05, Style.CHAOTIC: 0.6}
 """The same for a protocol without timers. It has no failovers, so most of its bugs are races."""
 
+BYZANTINE_SHARES: Final = {Style.SCENES: 0.7, Style.QUORUM: 0.1, Style.TIMELY: 0.05, Style.CHAOTIC: 0.15}
+"""The same for a protocol with timers and Byzantine nodes. The timers of a single node change little there."""
+
 IDLE_END_SHARE: Final = 0.5
 """The probability that an execution ends after a phase that has not changed its abstract state."""
 
@@ -47,6 +50,10 @@ FRESH_PHASES: Final = (4, 6, 10)
 FURTHER_PHASES: Final = (2, 3, 4)
 """The numbers of phases for which an execution may run, from the initial state and from a checkpoint."""
 
+SCENES: Final = (2, 2, 3)
+FRESH_SCENES_SHARE: Final = 0.7
+"""Scenes are long, so two or three of them make an execution, and this share of those begin in the initial state."""
+
 STEPS_MAX: Final = 1_000
 """The length beyond which an execution does not become a checkpoint."""
 
@@ -61,7 +68,7 @@ class RandomSearch:
         self._executions = 0
         self._latest_discovery = 0
         """The number of the latest execution that has reached a new situation."""
-        self._steps = dict.fromkeys(SHARES, 0)
+        self._steps = dict.fromkeys(Style, 0)
         self._outputs: Counter[Hashable] = Counter()
         self._coverage = Coverage()
 
@@ -75,11 +82,12 @@ class RandomSearch:
         rng = self._rng
         before = self._system.steps
         self._executions += 1
-        shares = SHARES if self._system.has_timers else SHARES_WITHOUT_TIMERS
+        shares = self._shares()
         style = min(shares, key=lambda one: self._steps[one] / shares[one])
         is_calm = self._executions % CALM_EVERY == 1
         mixture = Mixture.drawn(rng, style).without_faults() if is_calm else Mixture.drawn(rng, style)
-        is_fresh = is_calm or self._executions <= FRESH_EXECUTIONS or rng.random() < FRESH_SHARE
+        fresh_share = FRESH_SCENES_SHARE if style is Style.SCENES else FRESH_SHARE
+        is_fresh = is_calm or self._executions <= FRESH_EXECUTIONS or rng.random() < fresh_share
         checkpoint = None if is_fresh else self._coverage.choose(rng)
         if checkpoint is None:
             execution = self._system.begin(first_starts(rng, self._system.rules.count, mixture))
@@ -88,9 +96,16 @@ class RandomSearch:
         scheduler = Scheduler(execution, mixture, rng, self._outputs)
         if checkpoint is not None and rng.random() < SAME_CAST_SHARE:
             scheduler.phases.cast = checkpoint.cast
-        self._run_phases(execution, scheduler, rng.choice(FRESH_PHASES if is_fresh and not is_calm else FURTHER_PHASES))
+        phases = FRESH_PHASES if is_fresh and not is_calm else FURTHER_PHASES
+        self._run_phases(execution, scheduler, rng.choice(SCENES if style is Style.SCENES else phases))
         self._steps[style] += self._system.steps - before
         return execution
+
+    def _shares(self) -> dict[Style, float]:
+        system = self._system
+        if not system.has_timers:
+            return SHARES_WITHOUT_TIMERS
+        return BYZANTINE_SHARES if 0 < len(system.byzantine) < system.rules.count else SHARES
 
     def _run_phases(self, execution: Execution, scheduler: Scheduler, phases: int) -> None:
         state = None

@@ -21,6 +21,7 @@ from gostore.explore.sampling.channels import Packet
 from gostore.explore.sampling.conditions import Conditions
 from gostore.explore.sampling.execution import RESULT, Execution, Move, move_of
 from gostore.explore.sampling.phases import Mixture, Phase, Phases, Style
+from gostore.explore.sampling.scenes import next_scene
 
 SEED_BITS: Final = 64
 
@@ -84,7 +85,10 @@ class Scheduler:
         if self._execution.system.rules.rounds is not None:
             self._run_round()
             return
-        phase = self.phases.next(self._execution.moves[-1].node)
+        if self._mixture.style is Style.SCENES:
+            phase, self.phases.cast = next_scene(self._execution, self.phases.cast, self._rng)
+        else:
+            phase = self.phases.next(self._execution.moves[-1].node)
         phase.may_retry = self._rng.random() < RETRYING_SHARE
         if self._is_timed:
             stretch = self._rng.choice(TIMED_STRETCHES)
@@ -160,12 +164,16 @@ class Scheduler:
             if not (other_cut if packet.label == diverted else cut) >> packet.sender * count + packet.to & 1
             and packet.to not in down
         ]
+        if phase.withheld:
+            arriving = [packet for packet in arriving if packet not in phase.withheld]
         return [packet for packet in arriving if packet not in phase.duplicates] if phase.duplicates else arriving
 
     def _delivery(self, phase: Phase, arriving: list[Packet]) -> Move | None:
         if not arriving:
             return None
         rng = self._rng
+        if phase.rushing:
+            arriving = [packet for packet in arriving if packet.sender in phase.rushing] or arriving
         packet = rng.choice(arriving) if rng.random() < self._mixture.overtake else arriving[0]
         if self._channels.keeps_duplicates and rng.random() < DUPLICATED_SHARE * self._mixture.old:
             phase.duplicates.add(packet)

@@ -17,7 +17,7 @@ from typing import Final
 
 from gostore.explore.model.step import StepKind
 from gostore.explore.sampling.execution import Execution, Move, System
-from gostore.explore.sampling.phases import Mixture, Style
+from gostore.explore.sampling.phases import BASIC_STYLES, Mixture
 from gostore.explore.sampling.scheduler import Scheduler
 
 STEPS_MAX: Final = 100_000
@@ -30,9 +30,11 @@ Test = Callable[[Execution], bool]
 """Returns whether an execution shows what the shrinker must preserve. It may continue the execution."""
 
 
-def shrink(system: System, moves: Sequence[Move], test: Test, *, tries_other_endings: bool) -> list[Move]:
+def shrink(
+    system: System, moves: Sequence[Move], test: Test, *, tries_other_endings: bool, steps_max: int = STEPS_MAX
+) -> list[Move]:
     """Return the moves of a short execution that passes ``test``, or ``moves`` if even these do not pass it."""
-    shrinker = _Shrinker(system, test)
+    shrinker = _Shrinker(system, test, steps_max)
     best = shrinker.reduced(list(moves))
     best = shrinker.without_pairs(best)
     return shrinker.with_other_ending(best) if tries_other_endings else best
@@ -41,11 +43,11 @@ def shrink(system: System, moves: Sequence[Move], test: Test, *, tries_other_end
 class _Shrinker:
     """The attempts to shrink one execution. The first moves, which start the nodes, always stay."""
 
-    def __init__(self, system: System, test: Test) -> None:
+    def __init__(self, system: System, test: Test, steps_max: int) -> None:
         self._system = system
         self._test = test
         self._first = system.rules.count
-        self._end = system.steps + STEPS_MAX
+        self._end = system.steps + steps_max
 
     def _tried(self, moves: list[Move], candidate: list[Move]) -> list[Move]:
         """Return the moves of ``candidate`` that happen, if they pass the test and are no more than ``moves``."""
@@ -102,7 +104,7 @@ class _Shrinker:
         while system.steps < end and len(moves) > self._first + 1:
             system.rules.nodes.work.check()
             execution = system.run(moves[: rng.randrange(self._first, len(moves))])
-            scheduler = Scheduler(execution, Mixture.drawn(rng, rng.choice(list(Style))), rng, outputs)
+            scheduler = Scheduler(execution, Mixture.drawn(rng, rng.choice(BASIC_STYLES)), rng, outputs)
             for _ in range(4):
                 if len(execution.moves) < 2 * len(moves):
                     scheduler.inject_faults()

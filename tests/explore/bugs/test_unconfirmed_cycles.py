@@ -57,7 +57,7 @@ def test_an_unconfirmed_cycle_survives_a_restart_of_the_model():
 
 
 def test_a_counterexample_that_the_model_cannot_repeat_is_named(monkeypatch):
-    monkeypatch.setattr(model_checks, "missed_goal", lambda *arguments: None)
+    monkeypatch.setattr(model_checks, "missed_goal", lambda *arguments, **options: None)
     result = gs.explore(Stuck, 1, eventually=is_done, mode="random", max_states=20)
     assert "could not repeat that execution" in result.reason
 
