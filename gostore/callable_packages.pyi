@@ -36,6 +36,7 @@ class check(_check.CheckResult):  # noqa: N801
     Serializability: TypeAlias = _check.Serializability
     Serializable: TypeAlias = _check.Serializable
     Transaction: TypeAlias = _check.Transaction
+    Unmet: TypeAlias = _check.Unmet
     Linearizable: TypeAlias = _check.Linearizable
     InvariantViolation: TypeAlias = _check.InvariantViolation
     Invariant: TypeAlias = _check.EventInvariant
@@ -47,6 +48,7 @@ class check(_check.CheckResult):  # noqa: N801
     delivered = staticmethod(_check.delivered)
     judge = staticmethod(_check.judge)
     lost_writes = staticmethod(_check.lost_writes)
+    none_of = staticmethod(_check.none_of)
     observed = staticmethod(_check.observed)
     read_history = staticmethod(_check.read_history)
     replied = staticmethod(_check.replied)
