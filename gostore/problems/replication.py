@@ -31,6 +31,15 @@ CONCURRENT_CLIENTS_SHARE: Final = 0.6
 CONCURRENT_NODES_MAX: Final = 3
 """The number of nodes with clients in such a test. The time to check a history is exponential in the clients."""
 
+REMOVALS_SHARES: Final = (0.75, 0.25)
+"""The shares of random tests that remove servers, for an even and an odd number of them.
+
+Only with an even number can two different removals leave majorities that do not intersect.
+"""
+
+REMOVALS_WITH_CRASHES_SHARE: Final = 0.3
+"""The share of those tests that have crashes. Rival changes need several elections, which crashes mostly disturb."""
+
 READS_EVERYWHERE_SHARE: Final = 0.5
 """The share of random tests in which each write is followed by a read at every other node, if a class trusts clocks."""
 
@@ -166,8 +175,8 @@ class StateMachineReplication(Register):
     snapshots: bool = False
     """Whether a node may skip commands, by delivering a value whose field ``executed`` counts those up to there."""
     reconfigures: bool = False
-    """Whether the request ``remove_server(node)`` removes a member. Half of the random tests then have two of these,
-    and check only safety."""
+    """Whether the request ``remove_server(node)`` removes a member. About half of the random tests then have two of
+    these, and check only safety."""
 
     def _logs(self, view: RunView) -> list[tuple[str, list[Any]]]:
         return with_skipped_commands(view.lives) if self.snapshots else view.lives
@@ -213,14 +222,17 @@ class StateMachineReplication(Register):
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         spec = super().adapt(rng, spec)
-        if not self.reconfigures or len(spec.names) < 4 or rng.random() < 0.5:
+        size = len(spec.names)
+        if not self.reconfigures or size < 4 or rng.random() >= REMOVALS_SHARES[size % 2]:
             return spec
         # Two rivals each remove another server, so that their configurations have majorities that do not intersect.
         one, other, *removed = rng.sample(spec.names, 4)
         ask = {
-            node: [(REMOVE_SERVER, removed[index]), ("write", index + 1), "read"]
+            node: [(REMOVE_SERVER, removed[index]), ("write", index + 1), "read", ("write", index + 3)]
             for index, node in enumerate((one, other))
         }
+        if rng.random() >= REMOVALS_WITH_CRASHES_SHARE:
+            spec = spec.replace(crashes=0)
         return spec.without("eventually", "eventually_always").replace(ask=ask, kinds={REMOVE_SERVER: None})
 
     def requests(self, rng: Random, view: RunView, count: int) -> Workload:

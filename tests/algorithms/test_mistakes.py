@@ -34,7 +34,6 @@ UNCONFIRMED = {
     "epaxos.OneBallotVariable": "four recoveries of one instance, with particular losses in each",
     "hotstuff.TrustsCertificates": "a Byzantine leader that builds two chains on certificates with too few votes",
     "raft.CommitsOldTerms": "four terms, in which two leaders alternate as in Figure 8",
-    "raft_membership.ChangesBeforeFirstCommit": "two leaders that remove different servers, and a third election",
 }
 """The mistakes that several CPU seconds of search from the class alone have missed, with what a catch needs."""
 
