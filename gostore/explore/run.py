@@ -19,10 +19,10 @@ from gostore.core.user_arguments import check_positive_number, from_numpy_scalar
 from gostore.explore.findings import Findings
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED, SearchLimits
-from gostore.explore.loaded_classes import loaded_classes_released
 from gostore.explore.memory_limit import MemoryLimit, parse_max_memory
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget
+from gostore.explore.model.loaded_classes import loaded_classes_released
 from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.properties import check_properties, simulate_properties, with_all_id_orders
 from gostore.explore.remedies import SearchOptions

@@ -18,8 +18,8 @@ from gostore.explore.bugs.instances import Instances
 from gostore.explore.findings import Findings
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import SearchLimits
-from gostore.explore.loaded_classes import loaded_classes_released
 from gostore.explore.memory_limit import MemoryLimit
+from gostore.explore.model.loaded_classes import loaded_classes_released
 from gostore.explore.model.object_states import NODES_MAX
 from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.sampling.session import RandomSession, sampling_budget
