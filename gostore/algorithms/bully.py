@@ -27,7 +27,16 @@ class Coordinator:
     """Announces that the sender is the leader."""
 
 
-@gs.solves("election", winner="last", may_change=True, is_stable=True, cost="Election == n * (n - 1) / 2")
+@gs.solves(
+    "election",
+    winner="last",
+    may_change=True,
+    is_stable=True,
+    query="leader",
+    refuses_unknown=True,
+    settles_within_s="timeout_s",
+    cost="Election == n * (n - 1) / 2",
+)
 @gs.assumes(
     channels="fifo",
     topology="complete",

@@ -63,7 +63,14 @@ def distance(start: int, end: int) -> int:
     return (end - start - 1) % IDENTIFIERS + 1
 
 
-@gs.solves("distributed hash table", neighbours="successors", joined={"is_joined": True, "successors": 2})
+@gs.solves(
+    "distributed hash table",
+    neighbours="successors",
+    joined={"is_joined": True, "successors": 2},
+    avoids_crashed=True,
+    refuses_unknown=True,
+    settles_within_s="max((n + 3) * period_s, 2 * period_s + 2 * timeout_s)",
+)
 @gs.assumes(
     channels="reliable",
     topology="complete",

@@ -29,7 +29,16 @@ class ShuffleReply:
     entries: dict[str, int]
 
 
-@gs.solves("overlay", neighbours="view", size="view_size", cost="messages ~ 2 * n * time_s / period_s")
+@gs.solves(
+    "overlay",
+    neighbours="view",
+    size="view_size",
+    query="sample",
+    is_sampled=True,
+    refuses_unknown=True,
+    settles_within_s="(n + 4) * period_s",
+    cost="messages ~ 2 * n * time_s / period_s",
+)
 @gs.assumes(channels="lossy", topology="complete", faults="crash-stop", conditions=[overlays.RUNNING_CONTACT])
 @gs.shows("gostore.algorithms.demos.cyclon")
 class Cyclon:

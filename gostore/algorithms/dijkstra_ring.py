@@ -16,7 +16,7 @@ class State:
     value: int
 
 
-@gs.solves("self-stabilizing token ring", cost="messages ~ n * time_s / period_s")
+@gs.solves("self-stabilizing token ring", refuses_unknown=True, cost="messages ~ n * time_s / period_s")
 @gs.assumes(
     channels="fifo",
     topology="directed ring",

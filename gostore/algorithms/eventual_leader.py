@@ -10,7 +10,7 @@ from gostore.algorithms.heartbeat_detector import HeartbeatDetector
 from gostore.algorithms.parameters import check_layer
 
 
-@gs.solves("election", winner="first", may_change=True)
+@gs.solves("election", winner="first", may_change=True, query="leader", refuses_unknown=True)
 @gs.assumes(channels="lossy", topology="complete", faults="crash-stop", tolerates="all but one")
 @gs.shows("gostore.algorithms.demos.eventual_leader")
 class EventualLeader:

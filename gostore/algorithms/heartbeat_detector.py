@@ -15,7 +15,14 @@ class Heartbeat:
     """Says that the sender is running."""
 
 
-@gs.solves("failure detection", cost="messages ~ n * (n - 1) * time_s / period_s")
+@gs.solves(
+    "failure detection",
+    query="suspected",
+    refuses_unknown=True,
+    suspects_after_s="(patience + 1) * period_s",
+    settles_within_s="(patience + 1) * period_s",
+    cost="messages ~ n * (n - 1) * time_s / period_s",
+)
 @gs.assumes(
     channels="lossy",
     faults="crash-recovery",

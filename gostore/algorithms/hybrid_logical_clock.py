@@ -24,7 +24,9 @@ class Stamped:
     value: Any
 
 
-@gs.solves("logical clock", is_physical=True, cost="messages == count('send')")
+@gs.solves(
+    "logical clock", is_physical=True, counts_events=True, refuses_unknown=True, cost="messages == count('send')"
+)
 @gs.assumes(channels="lossy", faults="crash-stop", tolerates="all but one")
 @gs.shows("gostore.algorithms.demos.hybrid_logical_clock")
 class HybridLogicalClock:

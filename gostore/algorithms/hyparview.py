@@ -83,6 +83,10 @@ class ShuffleReply:
     neighbours="active",
     size="active_size",
     is_symmetric=True,
+    is_stable=True,
+    query="neighbours",
+    refuses_unknown=True,
+    settles_within_s="(n + 4) * period_s",
     announces_evictions=True,
     cost="KeepAlive <= active_size * n * time_s / period_s",
 )

@@ -75,7 +75,15 @@ class Lookup:
 
 
 @gs.solves(
-    "distributed hash table", metric="xor", neighbours="buckets", stores_values=True, joined={"is_joined": True, "k": 2}
+    "distributed hash table",
+    metric="xor",
+    neighbours="buckets",
+    stores_values=True,
+    joined={"is_joined": True, "k": 2},
+    replicas="k",
+    avoids_crashed=True,
+    refuses_unknown=True,
+    settles_within_s="timeout_s",
 )
 @gs.assumes(
     channels="reliable",

@@ -6,7 +6,7 @@ import gostore as gs
 from gostore.algorithms.logical_clock import LogicalClock
 
 
-@gs.solves("logical clock", cost="messages == count('send')")
+@gs.solves("logical clock", counts_events=True, cost="messages == count('send')")
 @gs.shows("gostore.algorithms.demos.lamport_clock")
 class LamportClock(LogicalClock):
     """Stamps a node's events with a number, including the messages that it sends through :meth:`send`.

@@ -22,7 +22,15 @@ class Share:
     weight: float
 
 
-@gs.solves("averaging", estimate="estimate", is_convex=True, cost="messages ~ n * time_s / period_s")
+@gs.solves(
+    "averaging",
+    estimate="estimate",
+    is_convex=True,
+    weight="weight",
+    query="estimate",
+    refuses_unknown=True,
+    cost="messages ~ n * time_s / period_s",
+)
 @gs.assumes(channels="reliable", topology="connected", faults="none", membership="fixed", links="fixed")
 @gs.shows("gostore.algorithms.demos.push_sum")
 class PushSum:

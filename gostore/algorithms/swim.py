@@ -53,7 +53,14 @@ class Ack:
     updates: dict[str, Status]
 
 
-@gs.solves("failure detection", cost="messages ~ 2 * n * time_s / period_s")
+@gs.solves(
+    "failure detection",
+    query="suspected",
+    refuses_unknown=True,
+    suspects_after_s="(1 + suspicion_periods) * period_s",
+    settles_within_s="(n + suspicion_periods) * period_s",
+    cost="messages ~ 2 * n * time_s / period_s",
+)
 @gs.assumes(
     channels="lossy",
     topology="complete",

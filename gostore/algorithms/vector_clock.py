@@ -8,7 +8,7 @@ import gostore as gs
 from gostore.algorithms.logical_clock import LogicalClock
 
 
-@gs.solves("logical clock", is_vector=True, cost="messages == count('send')")
+@gs.solves("logical clock", is_vector=True, counts_events=True, comparison="precedes", cost="messages == count('send')")
 @gs.shows("gostore.algorithms.demos.vector_clock")
 class VectorClock(LogicalClock):
     """Stamps each event with the number of each node's events that it knows of, such as ``{"n1": 2, "n3": 1}``.

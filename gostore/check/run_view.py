@@ -9,7 +9,16 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from gostore.check.run_records import Abandoned, Answered, Crash, Delivery, RecordedNodes, Records, Requested
+from gostore.check.run_records import (
+    Abandoned,
+    Answered,
+    Crash,
+    Delivery,
+    RecordedNodes,
+    Records,
+    Requested,
+    with_records,
+)
 from gostore.core.errors import ConfigError, NotSupported
 from gostore.protocol.roles import Role
 from gostore.protocol.solving_layers import solver_of
@@ -263,6 +272,19 @@ class RunView:
     def requests(self) -> list[ObservedRequest]:
         """The requests that have reached a node, also a Byzantine one. Each attempt of a retried request counts."""
         return [event for events in self.events.values() for event in events if type(event) is ObservedRequest]
+
+    def without(self, node: str | None) -> RunView:
+        """Return a view of the same run in which a node is not running.
+
+        Args:
+            node: The name of the node. With None, the result is this view.
+        """
+        if node is None:
+            return self
+        self.has_read_objects = True  # The other view may read them.
+        others = {name: instance for name, instance in self._nodes.items() if name != node}
+        nodes = with_records(others, self._nodes.names, self._source)
+        return RunView(nodes, self.scenario)
 
     def freeze(self) -> None:
         """Read the records now, so that the view keeps showing this state while its cluster goes on or stops."""

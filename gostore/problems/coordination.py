@@ -10,18 +10,23 @@ from gostore.check.models import show_value
 from gostore.check.run_records import Crash
 from gostore.check.run_view import ObservedRequest, RunView
 from gostore.core.errors import ConfigError
-from gostore.problems.problem import Picture, Problem, goal, safety
+from gostore.problems.focused_tests import Queried, Settling, Strict
+from gostore.problems.problem import Picture, goal, safety
 from gostore.problems.witnesses import first, repeated_delivery, silent_node
 from gostore.problems.workloads import Service, Workload, by_node
 from gostore.protocol.assumptions import assumptions_of
 
 
-class Election(Problem):
-    """Every node delivers the name or the label of the same leader. Result: the label of the leader."""
+class Election(Queried, Settling):
+    """Every node delivers the name or the label of the same leader. Result: the label of the leader.
+
+    A ``query`` returns the node's latest delivery. It may also return None, which says that an election is under way.
+    """
 
     name = "election"
     sizes = (3, 4, 5, 8)
     terminates = True
+    first_steps = 800
     winner: str | None = None
     """The node that must win: the one with the ``"largest"`` or ``"smallest"`` label, the ``"first"`` or ``"last"`` of
     ``me.nodes()``, or None for any."""
@@ -60,6 +65,11 @@ class Election(Problem):
         leader = view.name_of(view.last[node])
         winner = self._winner_among(view, nodes)
         return None if winner in (None, leader) else f"{node} follows {leader}, but the {self.winner} node is {winner}"
+
+    def _flaw_of_reply(self, view: RunView, request: ObservedRequest, delivered: Any) -> str | None:
+        if request.is_answered and (request.result is None or view.name_of(request.result) == view.name_of(delivered)):
+            return None
+        return "the node has delivered no leader" if delivered is None else f"the node follows {delivered}"
 
     def _disagreement(self, view: RunView, deliveries: list[tuple[str, Any]]) -> str | None:
         followers = {view.name_of(leader): node for node, leader in deliveries}
@@ -172,7 +182,7 @@ class MutualExclusion(Service):
         return [view.label(entry.argument["node"]) for entry in sorted(entries, key=lambda entry: entry.returned)]
 
 
-class TokenRing(Problem):
+class TokenRing(Strict):
     """On a directed ring, exactly one node is privileged in the end, whatever the request ``corrupt(value)`` has done.
 
     A node's method ``is_privileged`` takes the value of its predecessor. A node delivers its new value whenever it uses
@@ -182,6 +192,7 @@ class TokenRing(Problem):
     name = "self-stabilizing token ring"
     topology = "directed ring"
     sizes = (2, 3, 4, 5)  # The cycle in which a ring never stabilizes grows quickly with the number of nodes.
+    first_steps = 800
     value: str = "value"
     """The attribute that holds a node's value."""
 

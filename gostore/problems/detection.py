@@ -10,14 +10,15 @@ from typing import Any, NamedTuple
 from gostore.check.models import show_value
 from gostore.check.run_records import Delivery
 from gostore.check.run_view import ObservedRequest, RunView
+from gostore.problems.focused_tests import MARGIN_SHARE, Queried, Settling, seconds_in
 from gostore.problems.messaging import Transfer, is_tuple, receipts_in, sends_in, sent_by, shortfall, surplus
-from gostore.problems.problem import Picture, Problem, goal, safety
-from gostore.problems.scenarios import SMALL_WORKLOAD
+from gostore.problems.problem import Picture, goal, safety
+from gostore.problems.scenarios import SMALL_WORKLOAD, time_in
 from gostore.problems.witnesses import first, none_among
 from gostore.problems.workloads import Service, Workload, by_node, random_sends
 
 
-class FailureDetection(Problem):
+class FailureDetection(Queried, Settling):
     """A node delivers the set of the peers that it suspects, at each change. In the end, these are the crashed ones.
 
     Result: the suspects of each running node.
@@ -25,8 +26,12 @@ class FailureDetection(Problem):
 
     name = "failure detection"
     sizes = (2, 3, 4, 6)
+    first_steps = 800
     is_perfect: bool = False
     """Whether no node may ever suspect one that has not crashed."""
+    suspects_after_s: str | None = None
+    """The least time for which a node waits for a peer that is down from the start, as a formula. The tests of
+    ``settles_within_s`` check it, and allow no suspicion of a running node."""
 
     def is_about_crashes(self) -> bool:
         return True
@@ -58,6 +63,18 @@ class FailureDetection(Problem):
     @goal
     def accuracy(self, view: RunView) -> str | None:
         return self._false_suspicion(view, set(view.running))
+
+    def _timely_flaw(self, view: RunView) -> str | None:
+        if flaw := self.accuracy(view):
+            return f"{flaw}, and whose messages arrive in time"
+        suspicion = first((node, min(suspects)) for node, suspects in self._suspects(view).items() if suspects)
+        if suspicion is None or self.suspects_after_s is None:
+            return None
+        least_s = seconds_in(view, "suspects_after_s", self.suspects_after_s)
+        now_s = time_in(view)
+        if now_s >= least_s * (1 - MARGIN_SHARE):
+            return None
+        return f"{suspicion[0]} suspects {suspicion[1]} after {now_s:.3g} s, but suspects_after_s is {least_s:g} s"
 
     def _false_suspicion(self, view: RunView, running: set[str]) -> str | None:
         wrong = ((node, suspects & running) for node, suspects in self._suspects(view).items())

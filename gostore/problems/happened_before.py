@@ -24,6 +24,16 @@ def is_at_most(one: Any, other: Any) -> bool:
     return all(count <= limits.get(key, 0) for key, count in _entries(one).items())
 
 
+def next_vector(causes: Sequence[Any], own: object) -> dict[Any, int]:
+    """Return the maximum of each entry of the vectors ``causes``, with the entry ``own`` incremented."""
+    counts: dict[Any, int] = {}
+    for cause in causes:
+        for key, count in _entries(cause).items():
+            counts[key] = max(counts.get(key, 0), count)
+    counts[own] = counts.get(own, 0) + 1
+    return {key: count for key, count in counts.items() if count}
+
+
 def unordered_pairs(
     lengths: Mapping[str, int], receipts: Mapping[Position, Sequence[Position]]
 ) -> Iterator[tuple[Position, Position]]:

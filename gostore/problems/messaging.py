@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping
-from itertools import cycle, islice, pairwise
+from itertools import chain, cycle, islice, pairwise, product
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -12,7 +12,8 @@ from gostore.check.models import freeze, show_value
 from gostore.check.run_records import Crash, Delivery
 from gostore.check.run_view import ObservedRequest, RunView
 from gostore.check.specification import Specification
-from gostore.problems.happened_before import Position, is_at_most, is_vector, unordered_pairs
+from gostore.problems.focused_tests import Strict, with_invariants
+from gostore.problems.happened_before import Position, is_at_most, is_vector, next_vector, unordered_pairs
 from gostore.problems.problem import goal, safety
 from gostore.problems.scenarios import SMALL_WORKLOAD
 from gostore.problems.witnesses import first
@@ -271,7 +272,7 @@ def _stamped_events(view: RunView) -> tuple[dict[Position, Any], dict[Position, 
     return stamps, {position: arrivals.get(transfer, []) for position, transfer in sendings.items()}
 
 
-class LogicalClock(Service):
+class LogicalClock(Strict, Service):
     """The requests ``tick`` and ``send(to, value)`` return a timestamp, which exceeds those of all earlier events.
 
     The node ``to`` delivers ``(sender, value, timestamp)``. Result: the timestamps of each node's events.
@@ -279,11 +280,18 @@ class LogicalClock(Service):
 
     name = "logical clock"
     sizes = (2, 3, 4)
+    first_steps = 800
     is_vector: bool = False
     """Whether a timestamp is a dictionary or a list of counts. These are compared entry by entry, and must also show
     which events are concurrent."""
     is_physical: bool = False
     """Whether timestamps include readings of the nodes' clocks. These clocks then drift apart in the random tests."""
+    counts_events: bool = False
+    """Whether a timestamp is the least possible one. A number is then the length of the longest causal chain up to its
+    event, and a vector counts the events of each node in its past. A physical timestamp is a pair of a time and a
+    counter, which is 0 if the time is new, and otherwise counts in the same way."""
+    comparison: str | None = None
+    """The method of the class that says whether the event of one timestamp has happened before that of another."""
 
     def __init__(self, **parameters: object) -> None:
         super().__init__(**parameters)
@@ -354,6 +362,49 @@ class LogicalClock(Service):
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         return spec.replace(clock_drift=CLOCK_DRIFT) if self.is_physical else spec
+
+    def focused_tests(self, rng: Random, spec: Specification) -> list[Specification]:
+        tests = super().focused_tests(rng, spec)
+        invariants = [self.timestamps_count_events] if self.counts_events else []
+        invariants += [self.comparison_follows_timestamps] if self.comparison else []
+        if not invariants:
+            return tests
+        return [*tests, with_invariants(self.adapt(rng, spec).replace(crashes=0), *invariants)]
+
+    def timestamps_count_events(self, view: RunView) -> str | None:
+        """The invariant for ``counts_events``, in runs without crashes."""
+        stamps, receipts = _stamped_events(view)
+        sent_at = {receipt: stamps.get(sending) for sending in receipts for receipt in receipts[sending]}
+        latest: dict[str, Any] = {}
+        for event, stamp in stamps.items():
+            node, _ = event
+            causes = [one for one in (latest.get(node), sent_at.get(event)) if one is not None]
+            latest[node] = stamp
+            if stamp != (least := self._least_after(view, node, causes, stamp)):
+                return f"{node} gave the timestamp {show_value(stamp)} in place of {show_value(least)}"
+        return None
+
+    def _least_after(self, view: RunView, node: str, causes: list[Any], stamp: Any) -> Any:
+        """Return the least timestamp of the form of ``stamp`` for an event of ``node`` that follows ``causes``."""
+        if self.is_vector and isinstance(stamp, dict):
+            return dict.fromkeys(stamp, 0) | next_vector(causes, node)
+        if self.is_vector:
+            counts = next_vector(causes, view.names.index(node))
+            return type(stamp)(counts.get(index, 0) for index in range(len(view.names)))
+        if not self.is_physical:
+            return max(causes, default=0) + 1
+        time_s, counter = max(causes, default=(0.0, 0))
+        return (stamp[0], 0) if stamp[0] > time_s else (time_s, counter + 1)
+
+    def comparison_follows_timestamps(self, view: RunView) -> str | None:
+        """The invariant for ``comparison``. Each new timestamp is compared with all that exist."""
+        stamps = {node: self._stamps(view, node) for node in view.running}
+        for node, precedes in view.attribute(str(self.comparison)).items():
+            for latest, other in product(stamps[node][-1:], chain(*stamps.values())):
+                for pair in ((latest, other), (other, latest)):
+                    if bool(answer := precedes(*pair)) != self._precedes(*pair):
+                        return f"{self.comparison}({', '.join(map(show_value, pair))}) returned {show_value(answer)}"
+        return None
 
     def result(self, view: RunView) -> dict[Hashable, list[Any]]:
         return {view.label(node): self._stamps(view, node) for node in view.running}

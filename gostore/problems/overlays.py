@@ -6,7 +6,7 @@ import hashlib
 import math
 import statistics
 from collections.abc import Collection, Hashable, Mapping, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import pairwise
 from random import Random
 from typing import TYPE_CHECKING, Any, Final
@@ -15,9 +15,19 @@ from gostore.check.models import freeze, show_value
 from gostore.check.observed_properties import observed
 from gostore.check.run_view import ObservedRequest, RunView
 from gostore.check.specification import Specification
-from gostore.problems.problem import Picture, Problem, goal, safety
+from gostore.problems.focused_tests import (
+    Queried,
+    Settling,
+    Strict,
+    knows_parameters,
+    on_fast_network,
+    with_invariants,
+    without_losses,
+)
+from gostore.problems.problem import Picture, goal, safety
+from gostore.problems.scenarios import first_view
 from gostore.problems.witnesses import first, unreachable_node
-from gostore.problems.workloads import Service, Workload
+from gostore.problems.workloads import Service, Workload, by_node
 from gostore.protocol.roles import role
 
 if TYPE_CHECKING:
@@ -25,11 +35,20 @@ if TYPE_CHECKING:
 
 IDENTIFIERS: Final = 2**160
 
+HANDOVER_CLIENT: Final = "alice"
+"""The client that puts a value at one node, and then gets it at others."""
+
+SMALL_VIEWS: Final = (2, 3)
+"""The sizes of the views in the tests that make them overflow."""
+
+LOOKUP_DELAY_S: Final = 1e-4
+"""The longest delay of a message in the tests of lookups around a crashed node. It is far below any timeout."""
+
 EVICTION_TESTS_SHARE: Final = 0.3
 """The share of the larger random tests of an overlay that check how it announces evictions."""
 
 
-class Averaging(Problem):
+class Averaging(Queried):
     """Every node's estimate converges to the average of the nodes' values. Result: the mean of the estimates.
 
     A node's value is its attribute ``value`` in the graph, or else that parameter of the class, or else 0. The request
@@ -40,12 +59,16 @@ class Averaging(Problem):
     topology = "connected"
     sizes = (2, 3, 4, 6)
     patience_s = 600.0
+    first_steps = 800
     estimate: str = "estimate"
     """The attribute that holds a node's estimate."""
     tolerance: float = 1e-6
     """The largest error of an estimate, as a share of the largest absolute value."""
     is_convex: bool = False
     """Whether each estimate is a weighted mean of the values at all times, and so lies between their extremes."""
+    weight: str | None = None
+    """The attribute that holds the weight of a node's estimate, if the class conserves mass: whenever no message is in
+    flight, the weighted mean of the estimates is the average. The tests of this also send the request ``add``."""
 
     def __init__(self, **parameters: object) -> None:
         super().__init__(**parameters)
@@ -83,6 +106,36 @@ class Averaging(Problem):
                 return f"{node} estimates {estimate}, but the average is {average}"
         return None
 
+    def mass_is_conserved(self, view: RunView, in_flight: Sequence[object]) -> str | None:
+        """The invariant for ``weight``."""
+        if in_flight or self.weight is None:
+            return None
+        values = self._values(view)
+        average = statistics.fmean(values)
+        weights = view.attribute(self.weight)
+        mass = sum(estimate * weights[node] for node, estimate in view.attribute(self.estimate).items())
+        if math.isclose(mass, average * sum(weights.values()), abs_tol=self.tolerance * max(map(abs, values))):
+            return None
+        return (
+            f"no message is in flight, and the estimates {show_value(view.attribute(self.estimate))} have the weights "
+            f"{show_value(weights)}, but the average is {average:g}"
+        )
+
+    def _flaw_of_reply(self, view: RunView, request: ObservedRequest, delivered: Any) -> str | None:
+        return None if isinstance(request.result, int | float) else "an estimate is a number"
+
+    def focused_tests(self, rng: Random, spec: Specification) -> list[Specification]:
+        tests = super().focused_tests(rng, spec)
+        if self.weight is None:
+            return tests
+        additions = by_node((rng.choice(spec.names), "add", rng.randint(-50, 50)) for _ in range(3))
+        calm = without_losses(spec).replace(ask=additions)
+        return [*tests, with_invariants(calm, self.mass_is_conserved, self.additions_are_accepted)]
+
+    def additions_are_accepted(self, view: RunView) -> str | None:
+        """The second invariant for ``weight``."""
+        return first(f"the request {one} has not got its reply at once" for one in view.requests if not one.is_answered)
+
     def instance(self, rng: Random, graph: nx.Graph) -> None:
         for node in graph:
             graph.nodes[node]["value"] = rng.randrange(100)
@@ -97,7 +150,7 @@ class Averaging(Problem):
         )
 
 
-class JoinedNetwork(Problem):
+class JoinedNetwork(Settling):
     """A network that its nodes join through the ``contact`` of the class, or the first node.
 
     Periodic maintenance keeps changing the links, so the goals need not stay true.
@@ -105,10 +158,15 @@ class JoinedNetwork(Problem):
 
     sizes = (3, 6, 9, 12)
     goals_last = False
+    first_steps = 800
     neighbours: str = "neighbours"
     """The attribute that holds a node's neighbours: a collection of nodes, or a dictionary of such collections."""
     needs_contact: bool = True
     """Whether the goals apply only while the contact runs, because a node may not have joined yet."""
+
+    def _has_room_for_all(self, spec: Specification, size: str | None) -> bool:
+        """Return whether the parameter ``size`` lets a node know all others. If not, the links depend on chance."""
+        return size is None or first_view(spec).parameters[size] >= len(spec.names) - 1
 
     def _has_contact(self, view: RunView) -> bool:
         contact = view.parameters.get("contact")
@@ -137,8 +195,10 @@ def _nodes_in(held: Collection[Any]) -> list[Any]:
     return sorted(held, key=str) if isinstance(held, set | frozenset) else list(held)
 
 
-class Overlay(JoinedNetwork):
+class Overlay(JoinedNetwork, Queried):
     """The nodes' partial views connect all running nodes, and forget the crashed ones.
+
+    The tests of ``settles_within_s`` have room for all nodes in each view, and look only while no message is in flight.
 
     Result: a ``networkx.DiGraph`` of the views, or a ``networkx.Graph`` if they are symmetric.
     """
@@ -148,6 +208,12 @@ class Overlay(JoinedNetwork):
     """The parameter of the class that limits a view. Views must then fill at least half of it."""
     is_symmetric: bool = False
     """Whether two nodes must have each other in their views, or neither."""
+    is_sampled: bool = False
+    """Whether the ``query`` returns one node of the view, and may be refused while that is empty. If not, it returns
+    the whole view, which a node must then also deliver at each change."""
+    is_stable: bool = False
+    """Whether a node keeps a neighbour unless it needs the room or suspects a crash. It must then deliver its view at
+    each change. The tests of ``settles_within_s`` check this."""
     announces_evictions: bool = False
     """Whether a node tells a neighbour that it drops it, except after a timeout. It must then deliver its view at each
     change. Some random tests have neither timeouts nor crashes, and check this."""
@@ -208,6 +274,42 @@ class Overlay(JoinedNetwork):
                 return f"no message is in flight, and {node} has kept {peer} in its view, but not the other way round"
         return None
 
+    def focused_tests(self, rng: Random, spec: Specification) -> list[Specification]:
+        tests = super().focused_tests(rng, spec)
+        if self.size is None or not knows_parameters(spec):
+            return tests
+        # Such small views may split the overlay, so only safety is checked.
+        parameters = {self.size: rng.choice(SMALL_VIEWS), **getattr(spec.protocol, "parameters", {})}
+        crowded = spec.replace(protocol=role(spec.protocol, **parameters))
+        return [*tests, with_invariants(crowded, self.view_is_delivered)]
+
+    def view_is_delivered(self, view: RunView) -> str | None:
+        """The invariant of a class that delivers its view at each change."""
+        if not self.is_stable and (self.query is None or self.is_sampled):
+            return None
+        for node, peers in self._tables(view).items():
+            if set(peers) != set(delivered := _nodes_in(view.last.get(node, ()))):
+                return f"the view of {node} is {peers}, but its latest delivery is {delivered}"
+        return None
+
+    def _deadline_tests(self, rng: Random, spec: Specification) -> list[Specification]:
+        # A node that is down from the start never joins, and so would test nothing.
+        return [self._with_deadline(spec, None, only_at_rest=True)] if self._has_room_for_all(spec, self.size) else []
+
+    def _timely_flaw(self, view: RunView) -> str | None:
+        if not self.is_stable:
+            return self.view_is_delivered(view)
+        for node, views in view.delivered.items():
+            if dropped := first(peer for peer in view.names if _has_dropped(views, peer)):
+                return f"{node} has dropped {dropped}, although it has room, and all messages arrive in time"
+        return self.view_is_delivered(view)
+
+    def _flaw_of_reply(self, view: RunView, request: ObservedRequest, delivered: Any) -> str | None:
+        if not self.is_sampled:
+            return super()._flaw_of_reply(view, request, delivered)
+        is_other_node = view.is_node(request.result) and view.name_of(request.result) != request.node
+        return None if request.is_refused or is_other_node else "a sample is another node"
+
     def result(self, view: RunView) -> nx.Graph:
         return self._graph(view, is_directed=not self.is_symmetric)
 
@@ -227,7 +329,7 @@ def _identifier_of(text: str) -> int:
     return int.from_bytes(hashlib.sha1(text.encode(), usedforsecurity=False).digest())
 
 
-class DistributedHashTable(JoinedNetwork, Service):
+class DistributedHashTable(JoinedNetwork, Strict, Service):
     """The request ``lookup(key)`` returns the running node that is closest to the key, or a list that begins with it.
 
     The identifier of a key or a node is the SHA-1 hash of its text or name. Lookups need only be right once the routing
@@ -244,13 +346,20 @@ class DistributedHashTable(JoinedNetwork, Service):
     """Whether ``get(key)`` returns the value of an earlier ``put(key, value)``."""
     joined: Mapping[str, Any] = {}
     """The parameters with which the nodes begin with correct tables. A random test needs them to check lookups."""
+    replicas: str | None = None
+    """The parameter of the class that says how many of the closest nodes a lookup lists, the closest first."""
+    avoids_crashed: bool = False
+    """Whether lookups are right even while the ``joined`` tables still have one node that has crashed."""
     choices = {"metric": ("ring", "xor")}  # noqa: RUF012
 
-    def _owner_of(self, view: RunView, key: object) -> str:
+    def _distance(self, key: object, node: str) -> int:
         target = _identifier_of(str(key))
         if self.metric == "xor":
-            return min(view.running, key=lambda node: _identifier_of(node) ^ target)
-        return min(view.running, key=lambda node: (_identifier_of(node) - target) % IDENTIFIERS)
+            return _identifier_of(node) ^ target
+        return (_identifier_of(node) - target) % IDENTIFIERS
+
+    def _owner_of(self, view: RunView, key: object) -> str:
+        return min(view.running, key=partial(self._distance, key))
 
     def _lookups(self, view: RunView) -> list[tuple[ObservedRequest, Any]]:
         answered = [one for one in view.requests if one.kind == "lookup" and one.is_answered]
@@ -305,9 +414,72 @@ class DistributedHashTable(JoinedNetwork, Service):
             return spec.replace(ask=None).without("eventually", "eventually_always")
         if test == "join":
             return timely.replace(ask=None)
-        parameters = {**self.joined, **getattr(spec.protocol, "parameters", {})}
-        joined = timely.replace(protocol=role(spec.protocol, **parameters))
+        joined = self._with_joined_nodes(timely)
         return joined.replace(ask=None) if test == "repair" else joined.replace(crashes=0)
+
+    def _with_joined_nodes(self, spec: Specification) -> Specification:
+        parameters = {**self.joined, **getattr(spec.protocol, "parameters", {})}
+        return spec.replace(protocol=role(spec.protocol, **parameters))
+
+    def focused_tests(self, rng: Random, spec: Specification) -> list[Specification]:
+        tests = super().focused_tests(rng, spec)
+        if not self.joined:
+            return tests
+        joined = self._with_joined_nodes(spec)
+        calm = joined.replace(ask={**(spec.ask or {}), **self._handovers(rng, spec.names)}, timers=0, crashes=0)
+        lookups = with_invariants(calm, self.lookups_need_no_timeout, self.replicas_are_closest, self.values_are_shared)
+        tests += [lookups, lookups]  # Lookups are the purpose of the table, so they get a double share.
+        if self.avoids_crashed and spec.crash_budget:
+            tests.append(self._around_a_crash(joined, rng.choice(spec.names)))
+        return tests
+
+    def _handovers(self, rng: Random, nodes: Sequence[str]) -> Workload:
+        """Return a client that puts a value at one node, and then gets it at others."""
+        writer, *readers = rng.sample(nodes, min(len(nodes), 3))
+        key = f"shared{rng.randrange(1000)}"
+        requests = [(writer, "put", key, "value"), *((reader, "get", key) for reader in readers)]
+        return {HANDOVER_CLIENT: requests} if self.stores_values else {}
+
+    def lookups_need_no_timeout(self, view: RunView, in_flight: Sequence[object]) -> str | None:
+        """The invariant of runs with correct tables and without faults: only messages delay a reply."""
+        if refused := first(request for request in view.requests if request.is_refused):
+            return f"the request {refused} was refused, although the tables are correct"
+        waiting = () if in_flight else (request for request in view.requests if request.is_waiting)
+        return first(f"no message is in flight, but the request {request} has no reply" for request in waiting)
+
+    def replicas_are_closest(self, view: RunView) -> str | None:
+        """The invariant for ``replicas``."""
+        if self.replicas is None:
+            return None
+        for request, _ in self._lookups(view):
+            closest = sorted(view.running, key=partial(self._distance, request.args[0]))
+            del closest[view.parameters[self.replicas] :]
+            if request.result != closest:
+                return f"{request} found {show_value(request.result)}, but the closest nodes are {closest}"
+        return None
+
+    def values_are_shared(self, view: RunView) -> str | None:
+        """The invariant for the client of :meth:`_handovers`."""
+        reads = (one for one in view.requests if one.client == HANDOVER_CLIENT and one.kind == "get")
+        wrong = (one for one in reads if one.is_answered and one.result != "value")
+        return first(f"{one} returned {show_value(one.result)}, although 'value' was put" for one in wrong)
+
+    def _around_a_crash(self, spec: Specification, silent: str) -> Specification:
+        """Return a test of lookups while the node ``silent`` is cut off. The others cannot tell that from its crash."""
+
+        def lookups_avoid_the_crashed_node(view: RunView) -> str | None:
+            flaw = self.lookups_find_the_owner(view.without(silent))
+            return flaw and f"{flaw} ({silent} is cut off from the start, and so counts as crashed)"
+
+        ask = {node: [("lookup", silent), *requests] for node, requests in (spec.ask or {}).items() if node != silent}
+        test = on_fast_network(spec, LOOKUP_DELAY_S, silent).replace(ask=ask or None, always=None)
+        return with_invariants(test, lookups_avoid_the_crashed_node)
+
+    def _deadline_tests(self, rng: Random, spec: Specification) -> list[Specification]:
+        tests = [self._with_deadline(spec, None)] if self._has_room_for_all(spec, self.replicas) else []
+        if self.joined and spec.crash_budget:
+            tests.append(self._with_deadline(self._with_joined_nodes(spec), rng.choice(spec.names)))
+        return tests
 
     def result(self, view: RunView) -> nx.Graph:
         graph = self._graph(view, is_directed=True)

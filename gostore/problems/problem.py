@@ -240,6 +240,17 @@ class Problem:
         """
         return spec
 
+    def focused_tests(self, rng: Random, spec: Specification) -> list[Specification]:
+        """Return variants of a random test that each check one further promise. By default there are none.
+
+        Some random runs of :func:`gostore.find_bugs` use one of them in place of the result of :meth:`adapt`.
+
+        Args:
+            rng: The source of all random choices.
+            spec: The instance with its workload, its properties, and the faults that the class tolerates.
+        """
+        return []
+
     def result(self, view: RunView) -> Any:
         """Return the result of a solved instance, with labels for nodes. The default is each node's deliveries.
 

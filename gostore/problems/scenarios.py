@@ -39,6 +39,9 @@ WORKLOADS: Final = (4, 8, 12)
 UNDISTURBED_SHARE: Final = 0.2
 """The share of random tests without timeouts and faults, if the problem has properties that need such a run."""
 
+FOCUSED_SHARE: Final = 0.6
+"""The share of random tests that are focused ones, if the problem has any for the class."""
+
 PROGRESS: Final = ("eventually", "quiescence", "sometimes", None)
 
 
@@ -179,7 +182,7 @@ def problem_is_solved(needs_all_requests: bool, /, *goals_and_view: Any) -> bool
 def problem_is_solved_in_time(deadline_s: float, /, *goals_and_view: Any) -> bool | Unmet:
     """Return True before the deadline, and then if all goals hold in the view, which is the last argument."""
     view = goals_and_view[-1]
-    if len(view.requests) < view.scenario.requests or not _has_passed(deadline_s, view):
+    if len(view.requests) < view.scenario.requests or time_in(view) < deadline_s:
         return True
     result = problem_is_solved(False, *goals_and_view)
     return result or Unmet(f"after {deadline_s:g} s, {result}")
@@ -187,11 +190,12 @@ def problem_is_solved_in_time(deadline_s: float, /, *goals_and_view: Any) -> boo
 
 def a_request_is_late(latest_s: float, view: RunView, /) -> bool:
     """Return whether a client has still not sent one of its requests at the time ``latest_s``."""
-    return len(view.requests) < view.scenario.requests and _has_passed(latest_s, view)
+    return len(view.requests) < view.scenario.requests and time_in(view) >= latest_s
 
 
-def _has_passed(time_s: float, view: RunView) -> bool:
-    return any(me.now() >= time_s for me in view.attribute("me").values())
+def time_in(view: RunView) -> float:
+    """Return the latest time on the clock of any running node."""
+    return max((me.now() for me in view.attribute("me").values()), default=0.0)
 
 
 def messages_cease(view: RunView, in_flight: Sequence[MessageInFlight]) -> bool | Unmet:
@@ -224,7 +228,12 @@ def specification_for(protocol: Any, size: int, seed: int | str, *, is_small: bo
     """
     problem = declared_problem(protocol)
     rng = Random(f"{size} {seed}")
-    spec = random_specification(problem, protocol, size, rng, is_small=is_small)
+    spec = random_instance(problem, protocol, size, rng, is_small=is_small)
+    # The upper layer of a stack may start late, and then misses the deadlines of its class.
+    focused = [] if is_small or solver_of(protocol).path else problem.focused_tests(rng, spec)
+    if focused and rng.random() < FOCUSED_SHARE:
+        return rng.choice(focused)
+    spec = problem.adapt(rng, spec)
     if problem.terminates:
         spec = _with_quiescence(spec)
     if problem.deliveries_max is not None and not solver_of(protocol).path:  # a stack supplies other, changing links
@@ -236,10 +245,10 @@ def specification_for(protocol: Any, size: int, seed: int | str, *, is_small: bo
     return spec.replace(timers=0, crashes=0, byzantine=None, always=[*spec.invariants, *map(observed, undisturbed)])
 
 
-def random_specification(
+def random_instance(
     problem: Problem, protocol: Any, size: int, rng: Random, *, is_small: bool = False
 ) -> Specification:
-    """Return the result of :func:`specification_for` for a given problem and source of random choices."""
+    """Return a random instance with its workload and its faults, which the problem has not adapted yet."""
     shape = assumptions_of(protocol).topology or problem.topology
     if assumptions_of(solver_of(protocol).protocol).topology == "complete":  # a stack cannot add links
         shape = "complete"
@@ -250,7 +259,7 @@ def random_specification(
     faults = _tolerated_faults(problem, rng, protocol, list(graph))
     spec = _specify(problem, protocol, nodes, {"ask": None, **faults})
     count = SMALL_WORKLOAD if is_small else rng.choice(WORKLOADS)
-    return problem.adapt(rng, with_workload(problem, spec, rng, count))
+    return with_workload(problem, spec, rng, count)
 
 
 def with_workload(problem: Problem, spec: Specification, rng: Random, count: int) -> Specification:

@@ -16,7 +16,7 @@ from gostore.check.predicates import Invariants
 from gostore.check.witnesses import witness_of
 from gostore.problems.declaration import declared_problem
 from gostore.problems.problem_run import ProblemRun
-from gostore.problems.scenarios import WORKLOADS, random_specification, with_workload
+from gostore.problems.scenarios import WORKLOADS, random_instance, with_workload
 from tests.algorithms.entry import GRAPH_SIZES
 
 PATIENCE_S = 120
@@ -24,6 +24,10 @@ PATIENCE_S = 120
 
 class RefutedError(Exception):
     """Ends a trial whose verdict is false, before the entry's own checks could fail with a less telling error."""
+
+
+def random_specification(problem, protocol, size, rng):
+    return problem.adapt(rng, random_instance(problem, protocol, size, rng))
 
 
 def own_checks(entry, cluster, rng):

@@ -1,5 +1,7 @@
 """The random tests of a problem require termination, and have the crashes without which a property says nothing."""
 
+from random import Random
+
 import networkx as nx
 import pytest
 
@@ -7,7 +9,9 @@ import gostore as gs
 from gostore.algorithms.bellman_ford import Distance
 from gostore.algorithms.mistakes.bully import TimeoutTooShort
 from gostore.algorithms.mistakes.dijkstra_ring import BottomNeverWaits
+from gostore.problems.declaration import declared_problem
 from gostore.problems.scenarios import specification_for
+from tests.algorithms.trial import random_specification
 
 library = gs.algorithms
 
@@ -103,7 +107,7 @@ def test_a_class_that_assumes_no_faults_gets_no_crash():
 @pytest.mark.parametrize("cls", [library.Chord, library.Kademlia])
 def test_a_hash_table_must_become_correct_only_without_early_timeouts(cls):
     """Early timeouts can split a correct ring for ever."""
-    specs = [specification_for(cls, 3, seed) for seed in range(40)]
+    specs = [random_specification(declared_problem(cls), cls, 3, Random(seed)) for seed in range(40)]
     assert {(spec.timers == 0, spec.eventually is not None) for spec in specs} == {(True, True), (False, False)}
     joined = [spec for spec in specs if getattr(spec.protocol, "parameters", {}).get("is_joined")]
     assert {(bool(spec.ask), bool(spec.crashes)) for spec in joined} == {(True, False), (False, True)}

@@ -1,0 +1,226 @@
+"""Each promise that a class declares has a focused test, which refutes a planted bug and passes the correct class."""
+
+from itertools import islice
+
+import pytest
+
+import gostore as gs
+from gostore.algorithms.hybrid_logical_clock import Timestamp
+from gostore.algorithms.hyparview import KeepAlive
+from gostore.check.predicates import name_of
+from gostore.core.errors import ConfigError
+from gostore.problems.scenarios import specification_for
+
+library = gs.algorithms
+
+INSTANCES = 4
+STEPS = 800
+
+
+class ForgetsItsSuspects(library.HeartbeatDetector):
+    def on_request(self, request):
+        request.reply([]) if request.kind == "suspected" else request.fail("expected suspected")
+
+
+class ReportsItself(library.EventualLeader):
+    def on_request(self, request):
+        request.reply(self.me.name) if request.kind == "leader" else request.fail("expected leader")
+
+
+class SamplesItself(library.Cyclon):
+    def on_request(self, request):
+        request.reply(self.me.name) if request.kind == "sample" else request.fail("expected sample")
+
+
+class IgnoresRequests(library.DijkstraRing):
+    def on_request(self, request):
+        if request.kind == "corrupt":
+            super().on_request(request)
+
+
+class NeverDeclaresFailed(library.SWIM):
+    def on_timer(self, name):
+        if isinstance(name, str):
+            super().on_timer(name)
+
+
+class SuspectsEarly(library.HeartbeatDetector):
+    def on_start(self):
+        self.first_patience -= 1
+        super().on_start()
+
+
+class IgnoresHeartbeats(library.HeartbeatDetector):
+    def on_message(self, sender, message):
+        if sender in self.suspected:
+            super().on_message(sender, message)
+
+
+class NeverTakesOver(library.Bully):
+    def on_timer(self, name):
+        self.elect()
+
+
+class IgnoresKeepAlives(library.HyParView):
+    def on_message(self, sender, message):
+        if not isinstance(message, KeepAlive):
+            super().on_message(sender, message)
+
+
+class HidesRemovals(library.HyParView):
+    def remove_active(self, node):
+        del self.active[node]
+
+
+class NeverEvicts(library.Cyclon):
+    def merge(self, entries, replaceable):
+        self.view |= {node: age for node, age in entries.items() if self.accepts(node)}
+
+
+class NeverStabilizes(library.Chord):
+    async def stabilize(self):
+        pass
+
+
+class DropsWeight(library.PushSum):
+    def on_message(self, sender, share):
+        if self.weight < 1:
+            super().on_message(sender, share)
+
+
+class AddsSilently(library.PushSum):
+    def on_request(self, request):
+        if request.kind == "add":
+            self.total += request.args[0]
+        else:
+            super().on_request(request)
+
+
+class CountsTwice(library.LamportClock):
+    def tick(self):
+        super().tick()
+        return super().tick()
+
+
+class SkipsCounts(library.VectorClock):
+    def tick(self):
+        super().tick()
+        return super().tick()
+
+
+class KeepsItsCounter(library.HybridLogicalClock):
+    def advance_past(self, known):
+        self.latest = Timestamp(max(known.time_s, self.me.now()), known.counter + 1)
+        return self.latest
+
+
+class PrecedesItself(library.VectorClock):
+    @staticmethod
+    def precedes(one, other):
+        return all(number <= other.get(node, 0) for node, number in one.items())
+
+
+class NeverFinishes(library.Kademlia):
+    def is_finished(self, lookup):
+        return False
+
+
+class ListsOneNode(library.Kademlia):
+    def use_closest(self, number, closest):
+        super().use_closest(number, closest[:1])
+
+
+class StoresAtHome(library.Kademlia):
+    def on_request(self, request):
+        if request.kind == "put":
+            self.values[repr(request.args[0])] = request.args[1]
+            request.reply([self.me.name])
+        elif request.kind == "get":
+            request.reply(self.values.get(repr(request.args[0])))
+        else:
+            super().on_request(request)
+
+
+class ListsSilentNodes(library.Kademlia):
+    def on_silence(self, number, node):
+        self.on_reply(number, node)
+
+
+PLANTED = [
+    (ForgetsItsSuspects, "queries_return_the_output", "by its deliveries"),
+    (ReportsItself, "queries_return_the_output", "but the node follows"),
+    (SamplesItself, "queries_return_the_output", "a sample is another node"),
+    (IgnoresRequests, "unknown_requests_are_refused", "was not refused"),
+    (NeverDeclaresFailed, "settles_in_time", "does not suspect"),
+    (SuspectsEarly, "settles_in_time", "suspects_after_s is 0.4 s"),
+    (IgnoresHeartbeats, "settles_in_time", "whose messages arrive in time"),
+    (NeverTakesOver, "settles_in_time", "has not delivered a leader"),
+    (NeverStabilizes, "settles_in_time", "the successor of"),
+    (IgnoresKeepAlives, "settles_at_rest", "although it has room"),
+    (HidesRemovals, "view_is_delivered", "its latest delivery"),
+    (NeverEvicts, "view_is_delivered", "but view_size is"),
+    (DropsWeight, "mass_is_conserved", "have the weights"),
+    (AddsSilently, "additions_are_accepted", "has not got its reply"),
+    (CountsTwice, "timestamps_count_events", "in place of"),
+    (SkipsCounts, "timestamps_count_events", "in place of"),
+    (KeepsItsCounter, "timestamps_count_events", "in place of"),
+    (PrecedesItself, "comparison_follows_timestamps", "returned True"),
+    (NeverFinishes, "lookups_need_no_timeout", "has no reply"),
+    (ListsOneNode, "replicas_are_closest", "the closest nodes are"),
+    (StoresAtHome, "values_are_shared", "was put"),
+    (ListsSilentNodes, "lookups_avoid_the_crashed_node", "counts as crashed"),
+]
+
+
+def searches(cls, invariant):
+    """Yield the results of short searches of the first tests of a class that have an invariant of this name."""
+    specs = (specification_for(cls, 3 + seed % 2, seed) for seed in range(200))
+    chosen = (spec for spec in specs if invariant in map(name_of, spec.invariants))
+    for spec in islice(chosen, INSTANCES):
+        assert not spec.broken_assumptions
+        yield gs.explore(spec, mode="random", seed=0, max_states=STEPS, limit_s=600)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("cls", "invariant", "witness"), PLANTED, ids=[cls.__name__ for cls, *_ in PLANTED])
+def test_a_focused_test_refutes_a_planted_bug(cls, invariant, witness):
+    assert any(witness in (result.violation or "") for result in searches(cls, invariant))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("entry", "invariant"), dict.fromkeys((cls.__base__.__name__, invariant) for cls, invariant, _ in PLANTED)
+)
+def test_the_entry_passes_the_same_tests(entry, invariant):
+    assert [result.violation or None for result in searches(getattr(library, entry), invariant)] == [None] * INSTANCES
+
+
+@gs.solves("failure detection")
+class PromisesNothing(library.HeartbeatDetector):
+    pass
+
+
+class Patient(library.HeartbeatDetector):
+    def __init__(self, me):
+        super().__init__(me, patience=10)
+
+
+def test_a_subclass_that_fixes_a_parameter_is_not_held_to_the_default():
+    names = {name_of(one) for seed in range(20) for one in specification_for(Patient, 3, seed).invariants}
+    assert "queries_return_the_output" in names
+    assert "settles_in_time" not in names
+
+
+def test_a_class_without_further_promises_gets_no_focused_test():
+    names = {name_of(one) for seed in range(20) for one in specification_for(PromisesNothing, 3, seed).invariants}
+    assert names == {"suspects_are_peers"}
+
+
+@pytest.mark.parametrize(("formula", "remedy"), [("4 * pause_s", "pause_s is unknown"), (0, "a positive number")])
+def test_an_invalid_deadline_is_refused(formula, remedy):
+    @gs.solves("failure detection", settles_within_s=formula)
+    class Misdeclared(library.HeartbeatDetector):
+        pass
+
+    with pytest.raises(ConfigError, match=f"settles_within_s = .*{remedy}"):
+        specification_for(Misdeclared, 3, 0)
