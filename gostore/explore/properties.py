@@ -59,6 +59,8 @@ SANDBOXED_CLOCK: Final = "the class reads its clock in another process, where re
 
 UNCONFIRMED_STALL: Final = "it stays false in an execution over ranges of times, but in no simulation with exact ones"
 
+UNFINISHED_START: Final = "the fault-free executions had not all been checked"
+
 ALLOWANCE_USED: Final = "the search reached its allowance for more timers"
 
 NO_SYMMETRY: Final = "Symmetry reduction was not used, because a property reads the requests and deliveries."
@@ -354,7 +356,7 @@ def _why_undecided(search: LivenessSearch, stopped: str) -> str:
     if search.undecided:
         return search.undecided
     if stopped:
-        return "" if search.has_passed_start else f"the fault-free executions had not all been checked when {stopped}"
+        return "" if search.has_passed_start else f"{UNFINISHED_START} when {stopped}"
     if search.is_tested:
         return ""
     return "the predicate is true in every state within the bounds (a vacuous check); allow more timers, or use always="

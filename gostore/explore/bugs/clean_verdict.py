@@ -13,6 +13,7 @@ from gostore.explore.bugs.instances import clock_error_of
 from gostore.explore.diagnosis.untried import Tried, describe_untried, untried_line
 from gostore.explore.findings import Findings
 from gostore.explore.model.approximations import Approximation, Approximations, Cause
+from gostore.explore.properties import UNFINISHED_START
 from gostore.explore.report import bounds_of, describe_bounds
 from gostore.explore.result import Exploration
 from gostore.explore.sampling.session import sampling_budget
@@ -91,6 +92,8 @@ def _unconfirmed(exhaustive: Exploration, instances: Sequence[Instance]) -> Iter
     """Return the failures, cycles and witnesses that any of the searches has seen, but has not confirmed."""
     entries = [entry for _, parts in instances for part in parts for entry in part.approximations]
     searched = [Approximation(Cause(cause), text) for cause, text in exhaustive.checked.approximations]
+    # The exhaustive search is short on purpose, so a goal that it had no time for casts no doubt.
+    searched = [entry for entry in searched if UNFINISHED_START not in entry.text]
     is_skipped = clock_error_of(exhaustive.spec) is not None  # It has then decided no goal, which casts no doubt.
     entries += [entry for entry in searched if not (is_skipped and entry.cause is Cause.UNDECIDED)]
     causes = (Cause.NOT_REPRODUCED, Cause.SIMULATION, Cause.UNDECIDED)

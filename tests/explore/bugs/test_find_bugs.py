@@ -86,6 +86,13 @@ def test_a_correct_protocol_has_no_violation_but_does_not_hold():
     assert result.checked.seen["executions"] == 40
 
 
+def test_a_goal_that_the_exhaustive_search_had_no_time_for_casts_no_doubt(monkeypatch):
+    monkeypatch.setattr(search, "EXHAUSTIVE_STATES", 2)
+    result = gs.find_bugs(gs.Specification(Ticking, 1, eventually=is_late), runs=5, jobs=1)
+    assert result.summary.startswith("No violation in 5 random runs")
+    assert "could not be decided" not in result.summary
+
+
 def test_a_counterexample_of_the_exhaustive_search_that_no_replay_confirms_is_named(monkeypatch):
     monkeypatch.setattr(confirmation, "_replayed_violation", lambda trace: "")
     monkeypatch.setattr(FaultSampler, "sample", lambda sampler: iter(()))
