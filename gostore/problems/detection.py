@@ -4,18 +4,24 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable
+from itertools import pairwise
 from random import Random
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from gostore.check.models import show_value
 from gostore.check.run_records import Delivery
 from gostore.check.run_view import ObservedRequest, RunView
+from gostore.check.specification import Specification
 from gostore.problems.focused_tests import MARGIN_SHARE, Queried, Settling, seconds_in
 from gostore.problems.messaging import Transfer, is_tuple, receipts_in, sends_in, sent_by, shortfall, surplus
 from gostore.problems.problem import Picture, goal, safety
-from gostore.problems.scenarios import SMALL_WORKLOAD, time_in
+from gostore.problems.scenarios import SMALL_WORKLOAD, first_view, time_in
 from gostore.problems.witnesses import first, none_among
 from gostore.problems.workloads import Service, Workload, by_node, random_sends
+
+RELAY_SHARE: Final = 0.6
+RELAY_HOPS: Final = (2, 2, 3)
+"""The share of the random tests of termination detection in which one piece of work is passed on, and how often."""
 
 
 class FailureDetection(Queried, Settling):
@@ -244,6 +250,25 @@ def _round_trip(view: RunView, caller: str, callee: str) -> Workload:
     return workload
 
 
+def _relay(rng: Random, view: RunView, hops: int) -> Workload:
+    """Return a computation in which one node has work, which is passed on. In the end, all become passive."""
+    # The detection usually ends at the first node, which has rules of its own.
+    path = [view.names[0] if rng.random() < 0.5 else rng.choice(view.names)]
+    for _ in range(hops):
+        senders = [node for node in view.names if path[0] in view.neighbours(node)]
+        if senders:
+            path.insert(0, rng.choice([node for node in senders if node not in path] or senders))
+    passive = [(node, "idle") for node in view.names if node != path[0]]
+    requests: list[tuple[str, ...]] = rng.sample(passive, len(passive))
+    for hop, (sender, receiver) in enumerate(pairwise(path), 1):
+        requests.append((sender, "send", receiver, f"v{hop}"))
+    # The last sender stays active longest, when no message in flight shows that the computation goes on.
+    others = path[:-2] + path[-1:]
+    requests += [(node, "idle") for node in (*rng.sample(others, len(others)), *path[-2:-1])]
+    # With a client for each node, a send would mostly come before the work, and be refused.
+    return {"alice": requests}
+
+
 class TerminationDetection(Service):
     """A node announces when all nodes are passive and no message is in flight, and never earlier.
 
@@ -253,6 +278,7 @@ class TerminationDetection(Service):
     """
 
     name = "termination detection"
+    first_steps: int | None = 600
 
     def _computation(self, view: RunView) -> _Computation:
         computation = _Computation([], Counter(), receipts_in(view, view.deliveries), [])
@@ -295,6 +321,14 @@ class TerminationDetection(Service):
         requests = [*sends, *((node, "idle") for node, *_ in sends if rng.random() < 0.5)]
         pauses = [(receiver, "idle") for _, _, receiver, _ in sends]
         return by_node([*rng.sample(requests, len(requests)), *pauses, *((node, "idle") for node in view.names)])
+
+    def adapt(self, rng: Random, spec: Specification) -> Specification:
+        requests: list[Any] = [request for planned in (spec.ask or {}).values() for request in planned]
+        sends = sum(request[0] == "send" for request in requests)
+        if sends <= SMALL_WORKLOAD or rng.random() >= RELAY_SHARE:
+            return spec
+        # Among many messages, one is nearly always in flight or recent, which hides a wrong detection.
+        return spec.replace(ask=_relay(rng, first_view(spec), rng.choice(RELAY_HOPS)))
 
     def final_requests(self, view: RunView) -> Workload:
         return {node: ["idle"] for node in self._computation(view).active}
