@@ -128,8 +128,7 @@ class Tampering(Twins):
         if is_layer_message(message):  # Its address stays.
             return [*message[:-1], self._altered(message[-1], rng)]
         known = [part for earlier in self.seen for part in _parts_of(_payload_of(earlier))]
-        parts = _parts_of(message)
-        for part in rng.sample(parts, len(parts)):
+        for part in _shuffled_by_field(_parts_of(message), rng):
             seen = [one.value for one in known if one.place == part.place and not _is_same(one.value, part.value)]
             if not (substitutes := [*seen, *_near(part.value)]):
                 continue
@@ -189,6 +188,12 @@ def _parts_of(message: Any) -> list[_Part]:
                 yield from walk(_Part((*part.path, index), (*outer, name), value))
 
     return list(islice(walk(_Part((), (type(message).__name__,), message)), PARTS_MAX))
+
+
+def _shuffled_by_field(parts: list[_Part], rng: Random) -> list[_Part]:
+    """Return ``parts`` in a random order, in which a plain field comes first as often as a large certificate does."""
+    ranks = {part.path[:1]: rng.random() for part in parts}
+    return sorted(rng.sample(parts, len(parts)), key=lambda part: ranks[part.path[:1]])
 
 
 def _with_part(value: Any, path: tuple[int, ...], substitute: Any) -> Any:

@@ -111,7 +111,7 @@ class Phase:
     ``timeouts`` of them have sent something. The clients send at most so many ``requests``. A client of the nodes
     ``asked`` sends a request before the messages in flight with the probability ``request``, and a timer expires before
     them with the probability ``timer``. The clients of the nodes ``eager`` send one whenever no message can arrive. The
-    messages of the nodes ``rushing`` overtake all others, and the ``withheld`` ones do not arrive.
+    messages from and to the nodes ``rushing`` overtake all others, and the ``withheld`` ones do not arrive.
     """
 
     length: int

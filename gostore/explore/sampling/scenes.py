@@ -40,7 +40,7 @@ RELEASING_SHARE: Final = 0.5
 """The share of connected scenes in which the withheld messages arrive."""
 
 RUSHING_SHARE: Final = 0.5
-"""The share of scenes in which the messages of Byzantine nodes arrive first."""
+"""The share of scenes in which the messages from and to Byzantine nodes arrive first."""
 
 
 def next_scene(execution: Execution, cast: Cast, rng: Random) -> tuple[Phase, Cast]:

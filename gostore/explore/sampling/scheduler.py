@@ -173,7 +173,8 @@ class Scheduler:
             return None
         rng = self._rng
         if phase.rushing:
-            arriving = [packet for packet in arriving if packet.sender in phase.rushing] or arriving
+            rushed = [packet for packet in arriving if packet.sender in phase.rushing or packet.to in phase.rushing]
+            arriving = rushed or arriving
         packet = rng.choice(arriving) if rng.random() < self._mixture.overtake else arriving[0]
         if self._channels.keeps_duplicates and rng.random() < DUPLICATED_SHARE * self._mixture.old:
             phase.duplicates.add(packet)
