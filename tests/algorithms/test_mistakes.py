@@ -29,10 +29,8 @@ RUNS = 20_000
 """Many times as many as a confirmed mistake needs. A search ends at its first violation."""
 
 UNCONFIRMED = {
-    "bracha_broadcast.NoAmplification": "a fair cycle without the delivery, amid the retransmissions of lossy links",
-    "bracha_broadcast.SmallEchoQuorum": "two values under one number, and then a fair cycle amid retransmissions",
     "epaxos.OneBallotVariable": "four recoveries of one instance, with particular losses in each",
-    "hotstuff.TrustsCertificates": "a Byzantine leader that builds two chains on certificates with too few votes",
+    "hotstuff.TrustsCertificates": "forged certificates in blocks with valid digests; no built-in attacker makes them",
     "raft.CommitsOldTerms": "four terms, in which two leaders alternate as in Figure 8",
 }
 """The mistakes that several CPU seconds of search from the class alone have missed, with what a catch needs."""
