@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, Self
 from weakref import WeakKeyDictionary
 
 from gostore.core.errors import ConfigError
@@ -14,8 +14,11 @@ _LATEST: Final[WeakKeyDictionary[object, str]] = WeakKeyDictionary()
 """The witness of each predicate's latest false result. An engine reads it right after it has evaluated a state."""
 
 
-class Unmet(str):
+class Unmet(int):
     """A false result of an invariant or a predicate. Its text is the witness, which the verdict shows.
+
+    Like ``False``, it is the integer 0, so code that compares, adds or stores truth values can use it.
+    ``str(result)`` returns the witness.
 
     Example::
 
@@ -26,10 +29,18 @@ class Unmet(str):
         assert gs.explore(gs.algorithms.ChangRoberts, 3, eventually=one_leads)
     """
 
-    __slots__ = ()
+    _witness: str
 
-    def __bool__(self) -> bool:
-        return False
+    def __new__(cls, witness: object = "") -> Self:
+        result = super().__new__(cls, False)
+        result._witness = str(witness)
+        return result
+
+    def __str__(self) -> str:
+        return self._witness
+
+    def __repr__(self) -> str:
+        return f"Unmet({self._witness!r})"
 
 
 def none_of(witnesses: Iterable[str]) -> Literal[True] | Unmet:

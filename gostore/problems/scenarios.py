@@ -175,7 +175,7 @@ def problem_is_solved(needs_all_requests: bool, /, *goals_and_view: Any) -> bool
         except AssertionError as error:
             result = str(error) or False
         if missing := describe_result(goal, result):
-            return Unmet(f"{missing} (goal {name_of(goal)})" if isinstance(result, str) else missing)
+            return Unmet(f"{missing} (goal {name_of(goal)})" if isinstance(result, str | Unmet) else missing)
     return True
 
 

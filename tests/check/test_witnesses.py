@@ -1,5 +1,7 @@
 """Every engine shows the witness that an invariant or a goal returns with ``none_of`` or ``Unmet``."""
 
+import json
+import pickle
 from dataclasses import replace
 
 import pytest
@@ -53,7 +55,15 @@ def test_a_result_is_true_or_false_as_that_of_all_is():
     assert gs.check.none_of([]) is True
     unmet = gs.check.none_of(iter(["first", "second"]))
     assert not unmet
-    assert unmet == "first"
+    assert f"{unmet}" == "first"
+
+
+def test_a_false_result_serves_a_program_that_expects_a_boolean():
+    results = [gs.check.none_of([]), gs.check.none_of([WITNESS])]
+    assert results == [True, False] == json.loads(json.dumps(results))
+    assert sum(results) == 1
+    assert not results[0] & results[1]
+    assert repr(pickle.loads(pickle.dumps(results))) == f"[True, Unmet({WITNESS!r})]"
 
 
 @pytest.mark.parametrize("witnesses", ["a text", [True], [None]])
