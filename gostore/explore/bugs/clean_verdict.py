@@ -16,6 +16,7 @@ from gostore.explore.model.approximations import Approximation, Approximations, 
 from gostore.explore.properties import UNFINISHED_START
 from gostore.explore.report import bounds_of, describe_bounds
 from gostore.explore.result import Exploration
+from gostore.explore.sampling.fault_sampler import NO_CYCLE
 from gostore.explore.sampling.session import sampling_budget
 from gostore.explore.timing.running_clocks import NEEDS_STOPPED_CLOCKS
 from gostore.protocol.assumptions import describe_broken
@@ -45,8 +46,8 @@ def clean_verdict(
     length = f", {plural(steps, 'step')}" if runs >= runs_min or not stopped else ""
     runs = max(runs, runs_min) if stopped else runs
     size = f"{plural(runs, 'random run')} (seed {seed!r}{length})"
-    record = Approximations([Approximation(Cause.LIMIT, stopped), *_gaps_of(sampled)])
-    record.extend(_unconfirmed(exhaustive, instances))
+    entries = [Approximation(Cause.LIMIT, stopped), *_gaps_of(sampled), *_unconfirmed(exhaustive, instances)]
+    record = Approximations(_with_one_witness(entries))
     gaps = record.text()
     record.add(Cause.SAMPLING, f"no violation in {size}, which cannot show that a property holds")
     tried = Tried.together(filter(None, [exhaustive._tried, *(findings.tried for findings in sampled)]))
@@ -98,6 +99,15 @@ def _unconfirmed(exhaustive: Exploration, instances: Sequence[Instance]) -> Iter
     entries += [entry for entry in searched if not (is_skipped and entry.cause is Cause.UNDECIDED)]
     causes = (Cause.NOT_REPRODUCED, Cause.SIMULATION, Cause.UNDECIDED)
     return [entry for entry in entries if entry.cause in causes or entry.text == NEEDS_STOPPED_CLOCKS]
+
+
+def _with_one_witness(entries: Iterable[Approximation]) -> Iterable[Approximation]:
+    """Leave out the doubts that differ from an earlier one only in their witness. Each instance has its own."""
+    firsts: dict[tuple[Cause, str], Approximation] = {}
+    for entry in entries:
+        without_witness, _, _ = entry.text.partition(NO_CYCLE)
+        firsts.setdefault((entry.cause, without_witness), entry)
+    return firsts.values()
 
 
 def _describe_instances(specs: Sequence[Specification], largest: Specification, sampled: Sequence[Findings]) -> str:

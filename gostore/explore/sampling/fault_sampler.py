@@ -62,6 +62,9 @@ CLIENT_STATES_MAX: Final = 100_000
 MISMATCHES_MAX: Final = 3
 """The number of wrong executions that are shrunk in vain, because the model does not reproduce them."""
 
+NO_CYCLE: Final = "no cycle was found that keeps it false for ever"
+"""The end of the doubt about a goal that has stayed false. Only the witness follows."""
+
 T = TypeVar("T")
 
 
@@ -375,5 +378,5 @@ class FaultSampler(Sampler):
         """Note the goals that are still false at the end of ``healing``, although the model has found no cycle."""
         when = "at its end" if healing.is_idle else f"{PATIENT_STEPS:,} steps after the last fault"
         for goal in healing.missed_goals():
-            text = f"in one execution it is still false {when}, but no cycle was found that keeps it false for ever"
+            text = f"in one execution it is still false {when}, but {NO_CYCLE}"
             self._false_goals.setdefault(goal, with_witness(text, goal))

@@ -3,8 +3,11 @@
 import math
 from random import Random
 
+import pytest
+
 import gostore as gs
 from gostore.explore import run
+from gostore.explore.bugs import search
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.global_state import Budget
 from gostore.explore.sampling import model_checks
@@ -45,6 +48,22 @@ def test_a_cycle_that_the_exhaustive_search_could_not_confirm_is_named(monkeypat
     monkeypatch.setattr(run._Run, "_sample_undecided_goals", lambda *arguments: None)
     monkeypatch.setattr(FaultSampler, "sample", lambda sampler: iter(()))
     assert "a cycle violates the property only if" in gs.find_bugs(UNLUCKY, runs=1, jobs=1).summary
+
+
+def test_an_exhaustive_search_that_has_used_up_its_share_casts_no_doubt_on_a_goal(monkeypatch):
+    monkeypatch.setattr(search, "EXHAUSTIVE_STATES", 2)
+    summary = gs.find_bugs(gs.algorithms.ChangRoberts, seed=0, runs=5, jobs=1).summary
+    assert "liveness property problem_is_solved" in summary
+    assert "could not be decided" not in summary
+    assert "was complete" not in summary
+
+
+@pytest.mark.slow
+def test_clocks_that_disagree_in_untimed_runs_give_no_violation_and_at_most_one_doubt(monkeypatch):
+    monkeypatch.setattr(search, "EXHAUSTIVE_STATES", 2)
+    result = gs.find_bugs(gs.algorithms.Streamlet, seed=0, runs=60, jobs=1)
+    assert result.outcome == "inconclusive"
+    assert result.summary.count("is still false") <= 1
 
 
 def test_an_unconfirmed_cycle_survives_a_restart_of_the_model():
