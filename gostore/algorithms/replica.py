@@ -218,7 +218,11 @@ class MempoolReplica(Replica):
         self.pool.pop(command.id, None)
 
 
-@gs.assumes(conditions=[TIMELY_NETWORK], only_for_progress=[TIMELY_NETWORK])
+@gs.assumes(
+    timely_delay_s=("timeout_s", max(PATIENCE) / 2),  # A round trip must fit into the longest timeout.
+    conditions=[TIMELY_NETWORK],
+    only_for_progress=["timely_delay_s", TIMELY_NETWORK],
+)
 class LeaderReplica(Replica, Generic[T]):
     """A replica of a protocol in which an elected leader orders the commands in a ``log`` on stable storage.
 

@@ -199,6 +199,15 @@ def test_a_network_on_which_the_timeouts_cannot_work_is_warned_about(name):
         pass
 
 
+@pytest.mark.parametrize("name", ["Raft", "MultiPaxos", "ViewstampedReplication", "PreVoteRaft", "DeployedRaft"])
+def test_a_log_with_elections_warns_at_once_if_its_longest_timeout_is_too_short(name):
+    cls = getattr(library, name)
+    with pytest.warns(AssumptionWarning, match="at most 2 s.* safety does not depend"), gs.simulate(cls, 3, latency=3):
+        pass
+    with gs.simulate(gs.role(cls, timeout_s=10), 3, latency=3, seed=1) as cluster:
+        cluster.ask_sync("n2", "write", 1, timeout_s=300)
+
+
 @pytest.mark.parametrize("name", ["PBFT", "HotStuff"])
 def test_a_log_that_doubles_its_timeout_answers_on_a_slow_network_or_warns(name):
     def write(latency_s):
