@@ -86,6 +86,8 @@ class ModelWatch:
         self._altered: set[str] = set()
         """The nodes whose messages a fault has altered."""
         self._paused: set[str] = set()
+        self._has_held_back = False
+        """Whether there has been a fault after which a message may arrive much later."""
         self._joined: dict[str, None] = {}
         self._removed: dict[str, None] = {}
         self._has_changed_links = False
@@ -187,6 +189,7 @@ class ModelWatch:
         node = arguments.get("node", "")
         self._disturbed_s = self._cluster._time()[0]
         self._is_disturbed_at_random = self.has_random_faults
+        self._has_held_back |= kind in (*_CUTS, "pause", "loss")
         if kind in _CRASHES:
             self._paused.discard(node)
             self._crashed[node] = self._down[node] = None
@@ -403,14 +406,17 @@ class ModelWatch:
 
     def _compare_delay(self, receiver: str, message: SlowMessage) -> None:
         sent_s = self._cluster._time()[0] - message.age_s - message.delay_s
-        faults = {fault.kind for fault in self._cluster.faults.active}
+        faults = self._cluster.faults.active
+        delays = [fault.arguments for fault in faults if fault.kind == "delay"]
+        slowed_s = self.latency_s + sum(one["delay_s"] + one.get("jitter_s", 0.0) for one in delays)
         is_disturbed = bool(faults or self._paused) or sent_s <= self._disturbed_s + RECOVERY_S
         for model in self._models:
             ends = self._among(model, {message.sender, receiver})
             if message.delay_s <= model.assumed.delay_limit_s or len(ends) < len({message.sender, receiver}):
                 continue
+            is_slowed = bool(delays) and (slowed_s > model.assumed.delay_limit_s or not self._has_held_back)
             # To a class that tolerates loss, a message that a pause or a cut has held back is like a lost one.
-            is_like_loss = _allows_loss(model) and model.assumed.max_delay_s is None and "delay" not in faults
+            is_like_loss = _allows_loss(model) and model.assumed.max_delay_s is None and not is_slowed
             if not (is_disturbed and (is_like_loss or self._is_excused_as_random(model))):
                 cause = f"a message from {message.sender} to {receiver} has taken {message.delay_s:.3g} s"
                 self._note(model, [_delay_breach(model, cause, model.assumed.delay_limit_s)])

@@ -316,6 +316,13 @@ def test_a_warning_says_that_only_progress_is_at_risk_if_the_declaration_implies
     assert (ONLY_STUCK in text, "may be wrong" in text) == (is_safe, not is_safe)
 
 
+@pytest.mark.parametrize(("delay_s", "warnings_count"), [(0.01, 0), (0.5, 1)])
+def test_a_short_delay_fault_is_not_blamed_for_a_message_that_a_pause_has_held_back(delay_s, warnings_count):
+    with warned() as texts, gs.simulate(assuming(**PARTIAL_SYNCHRONY), 2) as cluster:
+        run(cluster, [("delay", delay_s), *PAUSE])
+    assert len(texts) == warnings_count
+
+
 def test_weaker_channels_may_risk_only_progress():
     with warned() as texts, gs.simulate(assuming(channels="fifo", only_for_progress=["channels"]), 2, channels="lossy"):
         pass
