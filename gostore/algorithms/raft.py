@@ -9,7 +9,7 @@ from typing import Any
 
 import gostore as gs
 from gostore.algorithms.batches import BATCH_ENTRIES_MAX
-from gostore.algorithms.replica import LeaderReplica
+from gostore.algorithms.replica import TIMELY_NETWORK, LeaderReplica
 from gostore.algorithms.state_machines import Command
 
 
@@ -66,7 +66,16 @@ class AppendReply:
 
 
 @gs.solves("state machine replication", cost="messages ~ 2 * (n - 1) * (requests + 5 * time_s / timeout_s)")
-@gs.assumes(channels="lossy", topology="complete", faults="crash-recovery", tolerates="minority", membership="fixed")
+@gs.assumes(
+    channels="lossy",
+    topology="complete",
+    faults="crash-recovery",
+    tolerates="minority",
+    membership="fixed",
+    # A server whose log is behind gets no late votes, so it keeps its short timeout, and may end every term too early.
+    timely_delay_s=("timeout_s", 1),
+    only_for_progress=["timely_delay_s", TIMELY_NETWORK],
+)
 @gs.shows("gostore.algorithms.demos.raft")
 class Raft(LeaderReplica[Entry]):
     """Raft replicates a state machine through a log that only flows from an elected leader to its followers.

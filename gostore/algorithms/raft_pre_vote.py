@@ -8,6 +8,7 @@ from typing import Any
 import gostore as gs
 from gostore.algorithms.raft import RequestVote
 from gostore.algorithms.raft_stickiness import StickyRaft
+from gostore.algorithms.replica import PATIENT_DELAY, TIMELY_NETWORK
 
 
 @dataclass(frozen=True)
@@ -26,6 +27,7 @@ class PreVote:
     term: int
 
 
+@gs.assumes(timely_delay_s=PATIENT_DELAY, only_for_progress=["timely_delay_s", TIMELY_NETWORK])
 @gs.shows("gostore.algorithms.demos.raft_pre_vote")
 class PreVoteRaft(StickyRaft):
     """Raft in which a server that has lost contact cannot depose a leader that a majority still follows.

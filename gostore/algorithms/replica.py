@@ -31,6 +31,9 @@ TIMELY_NETWORK: Final = "a network that is not much slower than timeout_s"
 PATIENCE: Final = (1, 1, 2, 4, 8, 8, 8, 8, 8, 8, 8, 8)
 """The factor of the timeouts after each further election with late messages. After the last one, a node warns."""
 
+PATIENT_DELAY: Final = ("timeout_s", max(PATIENCE) / 2)
+"""The longest delay of a message with which a round trip fits into the longest timeout."""
+
 CALM_PERIODS: Final = 100
 """The number of heartbeats or other messages of a leader after which the timeouts are short again."""
 
@@ -219,7 +222,7 @@ class MempoolReplica(Replica):
 
 
 @gs.assumes(
-    timely_delay_s=("timeout_s", max(PATIENCE) / 2),  # A round trip must fit into the longest timeout.
+    timely_delay_s=PATIENT_DELAY,
     conditions=[TIMELY_NETWORK],
     only_for_progress=["timely_delay_s", TIMELY_NETWORK],
 )

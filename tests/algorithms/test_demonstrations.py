@@ -90,6 +90,7 @@ def test_the_picture_and_the_requests_suit_a_default_cluster(cls):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.* assumes delays of at most")  # A busy machine delays real messages.
 @pytest.mark.parametrize("name", ["PBFT", "HotStuff", "ABD", "Nakamoto", "BrachaBroadcast", "Raft", "Chord"])
 def test_a_picture_also_reads_real_processes(name):
     cls = getattr(gs.algorithms, name)

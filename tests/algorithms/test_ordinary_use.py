@@ -199,10 +199,14 @@ def test_a_network_on_which_the_timeouts_cannot_work_is_warned_about(name):
         pass
 
 
-@pytest.mark.parametrize("name", ["Raft", "MultiPaxos", "ViewstampedReplication", "PreVoteRaft", "DeployedRaft"])
-def test_a_log_with_elections_warns_at_once_if_its_longest_timeout_is_too_short(name):
+@pytest.mark.parametrize(
+    ("name", "limit_s"),
+    [("Raft", 0.5), ("MultiPaxos", 2), ("ViewstampedReplication", 2), ("PreVoteRaft", 2), ("DeployedRaft", 2)],
+)
+def test_a_log_with_elections_warns_at_once_if_its_longest_timeout_is_too_short(name, limit_s):
     cls = getattr(library, name)
-    with pytest.warns(AssumptionWarning, match="at most 2 s.* safety does not depend"), gs.simulate(cls, 3, latency=3):
+    text = f"at most {limit_s} s.* safety does not depend"
+    with pytest.warns(AssumptionWarning, match=text), gs.simulate(cls, 3, latency=3):
         pass
     with gs.simulate(gs.role(cls, timeout_s=10), 3, latency=3, seed=1) as cluster:
         cluster.ask_sync("n2", "write", 1, timeout_s=300)

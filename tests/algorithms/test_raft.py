@@ -158,6 +158,7 @@ def test_a_follower_catches_up_on_more_than_one_message_can_carry():
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:the receive buffer")
+@pytest.mark.filterwarnings("ignore:Raft assumes delays of at most")  # The time in a queue counts as a delay.
 @pytest.mark.parametrize("clients", [256, 1024])
 def test_load_alone_causes_no_election(clients):
     protocol = gs.role(Raft, leader="n1")
