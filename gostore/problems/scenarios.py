@@ -86,7 +86,7 @@ def specify(
     # These fields may rule out every undisturbed execution.
     if progress is None or not undisturbed or spec.partition or spec.prune or spec.byzantine:
         return spec
-    predicate = _combined(problem_is_solved_undisturbed, *undisturbed, *goals)
+    predicate = combined(problem_is_solved_undisturbed, *undisturbed, *goals)
     return spec.replace(sometimes=[*functions_in(spec.sometimes), predicate])
 
 
@@ -112,7 +112,7 @@ def _specify(
     if progress is not None and goals:
         lasting = "eventually_always" if problem.goals_last else "eventually"
         argument = "sometimes" if progress == "sometimes" else lasting
-        predicate = _combined(problem_is_solved, progress == "sometimes", *goals)
+        predicate = combined(problem_is_solved, progress == "sometimes", *goals)
         changes[argument] = [*functions_in(getattr(spec, argument)), predicate]
         # A randomized algorithm need only reach its goals with probability 1.
         changes["fair_draws"] = fields.get("fair_draws", progress != "sometimes")
@@ -132,8 +132,8 @@ def _with_deadline(spec: Specification, goals: Sequence[Callable[..., object]], 
     }
     if obstacle := first(text for text, applies in obstacles.items() if applies):
         raise ConfigError(f"deadline_s = {deadline_s:g} cannot be checked, because {obstacle}")
-    invariant = _combined(problem_is_solved_in_time, deadline_s, *goals)
-    return spec.replace(always=[*spec.invariants, invariant], prune=_combined(a_request_is_late, deadline_s / 2))
+    invariant = combined(problem_is_solved_in_time, deadline_s, *goals)
+    return spec.replace(always=[*spec.invariants, invariant], prune=combined(a_request_is_late, deadline_s / 2))
 
 
 def _with_quiescence(spec: Specification) -> Specification:
@@ -156,7 +156,7 @@ def first_view(spec: Specification) -> RunView:
     return RunView(nodes, Scenario(spec.protocol, tuple(spec.byzantine_nodes)))
 
 
-def _combined(function: Callable[..., object], *arguments: object) -> Callable[..., object]:
+def combined(function: Callable[..., object], *arguments: object) -> Callable[..., object]:
     """Return one predicate for all goals. One search checks them together, and a single goal may be always true."""
     predicate = update_wrapper(partial(function, *arguments), function, updated=())
     del predicate.__wrapped__  # the signature is that of the partial function

@@ -60,7 +60,8 @@ CAUGHT = ("violation", "exception")
 
 RANDOM = "random"
 EXHAUSTIVE = "exhaustive"
-"""The two independent stages of ``gs.find_bugs``. The random runs come first here, because they catch most sooner."""
+"""The two independent stages of ``gs.find_bugs``. The random runs come first here, because they catch most sooner.
+They include the timely runs, which look for a missed deadline."""
 
 
 def family_of(entry: type) -> str:

@@ -2,7 +2,8 @@
 
 :mod:`~gostore.explore.bugs.instances` makes the specifications, :mod:`~gostore.explore.bugs.batches` samples a batch
 of executions, :mod:`~gostore.explore.bugs.parallel` and :mod:`~gostore.explore.bugs.spawned` run the batches, and
-:mod:`~gostore.explore.bugs.search` turns their reports into one result.
+:mod:`~gostore.explore.bugs.search` turns their reports into one result. Last, :mod:`~gostore.explore.bugs.deadlines`
+looks for a goal that stays false for the problem's patience.
 """
 
 from __future__ import annotations
@@ -33,6 +34,9 @@ def find_bugs(
     random runs, each with its own mixture of crashes, timeouts, lost messages and old messages. Finding nothing proves
     nothing, so the outcome is ``"violated"`` or ``"inconclusive"``, and never ``"holds"``. A class that declares
     ``clock_error_s`` gets only the random runs, because an exhaustive search cannot shift clocks.
+
+    A class then gets up to ten further runs on a fast network. In these, a goal that stays false for the
+    ``patience_s`` of its problem is a violation.
 
     Example::
 

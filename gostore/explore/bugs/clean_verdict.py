@@ -9,6 +9,7 @@ from gostore.check.property_names import describe_properties
 from gostore.check.specification import Specification
 from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, join_properties
+from gostore.explore.bugs.deadlines import DeadlineStage
 from gostore.explore.bugs.instances import clock_error_of
 from gostore.explore.diagnosis.untried import Tried, describe_untried, untried_line
 from gostore.explore.findings import Findings
@@ -28,6 +29,7 @@ Instance = tuple[Specification, list[Findings]]
 def clean_verdict(
     exhaustive: Exploration,
     instances: Sequence[Instance],
+    deadlines: DeadlineStage,
     seed: int | str,
     stopped: str,
     wall_s: float,
@@ -48,6 +50,7 @@ def clean_verdict(
     size = f"{plural(runs, 'random run')} (seed {seed!r}{length})"
     entries = [Approximation(Cause.LIMIT, stopped), *_gaps_of(sampled), *_unconfirmed(exhaustive, instances)]
     record = Approximations(_with_one_witness(entries))
+    record.extend(deadlines.doubts())
     gaps = record.text()
     record.add(Cause.SAMPLING, f"no violation in {size}, which cannot show that a property holds")
     tried = Tried.together(filter(None, [exhaustive._tried, *(findings.tried for findings in sampled)]))
@@ -62,7 +65,7 @@ def clean_verdict(
     properties = join_properties(name for spec in specs for name in describe_properties(spec))
     verdict = [f"No violation in {size}, which is no proof.", properties and f"Checked: {properties}."]
     verdict += [gaps and f"But {gaps}.", *(witness.sentence for witness in witnesses.values())]
-    bounds = [_describe_instances(specs, largest, sampled), _describe_exhaustive(exhaustive)]
+    bounds = [_describe_instances(specs, largest, sampled), _describe_exhaustive(exhaustive), deadlines.describe()]
     lines = [verdict, ["Bounds:", *bounds, describe_broken(largest.broken_assumptions)], [untried_line(untried)]]
     texts = [" ".join(filter(None, sentences)) for sentences in lines if any(sentences)]
     exhaustive_states = exhaustive.states if clock_error_of(exhaustive.spec) is None else 0

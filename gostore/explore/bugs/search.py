@@ -11,6 +11,7 @@ from itertools import islice, takewhile
 from typing import Any, Final
 
 from gostore.check.deliveries import is_delivery_check
+from gostore.check.specification import Specification
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import ConfigError
 from gostore.core.plural import plural
@@ -19,11 +20,12 @@ from gostore.explore import MAX_STATES
 from gostore.explore.bugs import LIMIT_S
 from gostore.explore.bugs.batches import Batch, BatchSampler, Report, batches_of
 from gostore.explore.bugs.clean_verdict import clean_verdict
+from gostore.explore.bugs.deadlines import DeadlineStage
 from gostore.explore.bugs.instances import Instances, clock_error_of
 from gostore.explore.bugs.parallel import ForkedBatches
 from gostore.explore.bugs.spawned import SpawnedBatches, pack_subject
 from gostore.explore.diagnosis.step_text import RETRY_MARK
-from gostore.explore.findings import FailureKind, Violation
+from gostore.explore.findings import FailureKind, Findings, Violation
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.progress import SHOWN_LIMIT_S_MAX
@@ -49,6 +51,10 @@ EXHAUSTIVE_WORK: Final = 4_000_000
 The states are those of each property. The work is that of all properties together, and takes a few seconds.
 """
 
+DEADLINES_SHARE: Final = 0.05
+DEADLINES_S_MAX: Final = 2.0
+"""The share of ``limit_s`` that is kept for the timely runs of a class, and its longest time."""
+
 JOBS_MAX: Final = 1_024
 
 RETRY_HINT: Final = (
@@ -70,7 +76,8 @@ class BugSearch:
         self._jobs: int = 1 if IN_TAB else jobs or processors()
         self._interrupts = interrupts
         self._started_s = time.monotonic()
-        self._end_s = self._started_s + self._limit_s
+        kept_s = 0 if self._instances.is_fixed else min(DEADLINES_SHARE * self._limit_s, DEADLINES_S_MAX)
+        self._end_s = self._started_s + self._limit_s - kept_s
         self._sampler = BatchSampler(self._instances, self._limit_s, self._end_s, interrupts)
         self._status = StatusLine()
         self._runs_so_far = 0
@@ -81,19 +88,27 @@ class BugSearch:
         if exhaustive.violation or exhaustive.stopped == INTERRUPTED:
             return _with_replies(exhaustive)
         reports: list[Report] = []
+        deadlines = DeadlineStage(self._sampler)
         try:
             with fewer_collections(), self._interrupts.allowed():
                 self._sample(reports)
+                if not (self._instances.is_fixed or self._interrupts.has_occurred or _is_violated(reports)):
+                    deadlines.perform(self._runs, self._started_s + self._limit_s)
         except KeyboardInterrupt:
             self._interrupts.has_occurred = True
         finally:
             self._status.clear()
         wall_s = time.monotonic() - self._started_s
-        if reports and reports[-1].parts[-1].violation:
-            return _with_replies(self._violated(reports, wall_s))
+        sampled = [report.parts[-1] for report in reports]
+        if _is_violated(reports):
+            spec = self._sampler.spec_of(reports[-1])
+            return _with_replies(self._violated(spec, reports[-1].parts, sampled, wall_s))
+        if deadlines.violation:
+            assert deadlines.spec is not None
+            return self._violated(deadlines.spec, deadlines.parts[-1:], [*sampled, *deadlines.parts], wall_s)
         instances = [(self._sampler.spec_of(report), report.parts) for report in reports]
         stopped = INTERRUPTED if self._interrupts.has_occurred else ""
-        return clean_verdict(exhaustive, instances, self._seed, stopped, wall_s, runs_min=self._runs_so_far)
+        return clean_verdict(exhaustive, instances, deadlines, self._seed, stopped, wall_s, runs_min=self._runs_so_far)
 
     def _search_exhaustively(self) -> Exploration:
         limit_s = min(EXHAUSTIVE_SHARE * self._limit_s, EXHAUSTIVE_S_MAX)
@@ -154,21 +169,26 @@ class BugSearch:
             text += f", at most {max(left_s, 0):,.0f} s more"
         self._status.show(text)
 
-    def _violated(self, reports: list[Report], wall_s: float) -> Exploration:
-        """Return the result for the violation of the last report, with the counts of all reports."""
-        *witnesses, findings = reports[-1].parts
+    def _violated(
+        self, spec: Specification, parts: list[Findings], sampled: list[Findings], wall_s: float
+    ) -> Exploration:
+        """Return the result for the ``parts`` of ``spec``, which end in a violation, with the counts of ``sampled``."""
+        *witnesses, findings = parts
         assert findings.violation is not None
         assert findings.violation.trace is not None
-        spec = self._sampler.spec_of(reports[-1])
         config = replace(findings.violation.trace.setup, spec=spec)
         findings = replace(
             findings,
             violation=findings.violation if self._instances.is_fixed else _with_retry_hint(findings.violation),
-            states=sum(report.parts[-1].states for report in reports),
+            states=sum(one.states for one in sampled),
             bounds={**findings.bounds, "seed": self._seed},
-            seen={**findings.seen, "executions": sum(report.parts[-1].seen["executions"] for report in reports)},
+            seen={**findings.seen, "executions": sum(one.seen["executions"] for one in sampled)},
         )
         return build_result(spec, config, sampling_budget(spec), [*witnesses, findings], wall_s)
+
+
+def _is_violated(reports: list[Report]) -> bool:
+    return bool(reports and reports[-1].parts[-1].violation)
 
 
 def _with_replies(result: Exploration) -> Exploration:

@@ -21,13 +21,15 @@ from gostore.explore.properties import NewLimits, with_goal, with_predicate
 from gostore.explore.sampling.exact_sampler import ExactSampler
 from gostore.explore.sampling.fault_sampler import FaultSampler
 from gostore.explore.sampling.live_nodes import can_run_live
-from gostore.explore.sampling.sampler import Found
+from gostore.explore.sampling.sampler import Found, Sampler
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
 from gostore.explore.vacuity import SearchCoverage
 
 RANDOM_TIMERS: Final = 200
 """The timer budget if the user gives none. A failover behind heartbeats takes dozens of expiries."""
+
+NewSampler = Callable[[Setup, Budget, SearchLimits, Random], Sampler]
 
 
 def sample(config: Setup, budget: Budget, seed: int | str, limits: NewLimits) -> list[Findings]:
@@ -48,12 +50,20 @@ def only_seeks_witnesses(spec: Specification) -> bool:
 class RandomSession:
     """The random executions for one seed, within ``budget`` and ``limits``. They do not depend on the time."""
 
-    def __init__(self, config: Setup, budget: Budget, seed: int | str, limits: SearchLimits) -> None:
+    def __init__(
+        self,
+        config: Setup,
+        budget: Budget,
+        seed: int | str,
+        limits: SearchLimits,
+        new_sampler: NewSampler | None = None,
+    ) -> None:
         self._config = config
         self._seed = seed
         self._limits = limits
         needs_exact_runs = (config.spec.is_timed or config.sees_losses) and not can_run_live(config)
-        self._sampler = (ExactSampler if needs_exact_runs else FaultSampler)(config, budget, limits, Random(seed))
+        new_sampler = new_sampler or (ExactSampler if needs_exact_runs else FaultSampler)
+        self._sampler = new_sampler(config, budget, limits, Random(seed))
         self.executions = 0
 
     @property
