@@ -141,7 +141,6 @@ def test_the_example_runs_in_a_simulation(entry):
 
 @pytest.mark.slow
 @pytest.mark.processes
-@pytest.mark.filterwarnings("ignore:.* assumes delays of at most")  # A busy machine delays real messages.
 @every_entry
 def test_an_entry_runs_on_real_processes(entry):
     trial.launch(entry)

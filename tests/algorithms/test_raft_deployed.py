@@ -221,7 +221,6 @@ def test_the_same_measurement_sees_plain_raft_grow():
 
 @pytest.mark.slow
 @pytest.mark.processes
-@pytest.mark.filterwarnings("ignore:.* assumes delays of at most")  # A busy machine delays real messages.
 def test_real_processes_replace_every_node_and_start_again_from_their_directory(tmp_path):
     protocol = gs.role(DeployedRaft, snapshot_interval=3)
     with gs.launch(protocol, 3, path=tmp_path) as cluster:

@@ -310,7 +310,6 @@ def test_a_log_serves_many_requests_at_a_constant_cost_and_then_survives_a_crash
 
 @pytest.mark.slow
 @pytest.mark.processes
-@pytest.mark.filterwarnings("ignore:.* assumes delays of at most")  # A busy machine delays real messages.
 def test_raft_on_real_processes_survives_the_kill_of_its_leader_while_a_view_watches():
     with gs.launch(gs.algorithms.Raft, 5) as cluster:
         view = cluster.view()
