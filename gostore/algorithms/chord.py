@@ -69,7 +69,9 @@ def distance(start: int, end: int) -> int:
     joined={"is_joined": True, "successors": 2},
     avoids_crashed=True,
     refuses_unknown=True,
-    settles_within_s="max((n + 3) * period_s, 2 * period_s + 2 * timeout_s)",
+    # Each round links at least one more node, and the factor allows for its calls. A crash costs two timeouts.
+    settles_within_s="2 * max((n + 2) * period_s, period_s + timeout_s)",
+    delays_below_s="timeout_s / 2",
 )
 @gs.assumes(
     channels="reliable",

@@ -12,7 +12,7 @@ from gostore.check.models import show_value
 from gostore.check.run_records import Delivery
 from gostore.check.run_view import ObservedRequest, RunView
 from gostore.check.specification import Specification
-from gostore.problems.focused_tests import MARGIN_SHARE, Queried, Settling, seconds_in
+from gostore.problems.focused_tests import MARGIN_SHARE, Queried, Settling, broken_promise, seconds_in
 from gostore.problems.messaging import Transfer, is_tuple, receipts_in, sends_in, sent_by, shortfall, surplus
 from gostore.problems.problem import Picture, goal, safety
 from gostore.problems.scenarios import SMALL_WORKLOAD, first_view, time_in
@@ -72,7 +72,7 @@ class FailureDetection(Queried, Settling):
 
     def _timely_flaw(self, view: RunView) -> str | None:
         if flaw := self.accuracy(view):
-            return f"{flaw}, and whose messages arrive in time"
+            return broken_promise(self, "settles_within_s", f"{flaw}, and whose messages arrive in time")
         suspicion = first((node, min(suspects)) for node, suspects in self._suspects(view).items() if suspects)
         if suspicion is None or self.suspects_after_s is None:
             return None
@@ -80,7 +80,8 @@ class FailureDetection(Queried, Settling):
         now_s = time_in(view)
         if now_s >= least_s * (1 - MARGIN_SHARE):
             return None
-        return f"{suspicion[0]} suspects {suspicion[1]} after {now_s:.3g} s, but suspects_after_s is {least_s:g} s"
+        flaw = f"{suspicion[0]} suspects {suspicion[1]} after {now_s:.3g} s, and not {least_s:g} s"
+        return broken_promise(self, "suspects_after_s", flaw)
 
     def _false_suspicion(self, view: RunView, running: set[str]) -> str | None:
         wrong = ((node, suspects & running) for node, suspects in self._suspects(view).items())

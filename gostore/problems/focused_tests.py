@@ -7,6 +7,7 @@ invariants here turn such a fault into a finite counterexample, with the help of
 from __future__ import annotations
 
 import inspect
+import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
@@ -22,7 +23,7 @@ from gostore.check.witnesses import Unmet
 from gostore.core.errors import ConfigError
 from gostore.problems.cost import evaluate_expression
 from gostore.problems.problem import GOAL, SAFETY, Problem
-from gostore.problems.scenarios import first_view, problem_is_solved, time_in
+from gostore.problems.scenarios import first_view, problem_is_solved, problem_is_solved_in_time
 from gostore.problems.witnesses import first
 from gostore.problems.workloads import Workload
 
@@ -46,12 +47,20 @@ def with_invariants(spec: Specification, *invariants: Callable[..., object]) -> 
     )
 
 
-def seconds_in(view: RunView, parameter: str, formula: object) -> float:
+def broken_promise(problem: Problem, parameter: str, flaw: str | None) -> str | None:
+    """Return ``flaw`` with the declaration that makes it one, which a correct subclass may have to change."""
+    return flaw and (
+        f"{flaw}. The class or a base of it promises otherwise with {parameter}={getattr(problem, parameter)!r}; "
+        f"if the behaviour is intended, give the class a gs.solves with another {parameter}, or none"
+    )
+
+
+def seconds_in(view: RunView, parameter: str, formula: object, *, may_be_zero: bool = False) -> float:
     """Return the value of a formula of ``n`` and the class's parameters. Raises :class:`ConfigError`."""
     numbers = {name: value for name, value in view.parameters.items() if isinstance(value, int | float)}
     try:
         seconds = evaluate_expression(str(formula).strip(), {**numbers, "n": len(view.names)}, Counter())
-        if seconds <= 0:
+        if seconds < 0 or (seconds == 0 and not may_be_zero):
             raise ValueError("expected a positive number of seconds")
     except ValueError as error:
         raise ConfigError(f"gs.solves: {parameter} = {formula!r:.100}: {error}") from None
@@ -59,10 +68,10 @@ def seconds_in(view: RunView, parameter: str, formula: object) -> float:
 
 
 def knows_parameters(spec: Specification) -> bool:
-    """Return whether the class takes all parameters of its bases. If not, it may fix them at unknown values."""
+    """Return whether the class names all parameters of its bases. If not, it may fix them at unknown values."""
     cls: Any = getattr(spec.protocol, "protocol", spec.protocol)
     own = inspect.signature(cls.__init__).parameters
-    return any(one.kind is one.VAR_KEYWORD for one in own.values()) or own.keys() >= first_view(spec).parameters.keys()
+    return own.keys() >= first_view(spec).parameters.keys()
 
 
 def without_losses(spec: Specification) -> Specification:
@@ -79,6 +88,11 @@ def on_fast_network(spec: Specification, max_delay_s: float, silent: str | None 
         byzantine=None,
         partition=None if silent is None else [[silent]],
     )
+
+
+def cut_off_remark(silent: str) -> str:
+    """Return the beginning of a violation in a test in which the node ``silent`` is cut off."""
+    return f"{silent} is cut off from the start, and so counts as crashed; "
 
 
 class Strict(Problem):
@@ -104,11 +118,8 @@ class Strict(Problem):
     def unknown_requests_are_refused(self, view: RunView) -> str | None:
         """The invariant for ``refuses_unknown``."""
         unknown = (request for request in view.requests if request.kind.endswith(UNKNOWN_ENDING))
-        return first(
-            f"{request} was not refused, although the class declares refuses_unknown=True"
-            for request in unknown
-            if not request.is_refused and not request.is_lost
-        )
+        flaw = first(f"{one} was not refused" for one in unknown if not one.is_refused and not one.is_lost)
+        return broken_promise(self, "refuses_unknown", flaw)
 
 
 class Queried(Strict):
@@ -129,10 +140,10 @@ class Queried(Strict):
         """The invariant for ``query``."""
         for request, delivered in self._queries(view):
             if request.is_waiting:
-                return f"the request {request} has not got its reply at once"
+                return broken_promise(self, "query", f"the request {request} has not got its reply at once")
             if not request.is_lost and (flaw := self._flaw_of_reply(view, request, delivered)):
                 outcome = "was refused" if request.is_refused else f"returned {request.result!r:.100}"
-                return f"{request} {outcome}, but {flaw}"
+                return broken_promise(self, "query", f"{request} {outcome}, but {flaw}")
         return None
 
     def _queries(self, view: RunView) -> Iterator[tuple[ObservedRequest, Any]]:
@@ -163,12 +174,19 @@ class Settling(Problem):
     """The time after the start from which the goals hold, if messages take almost no time, and at most one node is
     down from the start. It is a formula of ``n`` and the parameters of the class. The nodes must keep the attribute
     ``me``, whose clock the tests read."""
+    delays_below_s: str | None = None
+    """The bound on delays that ``settles_within_s`` needs, as such a formula. If it is 0, no deadline is promised."""
 
     def focused_tests(self, rng: Random, spec: Specification) -> list[Specification]:
         tests = super().focused_tests(rng, spec)
         if self.settles_within_s is None or len(spec.names) > DEADLINE_NODES_MAX or not knows_parameters(spec):
             return tests
-        return [*tests, *self._deadline_tests(rng, spec)]
+        return [*tests, *self._deadline_tests(rng, spec)] if self._delay_bound_s(spec) > 0 else tests
+
+    def _delay_bound_s(self, spec: Specification) -> float:
+        if self.delays_below_s is None:
+            return math.inf
+        return seconds_in(first_view(spec), "delays_below_s", self.delays_below_s, may_be_zero=True)
 
     def _deadline_tests(self, rng: Random, spec: Specification) -> list[Specification]:
         silent = [rng.choice(spec.names)] if spec.crash_budget else []
@@ -186,17 +204,15 @@ class Settling(Problem):
         deadline_s = seconds_in(first_view(spec), "settles_within_s", self.settles_within_s)
         invariants = [*self.properties(SAFETY), self._timely_flaw]
         goals = self.properties(GOAL)
-        remark = "" if silent is None else f" ({silent} is cut off from the start, and so counts as crashed)"
+        remark = "" if silent is None else cut_off_remark(silent)
 
         def violation_in(view: RunView, *, is_excused: bool) -> str | None:
-            now_s = time_in(view)
             view = view.without(silent)
             if flaw := first(filter(None, (describe_result(one, one(view)) for one in invariants))):
-                return f"{flaw}{remark}"
-            if is_excused or now_s <= deadline_s * (1 + MARGIN_SHARE):
+                return f"{remark}{flaw}"
+            if is_excused or (result := problem_is_solved_in_time(deadline_s * (1 + MARGIN_SHARE), *goals, view)):
                 return None
-            flaw = first(filter(None, (describe_result(goal, goal(view)) for goal in goals)))
-            return flaw and f"settles_within_s is {deadline_s:g} s, but after {now_s:.3g} s, {flaw}{remark}"
+            return broken_promise(self, "settles_within_s", f"{remark}{result}")
 
         def settles_in_time(view: RunView) -> str | None:
             return violation_in(view, is_excused=False)
@@ -208,6 +224,7 @@ class Settling(Problem):
             """The goal that keeps a run going until the deadline, if it has not settled before."""
             return problem_is_solved(False, *goals, view.without(silent))
 
-        test = on_fast_network(spec.without("eventually_always"), DELAY_SHARE * deadline_s, silent)
+        max_delay_s = min(DELAY_SHARE * deadline_s, self._delay_bound_s(spec) / 2)
+        test = on_fast_network(spec.without("eventually_always"), max_delay_s, silent)
         invariant = observed(settles_at_rest if only_at_rest else settles_in_time)
         return test.replace(ask=None, always=invariant, eventually=observed(has_settled))

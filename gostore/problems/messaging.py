@@ -12,7 +12,7 @@ from gostore.check.models import freeze, show_value
 from gostore.check.run_records import Crash, Delivery
 from gostore.check.run_view import ObservedRequest, RunView
 from gostore.check.specification import Specification
-from gostore.problems.focused_tests import Strict, with_invariants
+from gostore.problems.focused_tests import Strict, broken_promise, with_invariants
 from gostore.problems.happened_before import Position, is_at_most, is_vector, next_vector, unordered_pairs
 from gostore.problems.problem import goal, safety
 from gostore.problems.scenarios import SMALL_WORKLOAD
@@ -381,7 +381,8 @@ class LogicalClock(Strict, Service):
             causes = [one for one in (latest.get(node), sent_at.get(event)) if one is not None]
             latest[node] = stamp
             if stamp != (least := self._least_after(view, node, causes, stamp)):
-                return f"{node} gave the timestamp {show_value(stamp)} in place of {show_value(least)}"
+                flaw = f"{node} gave the timestamp {show_value(stamp)} in place of {show_value(least)}"
+                return broken_promise(self, "counts_events", flaw)
         return None
 
     def _least_after(self, view: RunView, node: str, causes: list[Any], stamp: Any) -> Any:
@@ -403,7 +404,8 @@ class LogicalClock(Strict, Service):
             for latest, other in product(stamps[node][-1:], chain(*stamps.values())):
                 for pair in ((latest, other), (other, latest)):
                     if bool(answer := precedes(*pair)) != self._precedes(*pair):
-                        return f"{self.comparison}({', '.join(map(show_value, pair))}) returned {show_value(answer)}"
+                        flaw = f"{self.comparison}({', '.join(map(show_value, pair))}) returned {show_value(answer)}"
+                        return broken_promise(self, "comparison", flaw)
         return None
 
     def result(self, view: RunView) -> dict[Hashable, list[Any]]:

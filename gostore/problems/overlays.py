@@ -19,6 +19,8 @@ from gostore.problems.focused_tests import (
     Queried,
     Settling,
     Strict,
+    broken_promise,
+    cut_off_remark,
     knows_parameters,
     on_fast_network,
     with_invariants,
@@ -108,18 +110,23 @@ class Averaging(Queried):
 
     def mass_is_conserved(self, view: RunView, in_flight: Sequence[object]) -> str | None:
         """The invariant for ``weight``."""
-        if in_flight or self.weight is None:
+        estimates = view.attribute(self.estimate)
+        if in_flight or self.weight is None or None in estimates.values():
             return None
         values = self._values(view)
         average = statistics.fmean(values)
         weights = view.attribute(self.weight)
-        mass = sum(estimate * weights[node] for node, estimate in view.attribute(self.estimate).items())
-        if math.isclose(mass, average * sum(weights.values()), abs_tol=self.tolerance * max(map(abs, values))):
+        mass = sum(estimate * weights[node] for node, estimate in estimates.items())
+        # Additions may cancel the values, but not the rounding errors that these have caused.
+        amounts = [request.args[0] for request in view.requests if request.kind == "add"]
+        error_max = self.tolerance * max(map(abs, values + amounts))
+        if math.isclose(mass, average * sum(weights.values()), abs_tol=error_max):
             return None
-        return (
-            f"no message is in flight, and the estimates {show_value(view.attribute(self.estimate))} have the weights "
+        flaw = (
+            f"no message is in flight, and the estimates {show_value(estimates)} have the weights "
             f"{show_value(weights)}, but the average is {average:g}"
         )
+        return broken_promise(self, "weight", flaw)
 
     def _flaw_of_reply(self, view: RunView, request: ObservedRequest, delivered: Any) -> str | None:
         return None if isinstance(request.result, int | float) else "an estimate is a number"
@@ -134,7 +141,8 @@ class Averaging(Queried):
 
     def additions_are_accepted(self, view: RunView) -> str | None:
         """The second invariant for ``weight``."""
-        return first(f"the request {one} has not got its reply at once" for one in view.requests if not one.is_answered)
+        flaw = first(f"the request {one} has not got its reply at once" for one in view.requests if not one.is_answered)
+        return broken_promise(self, "weight", flaw)
 
     def instance(self, rng: Random, graph: nx.Graph) -> None:
         for node in graph:
@@ -164,9 +172,9 @@ class JoinedNetwork(Settling):
     needs_contact: bool = True
     """Whether the goals apply only while the contact runs, because a node may not have joined yet."""
 
-    def _has_room_for_all(self, spec: Specification, size: str | None) -> bool:
-        """Return whether the parameter ``size`` lets a node know all others. If not, the links depend on chance."""
-        return size is None or first_view(spec).parameters[size] >= len(spec.names) - 1
+    def _has_room_for(self, spec: Specification, size: str | None, count: int) -> bool:
+        """Return whether the parameter ``size`` is at least ``count``. In less room, the links depend on chance."""
+        return size is None or first_view(spec).parameters[size] >= count
 
     def _has_contact(self, view: RunView) -> bool:
         contact = view.parameters.get("contact")
@@ -289,19 +297,23 @@ class Overlay(JoinedNetwork, Queried):
             return None
         for node, peers in self._tables(view).items():
             if set(peers) != set(delivered := _nodes_in(view.last.get(node, ()))):
-                return f"the view of {node} is {peers}, but its latest delivery is {delivered}"
+                flaw = f"the view of {node} is {peers}, but its latest delivery is {delivered}"
+                return broken_promise(self, "is_stable" if self.is_stable else "query", flaw)
         return None
 
     def _deadline_tests(self, rng: Random, spec: Specification) -> list[Specification]:
+        if not self._has_room_for(spec, self.size, len(spec.names) - 1):
+            return []
         # A node that is down from the start never joins, and so would test nothing.
-        return [self._with_deadline(spec, None, only_at_rest=True)] if self._has_room_for_all(spec, self.size) else []
+        return [self._with_deadline(spec, None, only_at_rest=True)]
 
     def _timely_flaw(self, view: RunView) -> str | None:
         if not self.is_stable:
             return self.view_is_delivered(view)
         for node, views in view.delivered.items():
             if dropped := first(peer for peer in view.names if _has_dropped(views, peer)):
-                return f"{node} has dropped {dropped}, although it has room, and all messages arrive in time"
+                flaw = f"{node} has dropped {dropped}, although it has room, and all messages arrive in time"
+                return broken_promise(self, "is_stable", flaw)
         return self.view_is_delivered(view)
 
     def _flaw_of_reply(self, view: RunView, request: ObservedRequest, delivered: Any) -> str | None:
@@ -421,9 +433,14 @@ class DistributedHashTable(JoinedNetwork, Strict, Service):
         parameters = {**self.joined, **getattr(spec.protocol, "parameters", {})}
         return spec.replace(protocol=role(spec.protocol, **parameters))
 
+    def _can_be_joined(self, spec: Specification) -> bool:
+        """Return whether the role allows the ``joined`` parameters. With others, the class has promised nothing."""
+        given = getattr(spec.protocol, "parameters", {})
+        return bool(self.joined) and all(given.get(name, value) == value for name, value in self.joined.items())
+
     def focused_tests(self, rng: Random, spec: Specification) -> list[Specification]:
         tests = super().focused_tests(rng, spec)
-        if not self.joined:
+        if not self._can_be_joined(spec):
             return tests
         joined = self._with_joined_nodes(spec)
         calm = joined.replace(ask={**(spec.ask or {}), **self._handovers(rng, spec.names)}, timers=0, crashes=0)
@@ -443,9 +460,10 @@ class DistributedHashTable(JoinedNetwork, Strict, Service):
     def lookups_need_no_timeout(self, view: RunView, in_flight: Sequence[object]) -> str | None:
         """The invariant of runs with correct tables and without faults: only messages delay a reply."""
         if refused := first(request for request in view.requests if request.is_refused):
-            return f"the request {refused} was refused, although the tables are correct"
+            return broken_promise(self, "joined", f"the request {refused} was refused, although the tables are correct")
         waiting = () if in_flight else (request for request in view.requests if request.is_waiting)
-        return first(f"no message is in flight, but the request {request} has no reply" for request in waiting)
+        flaw = first(f"no message is in flight, but the request {request} has no reply" for request in waiting)
+        return broken_promise(self, "joined", flaw)
 
     def replicas_are_closest(self, view: RunView) -> str | None:
         """The invariant for ``replicas``."""
@@ -455,29 +473,32 @@ class DistributedHashTable(JoinedNetwork, Strict, Service):
             closest = sorted(view.running, key=partial(self._distance, request.args[0]))
             del closest[view.parameters[self.replicas] :]
             if request.result != closest:
-                return f"{request} found {show_value(request.result)}, but the closest nodes are {closest}"
+                flaw = f"{request} found {show_value(request.result)}, but the closest nodes are {closest}"
+                return broken_promise(self, "replicas", flaw)
         return None
 
     def values_are_shared(self, view: RunView) -> str | None:
         """The invariant for the client of :meth:`_handovers`."""
         reads = (one for one in view.requests if one.client == HANDOVER_CLIENT and one.kind == "get")
         wrong = (one for one in reads if one.is_answered and one.result != "value")
-        return first(f"{one} returned {show_value(one.result)}, although 'value' was put" for one in wrong)
+        flaw = first(f"{one} returned {show_value(one.result)}, although 'value' was put" for one in wrong)
+        return broken_promise(self, "stores_values", flaw)
 
     def _around_a_crash(self, spec: Specification, silent: str) -> Specification:
         """Return a test of lookups while the node ``silent`` is cut off. The others cannot tell that from its crash."""
 
         def lookups_avoid_the_crashed_node(view: RunView) -> str | None:
             flaw = self.lookups_find_the_owner(view.without(silent))
-            return flaw and f"{flaw} ({silent} is cut off from the start, and so counts as crashed)"
+            return broken_promise(self, "avoids_crashed", flaw and cut_off_remark(silent) + flaw)
 
         ask = {node: [("lookup", silent), *requests] for node, requests in (spec.ask or {}).items() if node != silent}
         test = on_fast_network(spec, LOOKUP_DELAY_S, silent).replace(ask=ask or None, always=None)
         return with_invariants(test, lookups_avoid_the_crashed_node)
 
     def _deadline_tests(self, rng: Random, spec: Specification) -> list[Specification]:
-        tests = [self._with_deadline(spec, None)] if self._has_room_for_all(spec, self.replicas) else []
-        if self.joined and spec.crash_budget:
+        # A lookup counts its own node among the closest, and must still reach all others.
+        tests = [self._with_deadline(spec, None)] if self._has_room_for(spec, self.replicas, len(spec.names)) else []
+        if self._can_be_joined(spec) and spec.crash_budget:
             tests.append(self._with_deadline(self._with_joined_nodes(spec), rng.choice(spec.names)))
         return tests
 

@@ -9,6 +9,7 @@ from gostore.algorithms.hybrid_logical_clock import Timestamp
 from gostore.algorithms.hyparview import KeepAlive
 from gostore.check.predicates import name_of
 from gostore.core.errors import ConfigError
+from gostore.problems.declaration import declared_problem
 from gostore.problems.scenarios import specification_for
 
 library = gs.algorithms
@@ -152,7 +153,7 @@ PLANTED = [
     (SamplesItself, "queries_return_the_output", "a sample is another node"),
     (IgnoresRequests, "unknown_requests_are_refused", "was not refused"),
     (NeverDeclaresFailed, "settles_in_time", "does not suspect"),
-    (SuspectsEarly, "settles_in_time", "suspects_after_s is 0.4 s"),
+    (SuspectsEarly, "settles_in_time", "and not 0.4 s"),
     (IgnoresHeartbeats, "settles_in_time", "whose messages arrive in time"),
     (NeverTakesOver, "settles_in_time", "has not delivered a leader"),
     (NeverStabilizes, "settles_in_time", "the successor of"),
@@ -184,7 +185,8 @@ def searches(cls, invariant):
 @pytest.mark.slow
 @pytest.mark.parametrize(("cls", "invariant", "witness"), PLANTED, ids=[cls.__name__ for cls, *_ in PLANTED])
 def test_a_focused_test_refutes_a_planted_bug(cls, invariant, witness):
-    assert any(witness in (result.violation or "") for result in searches(cls, invariant))
+    violation = next(result.violation for result in searches(cls, invariant) if witness in (result.violation or ""))
+    assert "give the class a gs.solves" in violation or cls is NeverEvicts, "only a view's size is no further promise"
 
 
 @pytest.mark.slow
@@ -205,15 +207,43 @@ class Patient(library.HeartbeatDetector):
         super().__init__(me, patience=10)
 
 
-def test_a_subclass_that_fixes_a_parameter_is_not_held_to_the_default():
-    names = {name_of(one) for seed in range(20) for one in specification_for(Patient, 3, seed).invariants}
+class PatientWithKeywords(library.HeartbeatDetector):
+    def __init__(self, me, **parameters):
+        super().__init__(me, patience=10, **parameters)
+
+
+def invariants_of(protocol, size=3):
+    return {name_of(one) for seed in range(30) for one in specification_for(protocol, size, seed).invariants}
+
+
+@pytest.mark.parametrize("cls", [Patient, PatientWithKeywords])
+def test_a_subclass_that_fixes_a_parameter_is_not_held_to_the_default(cls):
+    names = invariants_of(cls)
     assert "queries_return_the_output" in names
     assert "settles_in_time" not in names
 
 
+@pytest.mark.parametrize(
+    ("entry", "parameters", "size", "invariant"),
+    [
+        (library.HeartbeatDetector, {"patience": 1}, 3, "settles_in_time"),  # any jitter causes a suspicion
+        (library.Kademlia, {"k": 1}, 3, "lookups_avoid_the_crashed_node"),  # a bucket has no spare node
+        (library.Kademlia, {"k": 5}, 6, "settles_in_time"),  # a joining node does not ask the farthest one
+        (library.Chord, {"is_joined": False}, 3, "lookups_need_no_timeout"),
+    ],
+)
+def test_a_promise_is_not_tested_with_parameters_that_rule_it_out(entry, parameters, size, invariant):
+    assert invariant in invariants_of(entry, size)
+    assert invariant not in invariants_of(gs.role(entry, **parameters), size)
+
+
+def test_the_delays_of_a_long_deadline_stay_below_the_timeout():
+    specs = [specification_for(gs.role(library.Chord, period_s=60), 3, seed) for seed in range(30)]
+    assert 0 < max(spec.max_delay_s or 0 for spec in specs) < 0.25
+
+
 def test_a_class_without_further_promises_gets_no_focused_test():
-    names = {name_of(one) for seed in range(20) for one in specification_for(PromisesNothing, 3, seed).invariants}
-    assert names == {"suspects_are_peers"}
+    assert invariants_of(PromisesNothing) == {"suspects_are_peers"}
 
 
 @pytest.mark.parametrize(("formula", "remedy"), [("4 * pause_s", "pause_s is unknown"), (0, "a positive number")])
@@ -224,3 +254,10 @@ def test_an_invalid_deadline_is_refused(formula, remedy):
 
     with pytest.raises(ConfigError, match=f"settles_within_s = .*{remedy}"):
         specification_for(Misdeclared, 3, 0)
+
+
+def test_rounding_is_no_loss_of_mass_if_additions_cancel_all_values():
+    invariant = gs.check.observed(declared_problem(library.PushSum).mass_is_conserved)
+    ask = {"n1": [("add", -0.1)], "n2": [("add", -0.1)]}
+    spec = gs.Specification(gs.role(library.PushSum, value=0.1), 2, ask=ask, always=invariant)
+    assert not gs.explore(spec, mode="random", seed=0, max_states=STEPS, limit_s=600).violation
