@@ -1,5 +1,6 @@
 """Algorithms that run on the rounds, the tree or the overlay of another, and layers that cannot serve their owner."""
 
+import gc
 import random
 from contextlib import closing
 
@@ -115,6 +116,7 @@ def test_the_random_tests_of_a_stack_respect_the_model_of_its_upper_layer(stack)
 def test_a_search_covers_stacks():
     visit = ["enter", "leave"]
     assert gs.explore(over(Raymond, Echo), 2, ask={"n1": visit, "n2": visit}, check="lock").outcome == "holds"
+    gc.collect()  # This search begins again in the middle of a callback, whose new task must cause no warning.
     stack = over(algorithms.BreadthFirstSearch, AlphaSynchronizer)
     assert (
         gs.explore(stack, nx.path_graph(2), always=lambda nodes: nodes["n1"].upper.depth in (None, 1)).outcome

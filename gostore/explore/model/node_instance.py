@@ -312,6 +312,11 @@ class NodeInstance:
         """Note that the live state is about to change."""
         self.holds = self._frames = None
 
+    def abandon_callback(self) -> None:
+        """End the tasks that an aborted callback has left. Python would warn that some were never awaited."""
+        if self.core.tasks is not None:
+            self._close_frames()
+
     def state(self) -> Any:
         """Return the node's state: its protocol object, or a :class:`_WholeState` if there is state outside it."""
         if self._is_only_object():

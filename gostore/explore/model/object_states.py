@@ -509,7 +509,11 @@ class LocalCallbacks:
         core.failed = False
         self._answers.names = instance.names
         self._begin(instance.node, step.clock_s, draws)
-        return self._batches(core, step.callback, *step.args)
+        try:
+            return self._batches(core, step.callback, *step.args)
+        except HiddenStateFound:  # The search begins again with new instances, so no later state cleans this one up.
+            instance.abandon_callback()
+            raise
 
     def _apply_watched(self, instance: NodeInstance, step: NodeInput, draws: Probe | Draws) -> Batches:
         """Do the same as :meth:`_apply`, and let the attribute watcher, if there is one, record the accesses."""
