@@ -70,6 +70,9 @@ SHOWN_STEPS: Final = 100
 RUN_STEPS_MAX: Final = 30_000
 """The length at which a run is given up."""
 
+BUSY_STEPS_MAX: Final = 2_000
+"""The steps after which a run ends if messages were always in flight, as a circling token is. No time passes then."""
+
 STEPS_BEFORE_CRASH: Final = 30
 """The most steps, per node, before each crash."""
 
@@ -107,6 +110,7 @@ class _TimelyRun(Healing):
         self.shown_until_s = math.inf
         """The time at which a counterexample would end."""
         self._calm_from_step = 0
+        self._quiet_step = 0
         self._patience_s = patience_s
         self._must_last = all(argument_of(goal) == EVENTUALLY_ALWAYS for goal in goals)
         self._seen_moves = 0
@@ -115,6 +119,12 @@ class _TimelyRun(Healing):
     def is_overdue(self) -> bool:
         """Whether the deadline has passed."""
         return self._now_s() >= self.calm_from_s + self._patience_s
+
+    @property
+    def is_too_long(self) -> bool:
+        """Whether the run is given up before its deadline."""
+        steps = len(self.execution.steps)
+        return steps >= RUN_STEPS_MAX or steps - self._quiet_step >= BUSY_STEPS_MAX
 
     def _now_s(self) -> float:
         """Return the time as the invariant reads it: the latest one on the clock of any running node."""
@@ -132,13 +142,15 @@ class _TimelyRun(Healing):
         elif len(execution.steps) > self._calm_from_step + SHOWN_STEPS and self._now_s() > self.calm_from_s:
             self.shown_until_s = min(self.shown_until_s, self._now_s())
         self._seen_moves = len(execution.moves)
+        if not execution.channels.in_flight:
+            self._quiet_step = len(execution.steps)
         # A goal that lasts is also true between two exchanges of messages, so that it suffices to look then.
-        if not (self._must_last and execution.channels.in_flight):
+        if self.is_too_long or not (self._must_last and execution.channels.in_flight):
             super()._evaluate_goals()
             self.was_solved |= not self._false.intersection(self._false_at)
 
     def _has_healed(self) -> bool:
-        return self.is_overdue or super()._has_healed()
+        return self.is_overdue or self.is_too_long or super()._has_healed()
 
 
 class _TimelySampler(FaultSampler):
@@ -159,8 +171,8 @@ class _TimelySampler(FaultSampler):
             yield from filter(None, [self._shrunk(execution)])
         elif run.is_overdue and not run.was_solved:
             self._note_stall(run)
-        elif len(execution.steps) >= RUN_STEPS_MAX and not run.was_solved:
-            self._note_doubt(f"a timely run had not reached the goals after {RUN_STEPS_MAX:,} steps")
+        elif run.is_too_long and not run.was_solved:
+            self._note_doubt(f"a timely run had not reached the goals after {len(execution.steps):,} steps")
 
     def _run(self, *, has_crashes: bool) -> _TimelyRun:
         rng = self._rng
@@ -176,7 +188,7 @@ class _TimelySampler(FaultSampler):
                 [(busiest, _)] = Counter(move.node for move in execution.moves).most_common(1)
                 node = rng.choice((busiest, rng.randrange(count)))
                 execution.take(Move(StepKind.CRASH, node, None, rng.getrandbits(SEED_BITS)))
-        while len(execution.steps) < RUN_STEPS_MAX:
+        while not run.is_too_long:
             end = len(execution.steps) + STEPS_BETWEEN_CHECKS
             run.run(STEPS_BETWEEN_CHECKS)
             if len(execution.steps) < end:
@@ -289,7 +301,7 @@ class DeadlineStage:
         findings = self._findings(spec, seed, partial(_StallSampler, stall), lambda session: True)
         if findings.violation is None or findings.violation.kind is not FailureKind.INVARIANT:
             return findings
-        text = f"a deadline was missed: {describe_wait(self.patience_s, stall.missing)}"
+        text = f"A deadline was missed: {describe_wait(self.patience_s, stall.missing)}"
         hint = HINT
         if stall.shown_until_s < stall.calm_from_s + self.patience_s:
             hint = f"The steps show only the first {stall.shown_until_s - stall.calm_from_s:.4g} s of this wait. {HINT}"

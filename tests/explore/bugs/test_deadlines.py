@@ -64,6 +64,16 @@ class HidesMe:
         self.node.timer("tick", 1)
 
 
+@gs.solves(Announcement)
+class PassesToken:
+    def on_start(self):
+        self.me.deliver("ready")
+        self.on_message(None, 0)
+
+    def on_message(self, sender, count):
+        self.me.send(self.me.peers[0], count + 1)
+
+
 class NeverVotes(gs.algorithms.Raft):
     def on_request_vote(self, candidate, request):
         pass
@@ -77,7 +87,7 @@ def stage_of(subject, *, runs=math.inf, end_s=math.inf):
 
 def test_a_goal_that_stays_false_while_a_counter_grows_is_a_violation_that_replays():
     found = gs.find_bugs(Counts, runs=1, jobs=1)
-    assert found.violation.startswith("a deadline was missed: after 60 s without a new request or fault, n1 is silent")
+    assert found.violation.startswith("A deadline was missed: after 60 s without a new request or fault, n1 is silent")
     assert "patience_s= of gs.solves" in found.summary
     assert "for ever" not in found.summary
     assert "n1 is silent" in gs.replay(found.token, found.spec).violation
@@ -125,6 +135,12 @@ def test_a_missed_deadline_that_cannot_be_replayed_is_named():
     stage = stage_of(HidesMe, runs=1)
     assert not stage.violation
     assert "a replay needs the attribute me" in stage.doubts()[0].text
+
+
+def test_a_run_whose_messages_never_cease_ends_early_and_without_a_doubt():
+    stage = stage_of(PassesToken, runs=1)
+    assert (stage.violation, stage.doubts()) == (None, [])
+    assert stage.parts[0].states < 2 * deadlines.BUSY_STEPS_MAX
 
 
 def test_a_class_that_cannot_run_with_time_says_so():
