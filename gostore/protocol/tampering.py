@@ -98,7 +98,7 @@ class Tampering(Twins):
             self.me.send(to, message)
             return
         self._remember(message)
-        rng = Random(crc32(pack([self.choice, to, self.seen[-DECIDING_MESSAGES:]])))
+        rng = Random(self._seed_for(to))
         is_late = rng.random() < self.late_share
         for outgoing in self._tampered(message, rng):
             if is_late:
@@ -107,6 +107,14 @@ class Tampering(Twins):
                 self.me.timer((None, number), rng.choice(DELAYS_S))
             else:
                 self.me.send(to, outgoing)
+
+    def _seed_for(self, to: str) -> int:
+        """Return the seed that decides what happens to the latest message, whose receiver is ``to``."""
+        latest = self.seen[-DECIDING_MESSAGES:]
+        try:
+            return crc32(pack([self.choice, to, latest]))
+        except ValueError:  # Together, the messages exceed the limits of a single value.
+            return crc32(b"".join(map(pack, [self.choice, to, *latest])))
 
     def on_timer(self, name: tuple[Any, Any]) -> None:
         side, number = name

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 import pytest
 
 import gostore as gs
+from gostore.core.errors import BadRequest
 
 
 @dataclass(frozen=True)
@@ -119,3 +120,54 @@ def test_a_lie_that_the_check_cannot_judge_is_named_and_does_not_end_the_search(
     spec = gs.Specification(AsksForSwap, 2, byzantine={"n2": "tampering"}, ask=ask, check="register")
     result = gs.explore(spec, mode="random", max_states=1_000)
     assert "a client got a reply that the check cannot judge" in result.reason
+
+
+def test_such_a_lie_does_not_end_the_exhaustive_stage_of_find_bugs():
+    ask = {"n1": [("cas", 1, 2)]}
+    spec = gs.Specification(AsksForSwap, 2, byzantine={"n2": "tampering"}, ask=ask, check="register")
+    result = gs.find_bugs(spec, seed=0, runs=100, jobs=1)
+    assert result.reason.count("a client got a reply that the check cannot judge") == 1
+
+
+def test_a_request_that_the_check_refuses_is_still_an_error():
+    spec = gs.Specification(AsksForSwap, 2, byzantine={"n2": "tampering"}, ask={"n1": ["swap"]}, check="register")
+    with pytest.raises(BadRequest, match="swap"):
+        gs.find_bugs(spec, seed=0, runs=100, jobs=1)
+
+
+class AsksTwice(AsksForSwap):
+    """The order in which n2 gets the two messages decides how it lies."""
+
+    def on_request(self, request):
+        self.request = request
+        self.me.send("n2", "a")
+        self.me.send("n2", "b")
+
+
+def has_answered(nodes):
+    return hasattr(nodes["n1"], "request") and nodes["n1"].request.answered
+
+
+def test_such_a_lie_does_not_end_the_search_for_a_stall():
+    fields = {"ask": {"n1": [("cas", 1, 2)]}, "check": "register", "eventually": has_answered}
+    spec = gs.Specification(AsksTwice, 2, byzantine={"n2": "tampering"}, channels="reliable", **fields)
+    result = gs.explore(spec, mode="random", max_states=6_000, seed=3, limit_s=600)
+    assert "a client got a reply that the check cannot judge" in result.reason
+
+
+class SendsLargeMessages:
+    """n2 sends three messages that together exceed the size limit of one."""
+
+    def on_start(self):
+        self.received = 0
+        if self.me.name == "n2":
+            for _ in range(3):
+                self.me.send("n1", bytes(400_000))
+
+    def on_message(self, sender, message):
+        self.received += 1
+
+
+def test_it_sends_messages_of_any_allowed_size():
+    with gs.simulate(SendsLargeMessages, 2, byzantine={"n2": "tampering"}) as cluster:
+        cluster.eventually_sync(lambda nodes: nodes["n1"].received >= 3)

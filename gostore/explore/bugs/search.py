@@ -7,13 +7,14 @@ import time
 from collections.abc import Generator, Iterable
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from itertools import islice, takewhile
 from typing import Any, Final
 
 from gostore.check.deliveries import is_delivery_check
 from gostore.check.specification import Specification
 from gostore.core.default_seed import choose_seed
-from gostore.core.errors import ConfigError
+from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.plural import plural
 from gostore.core.user_arguments import check_positive_number, from_numpy_scalar, is_exact_int
 from gostore.explore import MAX_STATES
@@ -28,11 +29,13 @@ from gostore.explore.diagnosis.step_text import RETRY_MARK
 from gostore.explore.findings import FailureKind, Findings, Violation
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED
+from gostore.explore.model.approximations import Cause
 from gostore.explore.progress import SHOWN_LIMIT_S_MAX
 from gostore.explore.remedies import SearchOptions
 from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
 from gostore.explore.run import search
+from gostore.explore.sampling.fault_sampler import describe_malformed
 from gostore.explore.sampling.session import only_seeks_witnesses, sampling_budget
 from gostore.system.browser import IN_TAB
 from gostore.system.gc_tuning import fewer_collections
@@ -123,9 +126,17 @@ class BugSearch:
             # Only start the nodes. A search would have equal clocks, and could take minutes for one state.
             max_states = 1
         options = SearchOptions(None, diagnoses=False, is_strict=True)
-        return search(
-            spec, options, limit_s=limit_s, max_states=max_states, max_work=max_work, interrupts=self._interrupts
-        )
+        search_small = partial(search, spec, options, limit_s=limit_s, max_work=max_work, interrupts=self._interrupts)
+        try:
+            return search_small(max_states=max_states)
+        except BadRequest as error:
+            if "tampering" not in spec.byzantine_nodes.values():
+                raise
+            doubt = (Cause.NOT_REPRODUCED, describe_malformed(error))
+        # Only the random runs can go on after a malformed reply. An error in the specification is raised again here.
+        started = search_small(max_states=1)
+        checked = replace(started.checked, approximations=(*started.checked.approximations, doubt))
+        return replace(started, checked=checked)
 
     def _sample(self, reports: list[Report]) -> None:
         """Add the reports of the batches to ``reports``, up to the first violation."""

@@ -68,6 +68,11 @@ NO_CYCLE: Final = "no cycle was found that keeps it false for ever"
 T = TypeVar("T")
 
 
+def describe_malformed(error: BadRequest) -> str:
+    """Describe the doubt about a reply that may be a tampering node's lie, and for which the check raised ``error``."""
+    return f"with a tampering node, a client got a reply that the check cannot judge ({error})"
+
+
 class FaultSampler(Sampler):
     """Runs the executions of a :class:`RandomSearch`, on live cores if ``config`` allows that."""
 
@@ -134,8 +139,7 @@ class FaultSampler(Sampler):
     def _note_malformed(self, error: BadRequest) -> None:
         """Note a reply that may be a tampering node's lie. The search goes on, to find one that the check can judge."""
         if not self._has_malformed_reply:
-            text = f"with a tampering node, a client got a reply that the check cannot judge ({error})"
-            self.config.observed.approximations.add(Cause.NOT_REPRODUCED, text)
+            self.config.observed.approximations.add(Cause.NOT_REPRODUCED, describe_malformed(error))
         self._has_malformed_reply = True
 
     def _count_steps(self) -> None:
@@ -194,7 +198,7 @@ class FaultSampler(Sampler):
         if execution.ending not in (None, PRUNED, MALFORMED) and execution.steps_in_bounds is None:
             found = self._shrunk(execution)
         elif healing is not None:
-            found = self._missing_output(healing) or self._missed_goal(healing)
+            found = self._missing_progress(healing)
         self._counted = system.steps  # Shrinking does not count towards the limit.
         if found is not None:
             yield found
@@ -257,7 +261,7 @@ class FaultSampler(Sampler):
             self._shortening.check()
 
     def _can_decide(self, healing: Healing) -> bool:
-        """Return whether the model can tell that ``healing`` is stuck. With exact times, no state repeats."""
+        """Return whether the model can tell that ``healing`` is stuck. With exact times, it searches no cycles."""
         if self.rules.timing is None:
             return True
         return healing.is_idle and healing.execution.steps_in_bounds is None
@@ -276,6 +280,16 @@ class FaultSampler(Sampler):
         before_healing = healing.execution.moves[: healing.first_move]
         moves = shrink(self._system, before_healing, test, tries_other_endings=False)
         return self._heal(self._system.run(moves), healing.seed)
+
+    def _missing_progress(self, healing: Healing) -> Found | None:
+        """Return a confirmed deadlock, missing delivery or violation of a goal that ``healing`` leads to."""
+        try:
+            return self._missing_output(healing) or self._missed_goal(healing)
+        except BadRequest as error:  # The model tries other orders, in which a tampering node tells other lies.
+            if self._system.on_malformed is None:
+                raise
+            self._system.on_malformed(error)
+            return None
 
     def _missing_output(self, healing: Healing) -> Found | None:
         """Return a deadlock or a missing delivery, if ``healing`` suggests one and the model confirms it."""
