@@ -55,9 +55,9 @@ def find_bugs(
             that its ``gs.assumes`` tolerates. Some have clients that retry, if the problem has ``exactly_once=True``.
         limit_s: The time after which no further run begins. The default is 30 s, or no limit if ``runs`` is given.
         seed: The seed of the random runs, 0 by default.
-        runs: The number of random runs. With it, the result is the same on every machine and for any number of
-            ``jobs``, unless ``limit_s`` ends the search first. The exhaustive search then ends after a fixed amount of
-            work, which takes a few seconds at most.
+        runs: The number of random runs. With it, the result is the same for any number of ``jobs``, and on every
+            machine with the same versions of GoStore and Python, unless ``limit_s`` ends the search first. The
+            exhaustive search then ends after a fixed amount of work, which takes a few seconds.
         jobs: The number of processes, by default one for each CPU core.
 
     Returns:

@@ -647,6 +647,8 @@ class LocalCallbacks:
         if self._uses_clock and _allows_clock_error(instance.core):
             self.record(Cause.CLOCK, EQUAL_CLOCKS)
         number = self._remember(instance, origin, batches)
+        # The work is counted even if a cache has known the state, because its pickle depends on the hash seed.
+        self._work.add(self._copying_work[number])
         return CallbackResult(number, batches, self._facts[number], tuple(self._approximations))
 
     @staticmethod
@@ -697,8 +699,6 @@ class LocalCallbacks:
             key, unidentified = instance.key()
         except UncomparableValue as error:
             raise PolicyError(instance.explain(error)) from None
-        copying_work = self._work.work_of_state(key)
-        self._work.add(copying_work)
         unused_number = len(self._states)
         tasks = instance.core.tasks
 
@@ -711,7 +711,7 @@ class LocalCallbacks:
 
         if number == unused_number:  # The state is new.
             self._states.append((instance, stored))
-            self._copying_work.append(copying_work)
+            self._copying_work.append(self._work.work_of_state(key))
             unordered_attributes = set_uses(*self.texts_of(instance)).attributes
             if instance.has_sets_outside(unordered_attributes):
                 self._with_sets.add(number)

@@ -3,6 +3,9 @@
 A limit on the states does not limit the work. One state may need a continuation of 10,000 steps to exclude a deadlock,
 and the cost of a step grows with the node's state, with the messages in flight, and with the zone. The model therefore
 reports each of these costs to one :class:`WorkMeter`. A unit of work takes roughly a microsecond.
+
+The count must depend on neither the time nor the hash seed. It does depend on the version of Python if a node's state
+holds a function or a suspended frame, whose key describes its bytecode.
 """
 
 from __future__ import annotations
@@ -85,7 +88,7 @@ class WorkMeter:
     def work_of_state(self, key: object) -> int:
         """Return the work of copying the node state with this ``key``, or 0 if there is no limit.
 
-        The key is measured because the size of a pickle depends on the version of Python.
+        The key is measured because the size of a pickle depends on which equal values are one object.
         """
         return _work_of_value(key) if self.limit < math.inf else 0
 

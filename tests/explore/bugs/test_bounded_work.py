@@ -63,6 +63,19 @@ class Scheduling(Hoarding):
         self.me.timer(f"later {self.ticks}", 10**6)
 
 
+class Gathering:
+    """Reaches equal sets in different orders. The hash seed decides which of them have equal pickles."""
+
+    def on_start(self):
+        self.seen = set()
+        for peer in self.me.peers:
+            self.me.send(peer, f"{self.me.name} 0")
+            self.me.send(peer, f"{self.me.name} 1")
+
+    def on_message(self, sender, message):
+        self.seen.add(message)
+
+
 def waiting(cls):
     return gs.Specification(cls, 1, ask={"n1": [("read",)]}, check="register")
 
@@ -79,6 +92,8 @@ ENDLESS = {
     "a cycle search": unreachable(Hoarding),
     "zones": unreachable(Hoarding, clock_drift=0.01),
 }
+
+GATHERING = gs.Specification(Gathering, 3, always=lambda nodes: len(nodes["n1"].seen) <= 4)
 
 
 def exhaustive_stage(subject, *, limit_s=None, runs=1, interrupts=None):
@@ -111,7 +126,7 @@ def test_a_costly_property_leaves_work_for_the_next(monkeypatch):
 
 @pytest.mark.slow
 def test_the_work_does_not_depend_on_the_hash_seed():
-    script = f"from {__name__} import *; print([exhaustive_stage(ENDLESS[name])[1] for name in ENDLESS])"
+    script = f"from {__name__} import *; print([exhaustive_stage(spec)[1] for spec in [*ENDLESS.values(), GATHERING]])"
     script = f"from gostore.explore.bugs import search; search.EXHAUSTIVE_WORK = {WORK}; {script}"
     outputs = {
         subprocess.check_output([sys.executable, "-c", script], env={**os.environ, "PYTHONHASHSEED": seed})
