@@ -15,6 +15,7 @@ from gostore.check.models import freeze, show_value
 from gostore.check.observed_properties import observed
 from gostore.check.run_view import ObservedRequest, RunView
 from gostore.check.specification import Specification
+from gostore.core.errors import ConfigError
 from gostore.problems.focused_tests import (
     Queried,
     Settling,
@@ -30,7 +31,7 @@ from gostore.problems.problem import Picture, goal, safety
 from gostore.problems.scenarios import first_view
 from gostore.problems.witnesses import first, unreachable_node
 from gostore.problems.workloads import Service, Workload, by_node
-from gostore.protocol.roles import role
+from gostore.protocol.roles import role, takes_keyword
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -431,7 +432,15 @@ class DistributedHashTable(JoinedNetwork, Strict, Service):
 
     def _with_joined_nodes(self, spec: Specification) -> Specification:
         parameters = {**self.joined, **getattr(spec.protocol, "parameters", {})}
-        return spec.replace(protocol=role(spec.protocol, **parameters))
+        joined = role(spec.protocol, **parameters)
+        cls = joined.protocol
+        if isinstance(cls, type) and (missing := first(one for one in self.joined if not takes_keyword(cls, one))):
+            raise ConfigError(
+                f"{cls.__name__} has no parameter {missing!r}, which the tests of lookups need for "
+                f"joined={self.joined!r}; let its __init__ pass **parameters to its base, "
+                "or give it a gs.solves with another joined"
+            )
+        return spec.replace(protocol=joined)
 
     def _can_be_joined(self, spec: Specification) -> bool:
         """Return whether the role allows the ``joined`` parameters. With others, the class has promised nothing."""

@@ -9,6 +9,7 @@ import gostore as gs
 from gostore.algorithms.bellman_ford import Distance
 from gostore.algorithms.mistakes.bully import TimeoutTooShort
 from gostore.algorithms.mistakes.dijkstra_ring import BottomNeverWaits
+from gostore.core.errors import ConfigError
 from gostore.problems.declaration import declared_problem
 from gostore.problems.scenarios import specification_for
 from tests.algorithms.trial import random_specification
@@ -111,3 +112,12 @@ def test_a_hash_table_must_become_correct_only_without_early_timeouts(cls):
     assert {(spec.timers == 0, spec.eventually is not None) for spec in specs} == {(True, True), (False, False)}
     joined = [spec for spec in specs if getattr(spec.protocol, "parameters", {}).get("is_joined")]
     assert {(bool(spec.ask), bool(spec.crashes)) for spec in joined} == {(True, False), (False, True)}
+
+
+def test_a_hash_table_that_cannot_begin_joined_is_refused_with_the_remedy():
+    class Fixed(library.Chord):
+        def __init__(self, me):
+            super().__init__(me, successors=3)
+
+    with pytest.raises(ConfigError, match=r"Fixed has no parameter 'is_joined'.* pass \*\*parameters"):
+        [specification_for(Fixed, 3, seed) for seed in range(20)]
