@@ -115,8 +115,11 @@ def evaluate_formula(
     return Formula(quantity, match["relation"], expression, measured.get(quantity, 0), expected, remark)
 
 
-def evaluate_expression(expression: str, variables: Mapping[str, float], kinds: Counter[str]) -> float:
-    """Return the value of the right side of a formula. Raises ``ValueError`` if it has none."""
+def evaluate_expression(expression: str, variables: Mapping[str, float], kinds: Counter[str] | None) -> float:
+    """Return the value of the right side of a formula. Raises ``ValueError`` if it has none.
+
+    The function ``count`` exists only if ``kinds`` counts the requests.
+    """
     try:
         return _value_of(ast.parse(expression, mode="eval").body, variables, kinds)
     except (SyntaxError, TypeError, ArithmeticError) as error:
@@ -137,7 +140,7 @@ def _quantities(totals: Mapping[str, Any]) -> dict[str, int]:
     return {name: int(count) for name, count in overall.items() if count is not None} | named
 
 
-def _value_of(node: ast.expr, variables: Mapping[str, float], kinds: Counter[str]) -> float:
+def _value_of(node: ast.expr, variables: Mapping[str, float], kinds: Counter[str] | None) -> float:
     match node:
         case ast.Constant(int(number) | float(number)):
             return number
@@ -145,11 +148,12 @@ def _value_of(node: ast.expr, variables: Mapping[str, float], kinds: Counter[str
             return variables[name]
         case ast.BinOp(left, sign, right) if type(sign) in _OPERATORS:
             return _OPERATORS[type(sign)](_value_of(left, variables, kinds), _value_of(right, variables, kinds))
-        case ast.Call(ast.Name("count"), [ast.Constant(str(kind))], []):
+        case ast.Call(ast.Name("count"), [ast.Constant(str(kind))], []) if kinds is not None:
             return kinds[kind]
         case ast.Call(ast.Name(name), arguments, []) if name in _FUNCTIONS:
             return _FUNCTIONS[name](*(_value_of(argument, variables, kinds) for argument in arguments))
+    functions = list(_FUNCTIONS) if kinds is None else ["count", *_FUNCTIONS]
     raise ValueError(
         f"{ast.unparse(node)} is unknown; use numbers, + - * / // **, the variables {', '.join(variables)}, and the "
-        f"functions count, {', '.join(_FUNCTIONS)}"
+        f"functions {', '.join(functions)}"
     )

@@ -13,9 +13,11 @@ from gostore.check.models import show_value
 from gostore.check.run_view import RunView
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
+from gostore.problems.focused_tests import broken_promise
 from gostore.problems.problem import Picture, Problem, goal, safety
 from gostore.problems.scenarios import first_view
 from gostore.problems.witnesses import first, none_among, repeated_delivery, silent_node, unreachable_node
+from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.solving_layers import solver_of
 
 if TYPE_CHECKING:
@@ -86,7 +88,9 @@ class OnWeightedGraph(OnGraph):
     """The attribute of an edge that holds its weight, unless the class has a parameter ``weight``. With None, all
     weights are 1."""
     weight_min: int = 1
-    """The least weight of an edge in a random instance, in units of 1 or of a quarter."""
+    """The least weight of an edge in a random instance. A third of the instances divide all weights by 4."""
+    needs_integer_weights: bool = False
+    """Whether the class accepts only weights of the type ``int``. Random instances then have no others."""
     has_default_weight: bool = False
     """Whether the class accepts an edge without a weight. Some random instances then have such edges."""
 
@@ -104,17 +108,18 @@ class OnWeightedGraph(OnGraph):
         if weight not in (None, self.weight) and edges and not any(weight in data for _, _, data in edges):
             raise ConfigError(f"weight = {weight!r:.60}: no edge has this attribute; with weight=None, all weigh 1")
         for source, target, data in edges:
-            if not isinstance(value := data.get(weight, 1), int | float):
+            if not isinstance(value := data.get(weight, 1), int if self.needs_integer_weights else int | float):
+                expected = "an int" if self.needs_integer_weights else "an int or a float"
                 raise ConfigError(
                     f"the edge from {view.label(source)} to {view.label(target)} has the {weight} {value!r:.60}; "
-                    "use an int or a float"
+                    f"use {expected}"
                 )
 
     def instance(self, rng: Random, graph: nx.Graph) -> None:
         if self.weight is None:
             return
         heaviest = rng.choice([2, 9, 99])  # small weights cause ties
-        unit = rng.choice([1, 1, 0.25])  # sums of quarters have no rounding errors
+        unit = 1 if self.needs_integer_weights else rng.choice([1, 1, 0.25])  # sums of quarters are exact
         bare_share = rng.choice([0, 0, 0.3]) if self.has_default_weight else 0
         for _, _, attributes in graph.edges(data=True):
             if rng.random() >= bare_share:
@@ -274,11 +279,18 @@ class ShortestPaths(OnWeightedGraph):
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         is_stack = bool(solver_of(spec.protocol).path)  # Its lower layer may need symmetric weights.
-        if not self.has_directed_weights or is_stack or rng.random() >= DIRECTED_SHARE:
+        assumes_symmetry = assumptions_of(spec.protocol).weight_attribute is not None
+        if not self.has_directed_weights or is_stack or assumes_symmetry or rng.random() >= DIRECTED_SHARE:
             return spec
         graph = first_view(spec).graph.to_directed()
         self.instance(rng, graph)
         return spec.replace(nodes=graph)
+
+    def _with_direction(self, view: RunView, flaw: str) -> str | None:
+        """Return ``flaw`` with the declaration that allows a directed graph, which a subclass may have inherited."""
+        if not self.has_directed_weights or not view.graph.is_directed():
+            return flaw
+        return broken_promise(self, "has_directed_weights", f"{flaw} in this directed graph")
 
     def _distances(self, view: RunView) -> Mapping[str, float]:
         import networkx as nx
@@ -295,7 +307,8 @@ class ShortestPaths(OnWeightedGraph):
         for node, value in view.last.items():
             least = distances.get(node, math.inf)
             if not isinstance(value, Real) or (value < least and not math.isclose(value, least)):
-                return f"{node} delivered {show_value(value)}, but its shortest path has the length {least}"
+                flaw = f"{node} delivered {show_value(value)}, but its shortest path has the length {least}"
+                return self._with_direction(view, flaw)
         return None
 
     @safety
@@ -315,7 +328,8 @@ class ShortestPaths(OnWeightedGraph):
         for node, value in view.last.items():
             least = distances.get(node, math.inf)
             if not isinstance(value, Real) or not math.isclose(value, least):
-                return f"{node} has the distance {show_value(value)}, but its shortest path has the length {least}"
+                flaw = f"{node} has the distance {show_value(value)}, but its shortest path has the length {least}"
+                return self._with_direction(view, flaw)
         return None
 
     @goal
@@ -326,7 +340,8 @@ class ShortestPaths(OnWeightedGraph):
         for parent, node in _tree_edges(view, self.parent):
             length = distances[parent] + self._weight_of(view, parent, node)
             if not math.isclose(length, distances[node]):
-                return f"the path to {node} through its parent {parent} has the length {length}, not {distances[node]}"
+                flaw = f"the path to {node} through its parent {parent} has the length {length}, not {distances[node]}"
+                return self._with_direction(view, flaw)
         return None
 
     def result(self, view: RunView) -> Paths:

@@ -239,6 +239,8 @@ class Broadcast(Service):
         return _broadcasts_by(turns)
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
+        if type(self).requests is not Broadcast.requests:  # A subclass may allow only some origins or values.
+            return spec
         requests = sum(map(len, (spec.ask or {}).values()))
         if requests <= SMALL_WORKLOAD or rng.random() >= SHORT_WORKLOAD_SHARE:
             return spec

@@ -163,7 +163,9 @@ class Measurement:
         outcomes = dict.fromkeys(sample_of(entry, self.sample), "missed")
         for stage in self.stages:
             survivors = [mutant for mutant, outcome in outcomes.items() if outcome not in CAUGHT]
-            outcomes |= self._outcomes_in(stage, entry, survivors)
+            found = self._outcomes_in(stage, entry, survivors)
+            # A miss does not hide that an earlier stage was out of time.
+            outcomes |= {mutant: outcome for mutant, outcome in found.items() if outcome != "missed"}
         return outcomes
 
     def _outcomes_in(self, stage: str, entry: type, mutants: list[EntryMutant]) -> dict[EntryMutant, str]:

@@ -31,16 +31,17 @@ def test_the_sample_is_fixed_and_changes_only_the_code_that_nodes_run() -> None:
     assert all(mutant.source.count("me.explain") == source.count("me.explain") for mutant in sample)
 
 
+@pytest.mark.parametrize(("exhaustive", "expected"), [("violation", "violation"), ("missed", "timeout")])
 def test_the_exhaustive_stage_gets_a_mutant_whose_random_runs_were_out_of_time(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    exhaustive: str, expected: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     module = import_module("entries")
-    by_stage = {module.RANDOM: "timeout", module.EXHAUSTIVE: "violation"}
+    by_stage = {module.RANDOM: "timeout", module.EXHAUSTIVE: exhaustive}
     monkeypatch.setattr(module, "STATE", tmp_path / "entries.jsonl")
     monkeypatch.setattr(module, "search", lambda *_: "missed")
     monkeypatch.setattr(module, "search_in_fork", lambda entry, source, runs, stage, cpu_s_max: by_stage[stage])
     measurement = module.Measurement(1, list(by_stage), 0, keeps_catches=False)
-    assert set(measurement.outcomes(gs.algorithms.BestEffortBroadcast).values()) == {"violation"}
+    assert set(measurement.outcomes(gs.algorithms.BestEffortBroadcast).values()) == {expected}
 
 
 @pytest.mark.slow

@@ -46,10 +46,10 @@ class NeverCounts(library.FifoBroadcast):
 @pytest.mark.parametrize(
     ("cls", "witness"),
     [
-        (IgnoresDirections, "has the length"),
+        (IgnoresDirections, "in this directed graph. The class or a base of it promises"),
         (MissingWeightIsZero, "has the length"),
         (RoundsDistances, "has the length"),
-        (RisesForEver, "deliveries_max is 16"),
+        (RisesForEver, "deliveries_max is 16. The class or a base of it declares"),
         pytest.param(NeverCounts, "has not delivered", marks=pytest.mark.slow),
     ],
 )
@@ -78,11 +78,42 @@ def test_a_class_gets_directed_and_missing_weights_only_if_it_declares_them():
         assert all("weight" in data for _, _, data in graph.edges(data=True))
 
 
+def test_a_subclass_that_assumes_symmetric_weights_gets_no_directed_ones():
+    @gs.assumes(channels="reliable", faults="none", weight_attribute="weight")
+    class Symmetric(library.BellmanFord):
+        weight = "weight"
+
+    assert not any(graph.is_directed() for graph in graphs_of(Symmetric, 4))
+
+
+def test_a_class_that_needs_integer_weights_gets_no_others():
+    @gs.solves("shortest paths", needs_integer_weights=True)
+    class Integral(RoundsDistances):
+        pass
+
+    weights = [weight for graph in graphs_of(Integral, 5) for _, _, weight in graph.edges(data="weight")]
+    assert set(map(type, weights)) == {int}
+    with pytest.raises(ConfigError, match=r"has the weight 0\.5; use an int$"):
+        gs.run(Integral, nx.Graph([(1, 2, {"weight": 0.5})]))
+
+
+def test_a_subclass_of_the_broadcast_problem_keeps_its_own_workload():
+    class OneSender(gs.problems.Broadcast):
+        def requests(self, rng, view, count):
+            return {"n1": [("broadcast", number) for number in range(count)]}
+
+    @gs.solves(OneSender, agreement=None)
+    class Sender(library.BestEffortBroadcast):
+        pass
+
+    assert {client for seed in range(20) for client in specification_for(Sender, 3, seed).ask} == {"n1"}
+
+
 def test_a_stack_gets_no_directed_weights():
     assert not any(graph.is_directed() for graph in graphs_of(library.over(library.BellmanFord, library.GHS), 4))
 
 
-@pytest.mark.parametrize("formula", ["n *", "nodes", "n / 0"])
+@pytest.mark.parametrize("formula", ["n *", "nodes", "n / 0", "1 - n", "count('broadcast')"])
 def test_an_invalid_bound_on_deliveries_is_refused(formula):
     @gs.solves("routing", deliveries_max=formula)
     class Bounded(library.LinkReversal):
