@@ -37,7 +37,7 @@ from gostore.explore.liveness.timed_model import TimedFairModel
 from gostore.explore.liveness.trace_verdict import timed_stall
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget
-from gostore.explore.model.network import Network
+from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.observations import Observations
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search.timed_search import TimedSearch
@@ -314,6 +314,8 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
         findings = findings.with_approximation(Cause.CLOCK, reached.describe_stopped_time(compares=True))
     if undecided := _why_undecided(search, limits.stopped):
         findings = findings.with_approximation(Cause.UNDECIDED, describe_undecided(predicate, undecided))
+    if undecided and search.covered == Network.ONCE:  # The reason speaks of the states within this bound.
+        findings = replace(findings, bounds={**findings.bounds, "duplicates": DOUBLES})
     if undecided or limits.stopped:
         level = max((one.level for one in search.searches), default=0)
         findings = replace(findings, seen={**findings.seen, "complete_fault_levels": level})

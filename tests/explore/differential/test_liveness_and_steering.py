@@ -186,6 +186,11 @@ def test_the_search_agrees_with_brute_force(compare):
     assert outcomes["skipped"] < outcomes.total() / 2, outcomes
 
 
+def test_a_vacuous_check_states_its_bound_on_duplicates():
+    """The goal of this case is false only after two duplicates, and a pruned search allows one."""
+    assert compare_eventually(Case(6107632)) == "inconclusive"
+
+
 @pytest.mark.parametrize("seeds", [range(5), pytest.param(range(5, 40), marks=pytest.mark.slow)])
 @pytest.mark.parametrize("fault_model", [{"restarts": False, "crashes": 1}, {"channels": "lossy-fifo"}], ids=str)
 @pytest.mark.parametrize("compare", [compare_steering, compare_eventually, compare_eventually_always])
