@@ -31,8 +31,11 @@ TIMELY_NETWORK: Final = "a network that is not much slower than timeout_s"
 PATIENCE: Final = (1, 1, 2, 4, 8, 8, 8, 8, 8, 8, 8, 8)
 """The factor of the timeouts after each further election with late messages. After the last one, a node warns."""
 
-PATIENT_DELAY: Final = ("timeout_s", max(PATIENCE) / 2)
-"""The longest delay of a message with which a round trip fits into the longest timeout."""
+PATIENT_DELAY: Final = ("timeout_s", 4)
+"""The longest delay of a message with which a round trip fits into the longest timeout: half of the last ``PATIENCE``.
+
+It is a literal, because a computed constant would add this module to the captured source, and so change its hash.
+"""
 
 CALM_PERIODS: Final = 100
 """The number of heartbeats or other messages of a leader after which the timeouts are short again."""
