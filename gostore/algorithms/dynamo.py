@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import gostore as gs
 from gostore.algorithms.parameters import check_count
-from gostore.algorithms.quorum_register import OPERANDS, QuorumRegister
+from gostore.algorithms.quorum_register import QuorumRegister
 from gostore.algorithms.value_checks import TOO_LARGE, fits_into_message
 from gostore.algorithms.version_ranges import Gap, Range, gaps_between, overlaps, seen_ranges
 
@@ -148,7 +148,7 @@ class Dynamo(QuorumRegister):
         timeout_s: The time after which a node asks a quorum again.
     """
 
-    operands = OPERANDS | {"get": (), "put": ("value", "context")}
+    operands = {"read": (), "write": ("value",), "get": (), "put": ("value", "context")}  # noqa: RUF012
 
     last_read: Version | None = None
     """The context of the value that :meth:`read` has just returned."""

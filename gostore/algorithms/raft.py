@@ -9,7 +9,7 @@ from typing import Any
 
 import gostore as gs
 from gostore.algorithms.batches import BATCH_ENTRIES_MAX
-from gostore.algorithms.replica import TIMELY_NETWORK, LeaderReplica
+from gostore.algorithms.replica import LeaderReplica
 from gostore.algorithms.state_machines import Command
 
 
@@ -74,7 +74,7 @@ class AppendReply:
     membership="fixed",
     # A server whose log is behind gets no late votes, so it keeps its short timeout, and may end every term too early.
     timely_delay_s=("timeout_s", 1),
-    only_for_progress=["timely_delay_s", TIMELY_NETWORK],
+    only_for_progress=["timely_delay_s", "a network that is not much slower than timeout_s"],
 )
 @gs.shows("gostore.algorithms.demos.raft")
 class Raft(LeaderReplica[Entry]):

@@ -46,6 +46,18 @@ GHS_MEMBER: Final = "GHS.module"
 _ASSIGNED_ASSUMPTIONS: Final = re.compile(rf"^\w+\.{ASSUMPTIONS} = \(.*\n", re.MULTILINE)
 """A statement by which a source restores what ``gs.assumes`` has declared. The first release had none."""
 
+_RESUME_IMPORT: Final = f"from {LIBRARY}.chain_replication import Resume as Resume\n"
+_OTHER_CHAIN_IMPORTS: Final = frozenset(
+    {
+        f"from {LIBRARY}.chain_replication import Ack as Ack\n",
+        f"from {LIBRARY}.chain_replication import Update as Update\n",
+        f"from {LIBRARY}.state_machines import Command as Command\n",
+        f"from {LIBRARY}.state_machines import Result as Result\n",
+        "from gostore.protocol.roles import Role as Role\n",
+    }
+)
+"""What other roles imported from the released ``ChainReplication`` besides ``Resume``. Now its base names these."""
+
 _GHS: Final = f"{LIBRARY}.ghs"
 _GROUP_OF_ROLE: Final = re.compile(rf"^({ROLE} = .*), 'group': \([^()]*\)(?:, 'is_entry': True)?}}$", re.MULTILINE)
 _MESSAGE_STEPS: Final = (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE)
@@ -83,6 +95,8 @@ def released_text(source: PolicySource) -> str:
     unused = {line for line in added if not _is_used(line, text.definitions)}
     if (entry := _entry_of(source)) is not None and entry in _released_entries():
         text = _with_released_entry(text, entry)
+    elif _RESUME_IMPORT in text.imports and not _is_used("Resume", text.definitions):
+        text = text._replace(imports=text.imports | _OTHER_CHAIN_IMPORTS)
     return module_bundle.append_bundle(str(text._replace(imports=text.imports - unused)), modules)
 
 
