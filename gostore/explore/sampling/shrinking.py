@@ -26,6 +26,9 @@ STEPS_MAX: Final = 100_000
 POLISHING_STEPS: Final = 3_000
 """The number of further steps for the removal of pairs, and again for other endings."""
 
+OTHER_ENDING_MOVES_MAX: Final = 50
+"""The longest execution for which other endings are tried. A longer one would take seconds to shrink again."""
+
 Test = Callable[[Execution], bool]
 """Returns whether an execution shows what the shrinker must preserve. It may continue the execution."""
 
@@ -37,7 +40,9 @@ def shrink(
     shrinker = _Shrinker(system, test, steps_max)
     best = shrinker.reduced(list(moves))
     best = shrinker.without_pairs(best)
-    return shrinker.with_other_ending(best) if tries_other_endings else best
+    if tries_other_endings and len(best) <= OTHER_ENDING_MOVES_MAX:
+        return shrinker.with_other_ending(best)
+    return best
 
 
 class _Shrinker:
