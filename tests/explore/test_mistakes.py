@@ -18,6 +18,7 @@ CLOCKS = "clocks have to differ"
 LARGER = "it needs more nodes or requests than can be searched"
 RESTARTS = "a node must restart between two requests for its vote, and these searches allow no crash"
 ELECTIONS = "one node must stand twice and another once, and the search allows only two timeouts"
+LEADS_TWICE = "a node must lead twice while a message of its first term is in flight; no search has so many timeouts"
 UNFAIR = "each order is right by itself; some nodes only have their turn more often"
 
 ALLOWED = "a leader that works is replaced, which the promise of the search allows"
@@ -208,6 +209,8 @@ REASONS = {
         "commits to the end of its log": LARGER,
         "commits a batch of old entries before its no-op": LARGER,
         "ignores the term of a vote": LARGER,
+        "counts a duplicated vote": LARGER,
+        "counts an acknowledgement of an earlier term": LEADS_TWICE,
     },
     "14": {
         "f + 1 echoes are enough": WAITS,
