@@ -43,8 +43,11 @@ STATE = ROOT / ".mutation" / "entries.jsonl"
 SEED = 0
 RUNS = 300
 CPU_FACTOR = 2
-CPU_MARGIN_S = 2
-"""A search of a mutant may take this multiple of the unchanged entry's CPU time, and so much more, or is a miss."""
+CPU_MARGIN_S = 10
+"""A search of a mutant may take this multiple of the unchanged entry's CPU time, and so much more, or is a miss.
+
+The margin is the time to wait for a missed deadline, and to confirm it.
+"""
 
 FAMILIES = {
     "graphs": (OnGraph, 85),

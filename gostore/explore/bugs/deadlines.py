@@ -1,4 +1,4 @@
-"""The last stage of :func:`gostore.find_bugs`: a few *timely runs*, in which the goals have a deadline.
+"""The last stage of :func:`gostore.find_bugs`: *timely runs*, in which the goals have a deadline.
 
 A goal that stays false while a term or a counter grows has no fair cycle, so the other stages cannot refute it. Here
 messages arrive at once and timers are punctual, and a goal must not stay false for the problem's ``patience_s``.
@@ -20,6 +20,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import count
 from random import Random
 from typing import Final, NamedTuple
 
@@ -55,14 +56,20 @@ from gostore.problems.scenarios import problem_is_solved, sizes_of
 from gostore.protocol.me import Me
 from gostore.usercode.runtime.output_capture import ROUTING
 
-RUNS_PER_INSTANCE: Final = 5
-"""The most runs of each of the two instances. Only the first run of the first one has no faults."""
+RUNS_MAX: Final = 30
+"""The most runs of the stage."""
 
-INSTANCE_STEPS: Final = 1_500
-"""The steps of an instance's runs after which no further one begins."""
+STEPS_PER_RUN: Final = 300
+"""The mean steps of a run from which on there are fewer runs, both in the stage and for one instance."""
+
+RUNS_PER_INSTANCE: Final = 3
+"""The most runs of one instance. Whether a stall shows depends more on the workload than on the order of events."""
+
+LARGER_EVERY: Final = 3
+"""One of so many instances has the second size of the problem, which usually tolerates a further crash."""
 
 DRAWS_MAX: Final = 10
-"""The attempts to draw an instance that has a goal."""
+"""The attempts, for each size, to draw an instance that has a goal."""
 
 SHOWN_STEPS: Final = 100
 """The steps after the last request or fault from which on a counterexample ends as soon as time passes."""
@@ -161,7 +168,7 @@ class _TimelySampler(FaultSampler):
         self._stage = stage
 
     def sample(self) -> Iterator[Found]:
-        has_crashes = self._search is not None or self.rules.has_final_crashes
+        has_crashes = self._search is not None or self._stage.runs > 0  # Only the stage's first run has none.
         self._search = self._search or self._begin()
         with ROUTING:
             run = self._run(has_crashes=has_crashes)
@@ -176,17 +183,17 @@ class _TimelySampler(FaultSampler):
 
     def _run(self, *, has_crashes: bool) -> _TimelyRun:
         rng = self._rng
-        count = self.rules.count
+        nodes = self.rules.count
         execution = self._system.begin(
-            [Move(StepKind.START, node, None, rng.getrandbits(SEED_BITS)) for node in range(count)]
+            [Move(StepKind.START, node, None, rng.getrandbits(SEED_BITS)) for node in range(nodes)]
         )
         run = _TimelyRun(execution, list(self.cycles), rng.getrandbits(SEED_BITS), self._stage.patience_s)
         for _ in range(execution.crashes_left if has_crashes else 0):
-            run.run(rng.randrange(STEPS_BEFORE_CRASH * count))
+            run.run(rng.randrange(STEPS_BEFORE_CRASH * nodes))
             if execution.ending is None and not run.is_overdue:
                 # The others are likely to depend on the busiest node.
                 [(busiest, _)] = Counter(move.node for move in execution.moves).most_common(1)
-                node = rng.choice((busiest, rng.randrange(count)))
+                node = rng.choice((busiest, rng.randrange(nodes)))
                 execution.take(Move(StepKind.CRASH, node, None, rng.getrandbits(SEED_BITS)))
         while not run.is_too_long:
             end = len(execution.steps) + STEPS_BETWEEN_CHECKS
@@ -255,13 +262,14 @@ class DeadlineStage:
 
     def perform(self, runs: float, end_s: float) -> None:
         """Try up to so many ``runs``, until one is wrong. Only the first may begin after the time ``end_s``."""
-        for has_lasting_faults in (False, True):
-            seed = f"{self._sampler.instances.seed} timely {has_lasting_faults}"
-            if (spec := self._instance(Random(seed), has_lasting_faults=has_lasting_faults)) is None:
-                continue
+        runs = min(runs, RUNS_MAX)
+        for number in count():
+            seed = f"{self._sampler.instances.seed} timely {number}"
+            if (spec := self._instance(Random(seed), number)) is None:
+                return
 
             def is_done(session: RandomSession, runs_max: float = min(runs - self.runs, RUNS_PER_INSTANCE)) -> bool:
-                has_had_its_share = session.executions >= runs_max or session.steps >= INSTANCE_STEPS
+                has_had_its_share = _are_enough(session.executions, session.steps, runs_max)
                 return has_had_its_share or self.stall is not None or time.monotonic() >= end_s
 
             try:
@@ -272,7 +280,11 @@ class DeadlineStage:
             if self.stall is not None:
                 findings = replace(self._confirmed(self.stall, seed), states=findings.states, seen=findings.seen)
             self.parts.append(findings)
-            if findings.violation or findings.stopped or self.stall or self.runs >= runs or time.monotonic() >= end_s:
+            if findings.violation or findings.stopped or self.stall or time.monotonic() >= end_s:
+                return
+            # The second instance is the first with lasting faults, which even a class with long runs must meet.
+            steps = sum(part.states for part in self.parts) if number else 0
+            if _are_enough(self.runs, steps, runs):
                 return
 
     @property
@@ -290,10 +302,11 @@ class DeadlineStage:
         """The number of runs that have ended."""
         return sum(part.seen["executions"] - bool(part.stopped) for part in self.parts)
 
-    def _instance(self, rng: Random, *, has_lasting_faults: bool) -> Specification | None:
-        size = sizes_of(self._subject)[0]
-        draw = partial(timely_instance, self._subject, size, rng, has_lasting_faults=has_lasting_faults)
-        return next((spec for _ in range(DRAWS_MAX) if (spec := draw()) is not None), None)
+    def _instance(self, rng: Random, number: int) -> Specification | None:
+        is_larger = number % LARGER_EVERY == LARGER_EVERY - 1
+        sizes = reversed(sizes_of(self._subject)[: 2 if is_larger else 1])
+        draw = partial(timely_instance, self._subject, rng=rng, has_lasting_faults=number % 2 == 1)
+        return next((spec for size in sizes for _ in range(DRAWS_MAX) if (spec := draw(size)) is not None), None)
 
     def _confirmed(self, stall: Stall, seed: str) -> Findings:
         assert self.spec is not None
@@ -334,6 +347,10 @@ class DeadlineStage:
     def doubts(self) -> list[Approximation]:
         """Return the suspicions that the runs have neither confirmed nor excluded."""
         return [entry for part in self.parts for entry in part.approximations if _is_doubt(entry)]
+
+
+def _are_enough(runs: int, steps: int, runs_max: float) -> bool:
+    return runs >= runs_max or steps >= STEPS_PER_RUN * runs_max
 
 
 def _is_doubt(entry: Approximation) -> bool:

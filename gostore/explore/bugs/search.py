@@ -54,8 +54,8 @@ EXHAUSTIVE_WORK: Final = 4_000_000
 The states are those of each property. The work is that of all properties together, and takes a few seconds.
 """
 
-DEADLINES_SHARE: Final = 0.05
-DEADLINES_S_MAX: Final = 2.0
+DEADLINES_SHARE: Final = 0.1
+DEADLINES_S_MAX: Final = 5.0
 """The share of ``limit_s`` that is kept for the timely runs of a class, and its longest time."""
 
 JOBS_MAX: Final = 1_024

@@ -52,6 +52,13 @@ class StallsAfterRestart(Counts):
         super().on_start()
 
 
+@gs.solves(Announcement, sizes=(2, 3))
+class StallsInLargerGroup(Counts):
+    def on_start(self):
+        self.seconds = 1 if len(self.me.nodes()) == 2 else math.inf
+        super().on_start()
+
+
 @gs.solves(Announcement)
 class HidesMe:
     def __init__(self, me):
@@ -114,6 +121,17 @@ def test_a_stall_after_a_tolerated_crash_is_found():
     assert any("restarts" in step for step in violation.trace.steps)
 
 
+def test_a_stall_that_needs_more_than_the_fewest_nodes_is_found():
+    stage = stage_of(StallsInLargerGroup)
+    assert "is silent" in stage.violation.text
+    assert len(stage.spec.names) == 3
+
+
+def test_the_runs_are_limited_and_spread_over_instances():
+    stage = stage_of(gs.role(Counts, seconds=2))
+    assert (stage.runs, len(stage.parts)) == (deadlines.RUNS_MAX, deadlines.RUNS_MAX // deadlines.RUNS_PER_INSTANCE)
+
+
 def test_a_clean_verdict_counts_the_timely_runs_apart():
     result = gs.find_bugs(gs.role(Counts, seconds=2), runs=3, jobs=1)
     assert result.summary.startswith("No violation in 3 random runs")
@@ -149,6 +167,6 @@ def test_a_class_that_cannot_run_with_time_says_so():
 
 @pytest.mark.parametrize("name", ["BenOr", "Chord", "COPS", "Nakamoto", "Raft", "Streamlet"])
 def test_an_entry_meets_its_deadline(name):
-    stage = stage_of(getattr(gs.algorithms, name))
+    stage = stage_of(getattr(gs.algorithms, name), runs=10)
     assert stage.runs > 1
     assert (stage.violation, stage.doubts()) == (None, [])
