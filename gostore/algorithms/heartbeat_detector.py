@@ -21,7 +21,7 @@ class Heartbeat:
     refuses_unknown=True,
     suspects_after_s="(patience + 1) * period_s",
     settles_within_s="(patience + 1) * period_s",
-    delays_below_s="(patience - 1) * period_s",
+    delays_below_s="(floor(patience) - 1) * period_s",
     cost="messages ~ n * (n - 1) * time_s / period_s",
 )
 @gs.assumes(

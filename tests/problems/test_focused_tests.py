@@ -237,6 +237,10 @@ def test_a_promise_is_not_tested_with_parameters_that_rule_it_out(entry, paramet
     assert invariant not in invariants_of(gs.role(entry, **parameters), size)
 
 
+def test_a_fraction_of_a_period_adds_no_patience():
+    assert "settles_in_time" not in invariants_of(gs.role(library.HeartbeatDetector, patience=1.9))
+
+
 def test_the_delays_of_a_long_deadline_stay_below_the_timeout():
     specs = [specification_for(gs.role(library.Chord, period_s=60), 3, seed) for seed in range(30)]
     assert 0 < max(spec.max_delay_s or 0 for spec in specs) < 0.25
