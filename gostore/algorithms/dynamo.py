@@ -13,6 +13,7 @@ from gostore.algorithms.parameters import check_count
 from gostore.algorithms.quorum_register import QuorumRegister
 from gostore.algorithms.value_checks import TOO_LARGE, fits_into_message
 from gostore.algorithms.version_ranges import Gap, Range, gaps_between, overlaps, seen_ranges
+from gostore.problems.siblings import no_sibling_is_lost
 
 SIBLINGS_MAX: Final = 16
 """The most siblings that a replica keeps apart. It reconciles more of them, because they all travel in one message."""
@@ -101,7 +102,7 @@ def position(name: str) -> bytes:
     return hashlib.sha256(name.encode()).digest()
 
 
-@gs.solves("register", consistency="regular")
+@gs.solves("register", consistency="regular", keeps_siblings=True)
 @gs.assumes(
     channels="lossy",
     topology="complete",
@@ -175,6 +176,13 @@ class Dynamo(QuorumRegister):
         """Return a client that writes at one node and then reads at another."""
         ask: dict[str, list[Any]] = {"alice": [("n1", "write", 1), ("n2", "read")]}
         return gs.problems.specify(cls, 3, ask=ask, check="register", timers=0, crashes=1)
+
+    @classmethod
+    def example_siblings(cls) -> gs.Specification:
+        """Return two puts that have not seen each other, and a get, which must return both values."""
+        ask: dict[str, list[Any]] = {"alice": [("n1", "put", 1, None), ("n2", "put", 2, None), ("n1", "get")]}
+        check = gs.check.replied(no_sibling_is_lost)
+        return gs.problems.specify(cls, 3, ask=ask, check=check, timers=0, partition=[["n3"]])
 
     def preference_list(self, key: str) -> list[str]:
         """Return the nodes clockwise from a key. The first ``n`` are its owners."""

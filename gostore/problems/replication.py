@@ -13,9 +13,10 @@ from gostore.check.specification import Specification
 from gostore.check.user_properties import replied
 from gostore.core.errors import ConfigError
 from gostore.problems.problem import goal, safety
+from gostore.problems.siblings import blind_puts, no_sibling_is_lost
 from gostore.problems.skipped_commands import with_skipped_commands
 from gostore.problems.witnesses import first
-from gostore.problems.workloads import Service, Workload, by_node, honest_nodes, replies_by_client
+from gostore.problems.workloads import Service, Workload, by_node, honest_nodes, precedes, replies_by_client
 from gostore.protocol.assumptions import assumptions_of
 
 CLIENTS: Final = ("alice", "bob", "carol")
@@ -42,6 +43,9 @@ REMOVALS_WITH_CRASHES_SHARE: Final = 0.3
 
 READS_EVERYWHERE_SHARE: Final = 0.5
 """The share of random tests in which each write is followed by a read at every other node, if a class trusts clocks."""
+
+SIBLINGS_SHARE: Final = 0.3
+"""The share of random tests that put concurrent values, if a class keeps siblings."""
 
 
 def _reads_after_writes(rng: Random, nodes: Sequence[str]) -> Workload:
@@ -73,23 +77,23 @@ def _key_and_value(operation: Operation) -> tuple[Hashable, Any]:
 
 def no_overwritten_value_is_read(history: Iterable[Operation]) -> str | None:
     """Describe a read whose value was never written, or was overwritten by a write that ended before the read began."""
+    history = list(history)
     operations = [(one, *_key_and_value(one)) for one in history if one.kind in ("read", "write")]
+    # A put need not overwrite anything, so a read may return its value at any later time.
+    puts = [one.argument for one in history if one.kind == "put" and isinstance(one.argument, list)]
+    put_values = {freeze(value) for arguments in puts for value in arguments[-2:-1]}
     for read, key, value in (one for one in operations if one[0].kind == "read" and one[0].known):
+        if freeze(value) in put_values:
+            continue
         writes = [(one, written) for one, other_key, written in operations if one.kind == "write" and other_key == key]
-        completed = [write for write, _ in writes if write.known and _precedes(write, read)]
-        sources = [
-            write for write, written in writes if freeze(written) == freeze(value) and not _precedes(read, write)
-        ]
-        if any(not any(_precedes(source, write) for write in completed) for source in sources):
+        completed = [write for write, _ in writes if write.known and precedes(write, read)]
+        sources = [write for write, written in writes if freeze(written) == freeze(value) and not precedes(read, write)]
+        if any(not any(precedes(source, write) for write in completed) for source in sources):
             continue
         if value is not None or completed:
             why = "had been overwritten" if sources or value is None else "was never written"
             return f"{read.process} read {show_value(value)}, which {why}"
     return None
-
-
-def _precedes(one: Operation, other: Operation) -> bool:
-    return one.known and one.returned is not None and one.returned < other.invoked
 
 
 def _are_equal(one: Any, other: Any) -> bool:
@@ -118,13 +122,16 @@ class Register(Service):
     """``"linearizable"``, or ``"regular"``: a read returns no value that a completed, later write has overwritten."""
     kinds: tuple[str, ...] = ("write", "read")
     """The kinds of the requests of a workload, which may include ``"cas"``."""
+    keeps_siblings: bool = False
+    """Whether a node also serves ``put(value, context)`` and ``get()``, which returns ``[values, context]``. Some
+    random tests then require that a put with the context None replaces no value."""
     choices = {"consistency": ("linearizable", "regular")}  # noqa: RUF012
 
     def check_for(self, view: RunView) -> Any:
         return super().check_for(view) if self.consistency == "linearizable" else replied(no_overwritten_value_is_read)
 
     def must_serve(self, view: RunView, kind: str) -> bool:
-        return kind in self.kinds
+        return kind in self.kinds or (self.keeps_siblings and kind in ("put", "get"))
 
     def requests(self, rng: Random, view: RunView, count: int) -> Workload:
         workload: Workload = {}
@@ -138,6 +145,8 @@ class Register(Service):
         return workload
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
+        if self.keeps_siblings and rng.random() < SIBLINGS_SHARE:
+            return spec.replace(ask=blind_puts(rng, spec.names, CLIENTS), check=replied(no_sibling_is_lost))
         # A node that trusts its clock may answer a read alone, and so miss a write that has just completed elsewhere.
         trusts_clocks = assumptions_of(spec.protocol).clock_error_s is not None
         if trusts_clocks and {"read", "write"} <= set(self.kinds) and rng.random() < READS_EVERYWHERE_SHARE:

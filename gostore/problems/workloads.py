@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from random import Random
 from typing import Any
 
+from gostore.check.history import Operation
 from gostore.check.run_view import RunView
 from gostore.problems.problem import Problem, goal
 
@@ -44,6 +45,11 @@ def by_node(requests: Iterable[tuple[Any, ...]]) -> Workload:
     for node, *request in requests:
         workload.setdefault(node, []).append(tuple(request))
     return workload
+
+
+def precedes(one: Operation, other: Operation) -> bool:
+    """Return whether ``one`` had completed when ``other`` began."""
+    return one.known and one.returned is not None and one.returned < other.invoked
 
 
 def replies_by_client(view: RunView) -> dict[str, list[Any]]:
