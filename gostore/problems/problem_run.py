@@ -160,7 +160,7 @@ class ProblemRun(SpecifiedRun):
 
     def _is_merely_slow(self) -> bool:
         """Return whether only messages keep the run going, and so few that the network's delays explain its length."""
-        sent = sum(sum(driver.figures.sent_to.values()) for driver in self.cluster.drivers().values())
+        sent = sum(driver.sent for driver in self.cluster.drivers().values())
         sent_max = MESSAGES_PER_LINK_MAX * (len(self.names) + link_count(self.cluster))
         return 0 < sent < sent_max and not self._has_timers()
 

@@ -155,6 +155,7 @@ def test_a_parameter_of_the_class_takes_precedence_over_an_option_of_the_simulat
 
 def test_a_slow_network_does_not_end_a_run_without_timers():
     assert gs.run(library.Echo, nx.path_graph(20), latency=10).cost.time_s == pytest.approx(380, abs=1)
+    assert gs.run(library.GHS, 8, latency=20), "a number of nodes has no graph, and so no counts for its links"
 
 
 @pytest.mark.parametrize(
