@@ -365,6 +365,8 @@ class Routing(OnGraph):
     """
 
     name = "routing"
+    sizes = (4, 8, 12, 16)  # A node changes its route several times only behind a long chain of others without one.
+    sparse_share = 0.8
     next_hop: str = "next_hop"
     """The attribute that holds a node's next hop."""
 
