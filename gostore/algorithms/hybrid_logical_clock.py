@@ -99,7 +99,7 @@ class HybridLogicalClock:
             clock_drift=0.25,
             clock_resolution_s=1,
             clock_ticks=3,
-            always=[receipt_follows_sending, gs.check.observed(no_request_waits)],
+            always=receipt_follows_sending,
             progress="sometimes",
         )
 
@@ -110,8 +110,3 @@ def receipt_follows_sending(nodes: Mapping[str, HybridLogicalClock]) -> bool | g
         for name, node in nodes.items()
         if node.received is not None and node.received >= node.latest
     )
-
-
-def no_request_waits(view: gs.check.RunView) -> bool | gs.check.Unmet:
-    """The progress of a clock as an invariant, because a search with ticks cannot check liveness."""
-    return gs.check.none_of(f"the request {request} has no reply" for request in view.requests if request.is_waiting)

@@ -46,7 +46,7 @@ class ObservedRequest:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether the client can still get a reply."""
+        """Whether the client can still get a reply. In a cluster, that includes a reply that is in flight."""
         return not (self.is_answered or self.is_refused or self.is_lost)
 
     def __str__(self) -> str:

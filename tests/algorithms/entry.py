@@ -23,7 +23,7 @@ SAMPLED_PROGRESS = {
 }
 """The entries whose scenario of progress no exhaustive search can decide, with the reason. Random runs check it."""
 
-UNSEARCHED_PROGRESS = {"HybridLogicalClock": "it reads its clock; an invariant says that no request waits"}
+UNSEARCHED_PROGRESS = {"HybridLogicalClock": "it reads its clock, and a search with ticks cannot check liveness"}
 """The entries without a scenario in which every execution must reach the goals, with the reason."""
 
 
