@@ -13,7 +13,6 @@ from gostore.algorithms.parameters import check_count
 from gostore.algorithms.quorum_register import QuorumRegister
 from gostore.algorithms.value_checks import TOO_LARGE, fits_into_message
 from gostore.algorithms.version_ranges import Gap, Range, gaps_between, overlaps, seen_ranges
-from gostore.problems.siblings import no_sibling_is_lost
 
 SIBLINGS_MAX: Final = 16
 """The most siblings that a replica keeps apart. It reconciles more of them, because they all travel in one message."""
@@ -181,7 +180,7 @@ class Dynamo(QuorumRegister):
     def example_siblings(cls) -> gs.Specification:
         """Return two puts that have not seen each other, and a get, which must return both values."""
         ask: dict[str, list[Any]] = {"alice": [("n1", "put", 1, None), ("n2", "put", 2, None), ("n1", "get")]}
-        check = gs.check.replied(no_sibling_is_lost)
+        check = gs.check.replied(gs.problems.no_sibling_is_lost)
         return gs.problems.specify(cls, 3, ask=ask, check=check, timers=0, partition=[["n3"]])
 
     def preference_list(self, key: str) -> list[str]:

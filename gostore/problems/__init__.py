@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from gostore.problems.replication import Register as Register
     from gostore.problems.replication import StateMachineReplication as StateMachineReplication
     from gostore.problems.scenarios import specify as specify
+    from gostore.problems.siblings import no_sibling_is_lost as no_sibling_is_lost
     from gostore.problems.solved_run import Run as Run
     from gostore.problems.stores import CausalStore as CausalStore
     from gostore.problems.stores import Transactions as Transactions
@@ -82,6 +83,7 @@ _MODULES = {
     "Run": "solved_run",
     "Service": "workloads",
     "specify": "scenarios",
+    "no_sibling_is_lost": "siblings",
 }
 
 __all__ = list(_MODULES)

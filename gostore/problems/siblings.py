@@ -26,7 +26,11 @@ def blind_puts(rng: Random, nodes: Sequence[str], clients: Sequence[str]) -> Wor
 
 
 def no_sibling_is_lost(history: Iterable[Operation]) -> str | None:
-    """Describe a get that lacks the value of a completed put, or has one of no put. No put may have a context."""
+    """Describe a get that lacks the value of a completed put, or has one of no put. Use it with ``gs.check.replied``.
+
+    Args:
+        history: The requests ``put(value, None)`` and ``get()``, which returns ``[values, context]``.
+    """
     operations = list(history)
     puts = [one for one in operations if one.kind == "put"]
     for get in (one for one in operations if one.kind == "get" and one.known):
