@@ -14,6 +14,7 @@ from gostore.algorithms.raft_snapshots import SnapshotRaft
     reconfigures=True,
     sizes=(4, 5),
     snapshots=True,
+    tested_with={"snapshot_interval": (1, 2, 4)},
     cost="messages ~ 2 * (n - 1) * (requests + 5 * time_s / timeout_s)",
 )
 @gs.shows("gostore.algorithms.demos.raft_deployed")

@@ -57,6 +57,7 @@ class Restored:
 @gs.solves(
     "state machine replication",
     snapshots=True,
+    tested_with={"snapshot_interval": (1, 2, 4)},
     cost="messages ~ 2 * (n - 1) * (requests + 5 * time_s / timeout_s)",
 )
 @gs.shows("gostore.algorithms.demos.raft_snapshots")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -123,6 +123,9 @@ class Problem:
     first_steps: int | None = None
     """The steps that the first runs of :func:`gostore.find_bugs` spend on one instance. Set a few hundred if faults
     depend more on the instance than on the order of events."""
+    tested_with: Mapping[str, Sequence[object]] = {}
+    """Values for parameters of the class, of which each random instance draws one. Give small ones for a threshold that
+    a short run would not reach. A role's values take precedence, and a subclass with its own ``__init__`` gets none."""
     exactly_once: bool = False
     """Whether a request that its client retries must take effect only once. Some runs of :func:`gostore.find_bugs` then
     have clients that retry."""
@@ -152,6 +155,12 @@ class Problem:
                 allowed = ", ".join(map(repr, self.choices[name]))
                 raise ConfigError(f"gs.solves: the {name} of {self.name} must be one of {allowed}, got {value!r:.60}")
             setattr(self, name, value)
+        is_mapping = isinstance(self.tested_with, Mapping)
+        if not (is_mapping and all(isinstance(one, list | tuple) and one for one in self.tested_with.values())):
+            raise ConfigError(
+                f"gs.solves: tested_with = {self.tested_with!r:.60}: expected a list of values for each parameter, "
+                'as in {"interval": [1, 2]}'
+            )
 
     def _is_method(self, name: str) -> bool:
         return name != "check" and callable(getattr(self, name))

@@ -140,3 +140,33 @@ def test_a_broadcast_owes_nothing_across_a_crashed_node():
 @pytest.mark.slow
 def test_a_broadcast_must_take_a_detour_around_a_crashed_node():
     assert "has not delivered" in with_one_crash(NeverGrafts, nx.cycle_graph(4)).summary
+
+
+class InheritsConstructor(library.SnapshotRaft):
+    pass
+
+
+class FixesInterval(library.SnapshotRaft):
+    def __init__(self, me, **parameters):
+        super().__init__(me, snapshot_interval=7, **parameters)
+
+
+@pytest.mark.parametrize(
+    ("protocol", "intervals"),
+    [
+        (library.SnapshotRaft, {1, 2, 4}),
+        (InheritsConstructor, {1, 2, 4}),
+        (gs.role(library.SnapshotRaft, timeout_s=1), {1, 2, 4}),
+        (gs.role(library.SnapshotRaft, snapshot_interval=50), {50}),
+        (FixesInterval, {None}),
+    ],
+)
+def test_an_instance_draws_the_tested_parameters_that_are_left_open(protocol, intervals):
+    drawn = [specification_for(protocol, 3, seed).protocol for seed in range(20)]
+    assert {getattr(one, "parameters", {}).get("snapshot_interval") for one in drawn} == intervals
+
+
+@pytest.mark.parametrize("given", [["interval"], {"interval": 1}, {"interval": ()}])
+def test_tested_parameters_need_lists_of_values(given):
+    with pytest.raises(ConfigError, match="expected a list of values for each parameter"):
+        gs.Problem(tested_with=given)

@@ -26,10 +26,6 @@ class ForgetsSessions(SnapshotRaft):
 
     broken_rule = 3
 
-    def __init__(self, me: gs.Me, snapshot_interval: int = 1, **parameters: Any) -> None:
-        # With the entry's default interval, a short run would take no snapshot.
-        super().__init__(me, snapshot_interval, **parameters)
-
     def restore_results(self, results: list[list[Any]], sessions: list[list[Any]]) -> None:
         pass
 
