@@ -7,7 +7,6 @@ problem; :func:`problem_of` creates the problem, and checks its parameters.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from inspect import getattr_static
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gostore import problems
@@ -166,12 +165,6 @@ def declared_problem(protocol: Any) -> Problem:
         f"{cls.__name__} does not say which problem it solves; put a line such as @gs.solves('election') above the "
         f"class. The problems are {', '.join(map(repr, PROBLEMS))}"
     )
-
-
-def has_declared_constructor(cls: type) -> bool:
-    """Return whether a class has the ``__init__`` of the class whose declaration applies, and so its parameters."""
-    declaring = next((base for base in cls.__mro__ if vars(base).get(PROBLEM_ATTRIBUTE)), None)
-    return declaring is not None and getattr_static(cls, "__init__") is getattr_static(declaring, "__init__")
 
 
 def formulas_of(protocol: Any) -> tuple[str, ...]:

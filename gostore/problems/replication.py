@@ -13,7 +13,8 @@ from gostore.check.specification import Specification
 from gostore.check.user_properties import replied
 from gostore.core.errors import ConfigError
 from gostore.problems.problem import goal, safety
-from gostore.problems.siblings import blind_puts, no_sibling_is_lost
+from gostore.problems.scenarios import SMALL_WORKLOAD
+from gostore.problems.siblings import blind_puts, is_put_of, no_sibling_is_lost
 from gostore.problems.skipped_commands import with_skipped_commands
 from gostore.problems.witnesses import first
 from gostore.problems.workloads import Service, Workload, by_node, honest_nodes, precedes, replies_by_client
@@ -79,11 +80,9 @@ def no_overwritten_value_is_read(history: Iterable[Operation]) -> str | None:
     """Describe a read whose value was never written, or was overwritten by a write that ended before the read began."""
     history = list(history)
     operations = [(one, *_key_and_value(one)) for one in history if one.kind in ("read", "write")]
-    # A put need not overwrite anything, so a read may return its value at any later time.
-    puts = [one.argument for one in history if one.kind == "put" and isinstance(one.argument, list)]
-    put_values = {freeze(value) for arguments in puts for value in arguments[-2:-1]}
     for read, key, value in (one for one in operations if one[0].kind == "read" and one[0].known):
-        if freeze(value) in put_values:
+        # A put need not overwrite anything, so a read may return its value at any later time.
+        if any(is_put_of(one, key, value) and not precedes(read, one) for one in history):
             continue
         writes = [(one, written) for one, other_key, written in operations if one.kind == "write" and other_key == key]
         completed = [write for write, _ in writes if write.known and precedes(write, read)]
@@ -145,15 +144,15 @@ class Register(Service):
         return workload
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
-        if self.keeps_siblings and rng.random() < SIBLINGS_SHARE:
-            return spec.replace(ask=blind_puts(rng, spec.names, CLIENTS), check=replied(no_sibling_is_lost))
+        honest = [node for node in spec.names if node not in spec.byzantine_nodes]
+        requests: list[Any] = [request for planned in (spec.ask or {}).values() for request in planned]
+        if self.keeps_siblings and rng.random() < SIBLINGS_SHARE and len(requests) > SMALL_WORKLOAD:
+            return spec.replace(ask=blind_puts(rng, honest, CLIENTS), check=replied(no_sibling_is_lost))
         # A node that trusts its clock may answer a read alone, and so miss a write that has just completed elsewhere.
         trusts_clocks = assumptions_of(spec.protocol).clock_error_s is not None
         if trusts_clocks and {"read", "write"} <= set(self.kinds) and rng.random() < READS_EVERYWHERE_SHARE:
-            honest = [node for node in spec.names if node not in spec.byzantine_nodes]
             return spec.replace(ask=_reads_after_writes(rng, honest))
         # A client that visits several nodes soon waits at one that is cut off, and then asks no other.
-        requests: list[Any] = [request for planned in (spec.ask or {}).values() for request in planned]
         name_nodes = all(isinstance(request, tuple) and request[0] in spec.names for request in requests)
         if not (requests and name_nodes) or rng.random() >= LOCAL_CLIENTS_SHARE:
             return spec

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import replace
 from functools import partial, update_wrapper
 from random import Random
 from typing import TYPE_CHECKING, Any, Final
@@ -17,18 +16,19 @@ from gostore.check.specification import BUDGET_MAX, Specification
 from gostore.check.witnesses import Unmet, none_of
 from gostore.core.errors import ConfigError, NotSupported
 from gostore.core.user_arguments import check_positive_number
-from gostore.problems.declaration import declared_problem, has_declared_constructor
+from gostore.problems.declaration import declared_problem
 from gostore.problems.delivery_bound import with_delivery_bound
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
+from gostore.problems.tested_parameters import with_tested_parameters
 from gostore.problems.witnesses import first
 from gostore.protocol.assumptions import ASSUMED, assumptions_of
-from gostore.protocol.roles import Role
 from gostore.protocol.solving_layers import solver_of
 from gostore.system.extras import how_to_install
 
 if TYPE_CHECKING:
     import networkx as nx
 
+    from gostore.protocol.roles import Role
     from gostore.protocol.topology import NetworkxGraph
 
 SMALL_WORKLOAD: Final = 2
@@ -250,7 +250,7 @@ def random_instance(
     problem: Problem, protocol: Any, size: int, rng: Random, *, is_small: bool = False
 ) -> Specification:
     """Return a random instance with its workload and its faults, which the problem has not adapted yet."""
-    protocol = _with_tested_parameters(problem, protocol, rng)
+    protocol = with_tested_parameters(problem, protocol, rng)
     shape = assumptions_of(protocol).topology or problem.topology
     if assumptions_of(solver_of(protocol).protocol).topology == "complete":  # a stack cannot add links
         shape = "complete"
@@ -262,15 +262,6 @@ def random_instance(
     spec = _specify(problem, protocol, nodes, {"ask": None, **faults})
     count = SMALL_WORKLOAD if is_small else rng.choice(WORKLOADS)
     return with_workload(problem, spec, rng, count)
-
-
-def _with_tested_parameters(problem: Problem, protocol: Any, rng: Random) -> Any:
-    """Return ``protocol`` with a value from ``tested_with`` for each of these parameters that it leaves open."""
-    role = protocol if isinstance(protocol, Role) else Role(protocol)
-    if not (problem.tested_with and isinstance(role.protocol, type) and has_declared_constructor(role.protocol)):
-        return protocol
-    drawn = {name: rng.choice(values) for name, values in problem.tested_with.items()}
-    return replace(role, parameters={**drawn, **role.parameters})
 
 
 def with_workload(problem: Problem, spec: Specification, rng: Random, count: int) -> Specification:

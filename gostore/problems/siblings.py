@@ -6,12 +6,13 @@ None has seen no version, and so must replace none.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from random import Random
 from typing import Final
 
 from gostore.check.history import Operation
-from gostore.check.models import show_value
+from gostore.check.models import freeze, show_value
+from gostore.core.errors import BadRequest
 from gostore.problems.workloads import Workload, precedes
 
 PUTS_PER_CLIENT: Final = 2
@@ -25,16 +26,37 @@ def blind_puts(rng: Random, nodes: Sequence[str], clients: Sequence[str]) -> Wor
     return workload
 
 
+def is_put_of(operation: Operation, key: Hashable, value: object) -> bool:
+    """Return whether ``operation`` puts ``value`` with any context. The ``key`` is None if a request has none."""
+    if operation.kind != "put" or not isinstance(operation.argument, list):
+        return False
+    expected = [value] if key is None else [key, value]
+    return list(map(freeze, operation.argument[:-1])) == list(map(freeze, expected))
+
+
+def _is_blind(operation: Operation) -> bool:
+    if operation.kind == "get":
+        return operation.argument is None
+    return operation.kind == "put" and isinstance(operation.argument, list) and operation.argument[1:] == [None]
+
+
 def no_sibling_is_lost(history: Iterable[Operation]) -> str | None:
     """Describe a get that lacks the value of a completed put, or has one of no put. Use it with ``gs.check.replied``.
 
     Args:
         history: The requests ``put(value, None)`` and ``get()``, which returns ``[values, context]``.
+
+    Raises:
+        BadRequest: The history has another request, a key or a context.
     """
     operations = list(history)
+    if other := next((one for one in operations if not _is_blind(one)), None):
+        raise BadRequest(f"no_sibling_is_lost cannot judge a {other.kind} like this; send put(value, None) and get()")
     puts = [one for one in operations if one.kind == "put"]
     for get in (one for one in operations if one.kind == "get" and one.known):
-        values = get.result[0]
+        values = get.result[0] if isinstance(get.result, list | tuple) and get.result else None
+        if not isinstance(values, list | tuple):
+            return f"{get.process} got {show_value(get.result)} instead of [values, context]"
         possible = [put.argument[0] for put in puts if not precedes(get, put)]
         required = [put.argument[0] for put in puts if precedes(put, get)]
         if invented := [value for value in values if value not in possible]:

@@ -151,6 +151,19 @@ class FixesInterval(library.SnapshotRaft):
         super().__init__(me, snapshot_interval=7, **parameters)
 
 
+class BehindMixin(library.LeaseRaft, library.SnapshotRaft):
+    pass
+
+
+class PassesNothingOn(library.Raft):
+    def __init__(self, me):
+        super().__init__(me)
+
+
+class BehindClosedMixin(PassesNothingOn, library.SnapshotRaft):
+    pass
+
+
 @pytest.mark.parametrize(
     ("protocol", "intervals"),
     [
@@ -158,12 +171,23 @@ class FixesInterval(library.SnapshotRaft):
         (InheritsConstructor, {1, 2, 4}),
         (gs.role(library.SnapshotRaft, timeout_s=1), {1, 2, 4}),
         (gs.role(library.SnapshotRaft, snapshot_interval=50), {50}),
+        (BehindMixin, {1, 2, 4}),
         (FixesInterval, {None}),
+        (BehindClosedMixin, {None}),
     ],
 )
 def test_an_instance_draws_the_tested_parameters_that_are_left_open(protocol, intervals):
     drawn = [specification_for(protocol, 3, seed).protocol for seed in range(20)]
     assert {getattr(one, "parameters", {}).get("snapshot_interval") for one in drawn} == intervals
+
+
+def test_a_tested_parameter_must_be_one_of_the_class():
+    @gs.solves("state machine replication", tested_with={"interval": [1]})
+    class Misspelled(library.SnapshotRaft):
+        pass
+
+    with pytest.raises(ConfigError, match="'interval', which is no parameter of Misspelled"):
+        specification_for(Misspelled, 3, 0)
 
 
 @pytest.mark.parametrize("given", [["interval"], {"interval": 1}, {"interval": ()}])

@@ -4,6 +4,8 @@ import pytest
 
 import gostore as gs
 from gostore.algorithms import Dynamo
+from gostore.core.errors import BadRequest
+from gostore.problems.scenarios import SMALL_WORKLOAD, specification_for
 
 
 class LastWriterWins(Dynamo):
@@ -17,8 +19,18 @@ class InventsValue(Dynamo):
         return [[*values, 99], context]
 
 
+class RepliesNothing(Dynamo):
+    async def values_and_context(self, key):
+        return None
+
+
 @pytest.mark.parametrize(
-    ("cls", "flaw"), [(LastWriterWins, "which no put has replaced"), (InventsValue, "got 99, which no client had put")]
+    ("cls", "flaw"),
+    [
+        (LastWriterWins, "which no put has replaced"),
+        (InventsValue, "got 99, which no client had put"),
+        (RepliesNothing, "got None instead of [values, context]"),
+    ],
 )
 def test_the_example_refutes_a_wrong_set_of_siblings(cls, flaw):
     result = gs.explore(cls.example_siblings())
@@ -31,7 +43,19 @@ def test_a_lost_sibling_is_found_from_the_class_alone():
     assert "which no put has replaced" in gs.find_bugs(LastWriterWins, seed=0, runs=5_000, jobs=1).violation
 
 
-def test_a_read_may_return_the_value_of_a_put():
-    run = gs.run(Dynamo, 3, ask={"alice": [("n1", "put", 7, None), ("n2", "read")]})
+@pytest.mark.parametrize("other", [("put", "k", 1, None), ("write", 1), ("get", "k")])
+def test_the_check_refuses_a_request_that_it_cannot_judge(other):
+    with pytest.raises(BadRequest, match="cannot judge"):
+        gs.explore(Dynamo.example_siblings().replace(ask={"n1": [other, "get"]}))
+
+
+def test_the_instance_of_an_exhaustive_search_stays_small():
+    specs = [specification_for(Dynamo, 3, seed, is_small=True) for seed in range(12)]
+    assert {sum(map(len, spec.ask.values())) for spec in specs} == {SMALL_WORKLOAD}
+
+
+@pytest.mark.parametrize("key", [(), ("k",)])
+def test_a_read_may_return_the_value_of_a_put(key):
+    run = gs.run(Dynamo, 3, ask={"alice": [("n1", "put", *key, 7, None), ("n2", "read", *key)]})
     assert run.result["alice"] == [None, 7]
     assert run.verdict

@@ -35,7 +35,7 @@ def find_bugs(
     nothing, so the outcome is ``"violated"`` or ``"inconclusive"``, and never ``"holds"``. A class that declares
     ``clock_error_s`` gets only the random runs, because an exhaustive search cannot shift clocks.
 
-    A class then gets up to ten further runs on a fast network. In these, a goal that stays false for the
+    A class then gets up to 30 further runs on a fast network. In these, a goal that stays false for the
     ``patience_s`` of its problem is a violation.
 
     Example::
