@@ -350,7 +350,6 @@ class ProgramCore(Core):
     def _release(self) -> None:
         if self._number:
             self._supervisor.kill(self._number)
-            self._running.close()
 
 
 _LOCAL_COMMANDS: Final[dict[tuple[str, Any], Callable[[ProgramCore, dict[str, Any]], None]]] = {

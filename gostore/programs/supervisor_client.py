@@ -50,6 +50,8 @@ class SupervisorClient:
         """Whether the operating system has allowed idle detection for every program so far."""
         self._supervisor: ProgramSupervisor | _SupervisorProcess | None = None
         self._numbers = 0
+        self._running: dict[int, ProgramProcess] = {}
+        """The programs that have not been killed, by number."""
         self._lock = threading.Lock()
         self._finalizer: Any = None
 
@@ -63,13 +65,14 @@ class SupervisorClient:
             if self._supervisor is None:
                 connections_max()  # raises the limit on open files: each program needs several descriptors
                 self._supervisor = _SupervisorProcess() if CAN_PASS_PIPES else ProgramSupervisor()
-                self._finalizer = weakref.finalize(self, self._supervisor.close)
+                self._finalizer = weakref.finalize(self, _shut_down, self._supervisor, self._running)
             self._numbers = number = self._numbers + 1
             pid, working_dir, log, error = self._supervisor.start(number, list(command), directory, log)
             if error:
                 raise ProgramError(f"{command[0]} {error}")
             stdin, stdout = self._supervisor.pipes(number)
-        return number, working_dir, ProgramProcess(pid, stdin, stdout, log, now_s)
+            process = self._running[number] = ProgramProcess(pid, stdin, stdout, log, now_s)
+        return number, working_dir, process
 
     def how_ended(self, number: int) -> str:
         """Describe, for an error message, how a program that has closed its stdout terminated."""
@@ -81,16 +84,25 @@ class SupervisorClient:
         return f"was ended by {signal_name(-status)}" if status < 0 else f"has ended with status {status}"
 
     def kill(self, number: int) -> None:
-        """Have the supervisor process kill a node's external program and all its descendants."""
-        if self._supervisor is not None:
-            with self._lock:
+        """Have the supervisor process kill a node's external program and all its descendants, and close its files."""
+        with self._lock:
+            if self._supervisor is not None:
                 self._supervisor.kill(number)
+            if number in self._running:
+                self._running.pop(number).close()
 
     def close(self) -> None:
         """Kill all programs and delete their temporary files. Calling it again has no effect."""
         if self._finalizer is not None:
             self._finalizer()
             self._supervisor = None
+
+
+def _shut_down(supervisor: ProgramSupervisor | _SupervisorProcess, running: dict[int, ProgramProcess]) -> None:
+    """Kill the programs that still run, and close the files that this process has opened for them."""
+    supervisor.close()
+    while running:
+        running.popitem()[1].close()
 
 
 @contextlib.contextmanager

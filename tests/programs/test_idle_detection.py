@@ -6,11 +6,14 @@ import os
 import subprocess
 import sys
 import time
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+import gostore as gs
 from gostore.programs import idle_detection
+from tests.programs.test_simulated import NODE
 
 pytestmark = pytest.mark.skipif(not idle_detection.AVAILABLE, reason="only Linux shows what threads do")
 
@@ -51,3 +54,15 @@ def test_who_waits_for_a_thread_that_it_has_just_begun_does_not_rest(monkeypatch
             monkeypatch.undo()
             watched.close()
             program.kill()
+
+
+def test_a_closed_cluster_keeps_no_file_of_its_programs_open():
+    def thread_files():
+        return {file.name for file in Path("/proc/self/fd").iterdir() if "task" in file.resolve().parts}
+
+    before = thread_files()
+    with gs.simulate(2, protocol=gs.program(NODE)) as cluster:
+        cluster.ask_sync("n1", "echo", {"echo": 1})
+        opened = thread_files() - before
+    assert opened
+    assert not opened & thread_files()

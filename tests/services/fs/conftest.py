@@ -6,7 +6,6 @@ import asyncio
 import hashlib
 import logging
 import random
-import selectors
 import zlib
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from types import SimpleNamespace
@@ -48,7 +47,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def __init__(self) -> None:
         self.now_s = 0.0
-        super().__init__(selectors.SelectSelector())
+        super().__init__()
         select = self._selector.select  # type: ignore[attr-defined]
 
         def jump(timeout: float | None = None) -> Any:
