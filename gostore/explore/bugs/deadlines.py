@@ -74,7 +74,7 @@ DRAWS_MAX: Final = 10
 SHOWN_STEPS: Final = 100
 """The steps after the last request or fault from which on a counterexample ends as soon as time passes."""
 
-RUN_STEPS_MAX: Final = 30_000
+TIMELY_STEPS_MAX: Final = 30_000
 """The length at which a run is given up."""
 
 BUSY_STEPS_MAX: Final = 2_000
@@ -131,7 +131,7 @@ class _TimelyRun(Healing):
     def is_too_long(self) -> bool:
         """Whether the run is given up before its deadline."""
         steps = len(self.execution.steps)
-        return steps >= RUN_STEPS_MAX or steps - self._quiet_step >= BUSY_STEPS_MAX
+        return steps >= TIMELY_STEPS_MAX or steps - self._quiet_step >= BUSY_STEPS_MAX
 
     def _now_s(self) -> float:
         """Return the time as the invariant reads it: the latest one on the clock of any running node."""
@@ -325,7 +325,7 @@ class DeadlineStage:
     ) -> Findings:
         config = setup_for(spec)
         self.spec = spec.replace(crashes=config.spec.crashes)  # The budgets of layers are known only after the start.
-        budget = Budget(RUN_STEPS_MAX, config.spec.crash_budget)  # Any step may be a timeout.
+        budget = Budget(TIMELY_STEPS_MAX, config.spec.crash_budget)  # Any step may be a timeout.
         memory = MemoryLimit(nodes=NODES_MAX)
 
         def attempt() -> list[Findings]:

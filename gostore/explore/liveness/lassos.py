@@ -20,7 +20,7 @@ from gostore.explore.model.durations import longest
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
 
-DIGITS: Final = 6
+DECIMAL_PLACES: Final = 6
 """The decimal places to which the seconds that timers have left are compared."""
 
 
@@ -56,7 +56,7 @@ def _punctual_run(model: FairModel, state: FairState) -> Iterator[tuple[FairStat
         state = model.after(state, step, outcome)
         started_s = {(step.node, name): longest(seconds) for name, seconds in outcome.timers_set}
         times_s = {timer: max(seconds - elapsed_s, 0.0) for timer, seconds in left_s.items()} | started_s
-        left_s = {timer: round(times_s[timer], DIGITS) for timer in model.time_left(state)}
+        left_s = {timer: round(times_s[timer], DECIMAL_PLACES) for timer in model.time_left(state)}
 
 
 def steps_before_cycle(model: FairModel, steps: Sequence[Step], steady: int) -> list[Step] | None:
@@ -83,6 +83,6 @@ def _without_clocks(rules: Rules, state: GlobalState) -> Hashable:
     nodes = []
     for node, number in enumerate(state.nodes):
         deadlines_s = [deadline.latest_s for deadline in time.deadlines if deadline.node == node]
-        left_s = tuple(round(deadline_s - time.clocks_s[node], DIGITS) for deadline_s in deadlines_s)
+        left_s = tuple(round(deadline_s - time.clocks_s[node], DECIMAL_PLACES) for deadline_s in deadlines_s)
         nodes.append((rules.nodes.at_clock(number, 0.0, left_s), left_s))
     return tuple(nodes), state.clients
