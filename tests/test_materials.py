@@ -75,7 +75,7 @@ def test_a_lab_of_the_installed_package_is_opened_as_a_copy(tmp_path: Path, monk
         monkeypatch.setattr(f"{module}.folder", lambda kind: package / kind)
     opened: list[Path] = []
 
-    def run(command: list[str], check: bool) -> subprocess.CompletedProcess[bytes]:
+    def run(command: list[str], **options: object) -> subprocess.CompletedProcess[bytes]:
         opened.append(Path(command[-1]))
         return subprocess.CompletedProcess(command, 0)
 

@@ -24,7 +24,7 @@ from gostore.core.errors import ConfigError
 from gostore.problems.declaration import declared_problem
 from gostore.problems.problem_run import ProblemRun
 from gostore.problems.scenarios import first_view, random_graph, sizes_of
-from gostore.protocol.assumptions import AssumptionWarning, assumptions_of
+from gostore.protocol.assumptions import Assumptions, AssumptionWarning, assumptions_of
 from gostore.protocol.topology_shapes import SPARSE_SHAPES
 
 SCALE = int(os.environ.get("GOSTORE_SCALE", "1"))
@@ -48,6 +48,7 @@ class Outcome(NamedTuple):
     kind: str
     detail: str
     is_within_model: bool
+    is_solved: bool = False
 
     @property
     def is_acceptable(self) -> bool:
@@ -98,8 +99,8 @@ def judge(simulate: Callable[[], tuple[gs.CheckResult, list]], *, is_within_mode
     if failures:
         return outcome("refused", str(failures[0]))
     if caught:
-        return outcome("warned", str(caught[0].message))
-    return outcome("right" if verdict else "wrong", str(verdict))
+        return outcome("warned", str(caught[0].message), is_solved=bool(verdict))
+    return outcome("right" if verdict else "wrong", str(verdict), is_solved=bool(verdict))
 
 
 def solve(cls: type, nodes: int | nx.Graph, *, is_within_model: bool, **options: object) -> Outcome:
@@ -166,13 +167,25 @@ def burst(cls: type) -> Outcome:
     return solve(cls, nodes, is_within_model=True, ask=ask or None, latency=0.01, within_s=PATIENCE_S)
 
 
+def has_bound_on_delays(cls: type) -> bool:
+    """Return whether the class, or a layer that its nodes create in a run, declares a longest delay."""
+    with recorded_warnings():
+        programs = gs.run(cls, usual_nodes(cls), seed=0).cluster.original_programs().values()
+    layers = {layer for program in programs for layer in program.layer_models}
+    models = [assumptions_of(cls), *(Assumptions(**dict(layer.declared)) for layer in layers)]
+    return any(model.max_delay_s is not None or model.timely_delay_s is not None for model in models)
+
+
 def slow_network(cls: type) -> Outcome:
-    assumed = assumptions_of(cls)
-    is_timed = assumed.max_delay_s is not None or assumed.timely_delay_s is not None
+    is_timed = has_bound_on_delays(cls)
     within_s = OUTSIDE_S if is_timed else PATIENCE_S
     outcome = solve(cls, usual_nodes(cls), is_within_model=not is_timed, latency=SLOW_LATENCY_S, within_s=within_s)
     if is_timed and outcome.kind == "wrong":  # The class's bound is above this latency.
         return solve(cls, usual_nodes(cls), is_within_model=True, latency=SLOW_LATENCY_S, within_s=PATIENCE_S)
+    # A class may state its bound as a condition in words. The latency is beyond that only if the run really stalls.
+    names_a_condition = any(condition in outcome.detail for condition in assumptions_of(cls).conditions or ())
+    if outcome.kind == "warned" and names_a_condition and not outcome.is_solved:
+        return outcome._replace(is_within_model=False)
     return outcome
 
 

@@ -161,7 +161,8 @@ def test_each_subset_works_in_either_order(bases):
 def test_a_combination_has_the_declarations_of_all_its_bases(bases):
     assumed = assumptions_of(combination(bases))
     assert (assumed.membership, assumed.clock_error_s, assumed.faults) == ("reconfigurable", 0.025, "crash-recovery")
-    assert gs.solved_problem(combination(bases))[1] == {"snapshots": True, "reconfigures": True, "sizes": (4, 5)}
+    declared = {"snapshots": True, "reconfigures": True, "sizes": (4, 5)}
+    assert gs.solved_problem(combination(bases))[1] == declared | {"tested_with": {"snapshot_interval": (1, 2, 4)}}
 
 
 def memory_of(node):

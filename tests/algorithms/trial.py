@@ -83,8 +83,13 @@ def write_and_read_everywhere(nodes):
     return {"last": requests}
 
 
-def with_fixed_members(problem):
-    """Return the problem without requests that remove a server, because a trial expects every node to serve."""
+def for_trials(problem):
+    """Return the problem without the tests that depend on their own requests, which a trial may replace.
+
+    It also removes no server, because a trial expects every node to serve.
+    """
+    if isinstance(problem, gs.problems.Register):
+        problem.keeps_siblings = False
     if isinstance(problem, gs.problems.StateMachineReplication):
         problem.reconfigures = False
     return problem
@@ -94,7 +99,7 @@ def simulate(entry, seed, cls=None):
     """Return the verdict on a random instance of an entry, or of its variant ``cls``, under the entry's faults."""
     rng = Random(f"{entry.name} {seed}")
     protocol = gs.role(cls or entry.cls, **entry.parameters)
-    problem = with_fixed_members(declared_problem(protocol))
+    problem = for_trials(declared_problem(protocol))
     if isinstance(problem, gs.problems.Register):  # reads alone are no progress
         vars(problem).update(final_requests=lambda view: write_and_read_everywhere(view.running))
     vars(problem).update(entry.problem)
@@ -120,7 +125,7 @@ def simulate(entry, seed, cls=None):
 def launch(entry):
     """Assert that real processes solve a small instance of an entry's problem."""
     rng = Random(entry.name)
-    problem = with_fixed_members(declared_problem(entry.cls))
+    problem = for_trials(declared_problem(entry.cls))
     spec = random_specification(problem, entry.cls, entry.real_nodes, rng).replace(protocol=entry.cls, byzantine=None)
     spec = with_workload(problem, spec.replace(clock_drift=None), rng, 4)
     with gs.launch(spec) as cluster:

@@ -6,6 +6,7 @@ import functools
 import importlib
 import json
 import os
+import platform
 import random
 import signal
 import subprocess
@@ -386,7 +387,7 @@ def test_rows_of_another_version_are_named(tmp_path):
     file = tmp_path / "rows.jsonl"
     gs.sweep(reads, nodes=3, seeds=3, file=file)
     lines = file.read_text().splitlines()
-    older = {**json.loads(lines[0]), "version": "gostore 0123456789ab, python 3.11.7"}
+    older = {**json.loads(lines[0]), "version": f"gostore 0123456789ab, python {platform.python_version()}"}
     file.write_text("\n".join([json.dumps(older), *lines[1:], ""]))
     with pytest.warns(UserWarning, match=r"rows of other versions .* gostore 0123456789ab \(1 rows\)"):
         gs.sweep(reads, nodes=3, seeds=4, file=file)

@@ -59,7 +59,9 @@ def violation_in(cluster, table: Table) -> str:
     if table.check is None:
         return ""
     # In a plain list of deliveries, agreement exempts the nodes that deliver nothing, as the search may do.
-    evidence = cluster.history if table.check == "register" else list(cluster.deliveries)
+    # Consensus needs the run's restarts, after which a node may decide again.
+    of_check = {"register": cluster.history, "consensus": cluster.deliveries}
+    evidence = of_check.get(table.check, list(cluster.deliveries))
     answer = gs.check(evidence, table.check, **({"initial": 0} if table.check == "register" else {}))
     return str(answer) if answer.verdict == "not" else ""
 
