@@ -21,7 +21,7 @@ import cloudpickle
 from gostore.check.custom_model import CustomModel
 from gostore.lab.checks import Check
 from gostore.lab.class_under_test import ProtocolSubject
-from gostore.protocol.class_loading import Program
+from gostore.protocol.class_loading import Program, prepared
 from gostore.usercode.module_origin import is_own
 
 _CLASS_INTERNALS: Final = ("__dict__", "__weakref__", "__slotnames__", "_abc_impl")
@@ -54,6 +54,31 @@ def has_imported_own_module(earlier: Collection[str]) -> bool:
     No snapshot includes the state of such a module.
     """
     return any(is_own(name) for name in list(sys.modules) if name not in earlier)
+
+
+def pickle_for_worker(checks: Sequence[Check]) -> bytes:
+    """Serialize the checks for a worker process. Raises any error of ``pickle``."""
+    out = io.BytesIO()
+    _WorkerPickler(out).dump(checks)
+    return out.getvalue()
+
+
+class _WorkerPickler(cloudpickle.Pickler):  # type: ignore[misc]
+    """Sends a lab's own protocol class unloaded, and lets the worker load and validate it again.
+
+    A loaded class refers to its step counter, which is an object of ``itertools``. Python 3.14 cannot pickle those.
+    """
+
+    def __init__(self, file: io.BytesIO) -> None:
+        super().__init__(file)
+        self._unloaded: list[Program] = []
+
+    def reducer_override(self, value: Any) -> Any:
+        if not isinstance(value, Program) or value in self._unloaded:
+            return super().reducer_override(value)
+        copy = value.with_source(value.source)
+        self._unloaded.append(copy)
+        return prepared, (copy,)
 
 
 def _serialize(checks: Sequence[Check]) -> bytes:

@@ -129,12 +129,10 @@ class ParallelChecks:
         jobs: list[_Job] = [(seed, (check.name,)) for check in later]
         jobs += [(number, each_seed) for number in self._seeds[-SEEDS_MAX:] if number > seed and each_seed]
         try:
-            import cloudpickle
-
-            from gostore.lab.grading.check_state import CheckStateSnapshot
+            from gostore.lab.grading.check_state import CheckStateSnapshot, pickle_for_worker
 
             # Send the loaded checks, because the lab's files may have changed since they were read.
-            checks = cloudpickle.dumps(self._checks)
+            checks = pickle_for_worker(self._checks)
             self._sent = CheckStateSnapshot(self._checks, self._subject)
         except Exception:  # cloudpickle is optional, and a check may refer to unpicklable objects
             return

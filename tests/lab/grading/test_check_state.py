@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 import sys
 from functools import partial
 from pathlib import Path
@@ -13,7 +14,7 @@ from gostore.lab import Lab, find_labs, labs_folder, load_lab
 from gostore.lab.checks import Draws
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.grading import parallel
-from gostore.lab.grading.check_state import CheckStateSnapshot
+from gostore.lab.grading.check_state import CheckStateSnapshot, pickle_for_worker
 from gostore.lab.grading.grader import run_check
 from gostore.lab.reports import grade_files
 from gostore.lab.submissions import extract_class_source, read_submission
@@ -124,7 +125,10 @@ def test_checks_remember_nothing_of_another_submission(tmp_path: Path) -> None:
 )
 def test_the_checks_of_the_shipped_labs_can_run_in_parallel(lab: Lab) -> None:
     subject = ProtocolSubject(extract_class_source(read_submission(lab.reference), lab.class_name), trusted=True)
-    pytest.importorskip("cloudpickle").dumps(lab.checks)
+    # Loading the checks here would overwrite the attributes of their classes.
+    load = [sys.executable, "-c", "import pickle, sys; print(len(pickle.load(sys.stdin.buffer)))"]
+    loaded = subprocess.run(load, input=pickle_for_worker(lab.checks), stdout=subprocess.PIPE, check=True, timeout=120)
+    assert int(loaded.stdout) == len(lab.checks)
     snapshot = CheckStateSnapshot(lab.checks, subject)
     for check in lab.checks:
         assert run_check(check, subject, 1)[0] is None
