@@ -162,6 +162,19 @@ def test_only_a_participant_that_has_voted_yes_is_blocked_by_the_coordinator():
         assert cluster.ask_sync("n2", "commit") == "abort"
 
 
+def test_a_chosen_value_survives_the_restart_of_its_last_acceptor_as_in_paxos_made_simple():
+    with gs.simulate(gs.algorithms.Paxos, 3, seed=1, latency=0.01) as cluster:
+        cluster.faults.partition_sync(["n1", "n2"], ["n3"])
+        assert cluster.ask_sync("n1", "propose", "first") == "first"
+        assert cluster.delivered("n2") == []  # It knows only its own vote.
+        cluster.faults.kill_sync("n2")
+        cluster.faults.kill_sync("n1")
+        cluster.sleep_sync(1)
+        cluster.faults.heal_sync()
+        cluster.faults.restart_sync("n2")
+        assert cluster.ask_sync("n3", "propose", "second") == "first"
+
+
 def test_a_new_leader_fills_a_gap_with_a_no_op_as_in_paxos_made_simple():
     with gs.simulate(gs.role(gs.algorithms.MultiPaxos, leader="n1"), 3, seed=1, latency=0.01) as cluster:
         cluster.ask_sync("n1", "write", "chosen")
