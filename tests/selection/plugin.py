@@ -67,7 +67,7 @@ def _scope_of_files(history, names):
     return Scope([history.change_of_whole_files(paths)], {}, 0, "the list that was given")
 
 
-def _scope_since_record(history, known):
+def scope_since_record(history, known):
     ages = {entry.commit: history.age_of(entry.commit) for entry in known.tests.values()}
     present = [age for age in ages.values() if age < math.inf]
     oldest = max(ages.values(), default=math.inf)
@@ -94,7 +94,7 @@ def find_scope(config, known):
     if config.option.changed:
         return _scope_of_files(history, config.option.changed)
     if config.option.since == "record":
-        return _scope_since_record(history, known)
+        return scope_since_record(history, known)
     return _scope_since(history, config.option.since)
 
 

@@ -51,6 +51,7 @@ RULES = {
     r"gostore/(?P<module>\w+)\.py$": Rule(near=r"tests/test_|tests/project/", own=r"tests/test_{module}\.py"),
     r"gostore/.*\.(js|ts|css|html)$": Rule(affected=_FRONT_END, near=_FRONT_END, own="tests/browser/"),
     r"gostore/.*\.pyi$": Rule(affected=r"tests/project/test_(editor_support|api_reference|docstrings)\.py"),
+    r"labs/(?P<lab>\w+)/mutants\.json": Rule(affected=r"tests/lab/test_mutants\.py::.*\[{lab}"),
     r"labs/(?P<lab>(?P<number>\d+)_\w+)/": Rule(affected=_LAB_TESTS, near=_LAB_TESTS, own=_LAB_TESTS),
     r"(?P<file>.*\.(md|ipynb))$": Rule(affected=r"{file}|tests/.*\[.*{name}", near=_PAGES, own=r".*{name}"),
     r"(?P<package>labs|notebooks)/": Rule(affected="{package}/", near=f"tests/lab/|{_PAGES}"),
