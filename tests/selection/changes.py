@@ -139,12 +139,19 @@ class History:
         file = PurePosixPath(path)
         module = file.parent.name if file.stem == "__init__" else file.stem
         for other, text in self._python_files.items():
-            if other != path and module in text and mention.search(text):
+            if other != path and module in text and _may_import(other, text, file) and mention.search(text):
                 _add_users_in(change, other, self._outline_of(text), names)
 
     @functools.cached_property
     def _python_files(self):
         return source.python_files(self.root)
+
+
+def _may_import(path, text, file):
+    """Return whether the module at ``path`` may import ``file``. No package re-exports a helper of the tests."""
+    if file.parts[0] != "tests" or PurePosixPath(path).parent == file.parent:
+        return True
+    return file.parent.name in text
 
 
 def _without_linters(text):

@@ -163,3 +163,13 @@ def test_an_absent_commit_is_infinitely_old(project):
     project.commit()
     history = History(project.root)
     assert [history.age_of(commit) for commit in ("HEAD", first, "1" * 40, None)] == [0, 1, math.inf, math.inf]
+
+
+def test_a_constant_of_a_test_helper_affects_only_modules_that_name_its_folder(project):
+    use = "def limit(): return LIMIT  # of the helper\n"
+    importing = "tests/sim/importing.py"
+    project.write({HELPER: "LIMIT = 1\n", USER: use, importing: f"from tests.support.helper import LIMIT\n{use}"})
+    project.commit()
+    project.replace(HELPER, "1", "2")
+    [change] = History(project.root).changes([0])
+    assert change.functions == {f"{importing}::limit"}
