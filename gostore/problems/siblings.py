@@ -30,8 +30,8 @@ def is_put_of(operation: Operation, key: Hashable, value: object) -> bool:
     """Return whether ``operation`` puts ``value`` with any context. The ``key`` is None if a request has none."""
     if operation.kind != "put" or not isinstance(operation.argument, list):
         return False
-    expected = [value] if key is None else [key, value]
-    return list(map(freeze, operation.argument[:-1])) == list(map(freeze, expected))
+    given = list(map(freeze, operation.argument[:-1]))
+    return given == [freeze(key), freeze(value)] or (key is None and given == [freeze(value)])
 
 
 def _is_blind(operation: Operation) -> bool:

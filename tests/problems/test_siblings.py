@@ -54,8 +54,9 @@ def test_the_instance_of_an_exhaustive_search_stays_small():
     assert {sum(map(len, spec.ask.values())) for spec in specs} == {SMALL_WORKLOAD}
 
 
-@pytest.mark.parametrize("key", [(), ("k",)])
+@pytest.mark.parametrize("key", [(), ("k",), (None,)])
 def test_a_read_may_return_the_value_of_a_put(key):
     run = gs.run(Dynamo, 3, ask={"alice": [("n1", "put", *key, 7, None), ("n2", "read", *key)]})
+    assert run.verdict, run.verdict
     assert run.result["alice"] == [None, 7]
     assert run.verdict
