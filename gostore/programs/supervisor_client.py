@@ -88,8 +88,8 @@ class SupervisorClient:
         with self._lock:
             if self._supervisor is not None:
                 self._supervisor.kill(number)
-            if number in self._running:
-                self._running.pop(number).close()
+            if process := self._running.pop(number, None):
+                process.close()
 
     def close(self) -> None:
         """Kill all programs and delete their temporary files. Calling it again has no effect."""
@@ -100,9 +100,11 @@ class SupervisorClient:
 
 def _shut_down(supervisor: ProgramSupervisor | _SupervisorProcess, running: dict[int, ProgramProcess]) -> None:
     """Kill the programs that still run, and close the files that this process has opened for them."""
-    supervisor.close()
-    while running:
-        running.popitem()[1].close()
+    try:
+        supervisor.close()
+    finally:
+        while running:
+            running.popitem()[1].close()
 
 
 @contextlib.contextmanager
