@@ -175,6 +175,16 @@ def test_a_chosen_value_survives_the_restart_of_its_last_acceptor_as_in_paxos_ma
         assert cluster.ask_sync("n3", "propose", "second") == "first"
 
 
+@pytest.mark.parametrize("size", range(4, 11))
+def test_two_quorums_of_echoes_share_a_correct_node_as_in_bracha_s_proof(size):
+    with gs.simulate(gs.algorithms.BrachaBroadcast, size) as cluster:
+        node = cluster.instances()["n1"]
+        quorum = min(echoes for echoes in range(size + 1) if node.may_be_ready(echoes, 0))
+    faulty = (size - 1) // 3
+    assert 2 * quorum - size > faulty
+    assert quorum <= size - faulty
+
+
 def test_a_new_leader_fills_a_gap_with_a_no_op_as_in_paxos_made_simple():
     with gs.simulate(gs.role(gs.algorithms.MultiPaxos, leader="n1"), 3, seed=1, latency=0.01) as cluster:
         cluster.ask_sync("n1", "write", "chosen")

@@ -279,6 +279,12 @@ def test_the_total_is_weighted_and_written_for_canvas(term):
     assert total("lab.csv", "--roster", "roster.csv", "--csv", "t.csv", "--canvas", "c.csv").exit_code == 0
 
 
+def test_the_best_of_a_student_s_rows_counts(term):
+    write(term, "exam.csv", text="roster_id,points,points_max\n1011,1,4\n1011,3,4\n1011,2,4\n")
+    result = total("exam.csv", "--roster", "roster.csv", "--json")
+    assert json.loads(result.stdout.splitlines()[-1])["students"][0]["total"] == 75
+
+
 def test_the_table_of_the_grader_is_totalled_for_moodle(five, inbox, tmp_path):  # noqa: F811
     roster = write(tmp_path, "roster.csv", text=MOODLE_EXPORT)
     write(inbox, "Jane Doe_7_assignsubmission_file_/a.py")

@@ -7,9 +7,9 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import Write
-from gostore.core.values import unpack
+from gostore.core.values import pack, unpack
 from gostore.services.db import database
-from gostore.services.db.scan_merge import rows_per_shard
+from gostore.services.db.scan_merge import merge_pages, rows_per_shard
 from gostore.services.db.shard import Shard
 
 from .bed import begin, play
@@ -19,6 +19,13 @@ from .bed import begin, play
 def test_a_share_covers_the_limit(limit):
     assert rows_per_shard(limit, 1) == limit
     assert limit / 16 < rows_per_shard(limit, 16) <= limit
+
+
+def test_a_page_ends_with_the_first_reply_that_is_truncated():
+    """The first shard may still have keys between b and z."""
+    answers = {shard: [[(key, 1, pack(0, 100)) for key in keys], True, 1] for shard, keys in enumerate(["ab", "yz"])}
+    page = merge_pages("c", "", None, 10, answers)
+    assert [entry.key for entry in page.entries] == ["a", "b"]
 
 
 @pytest.mark.parametrize("separator", [None, "/"])
