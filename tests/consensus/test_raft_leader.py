@@ -101,6 +101,7 @@ def test_the_window_of_a_follower_is_bounded_in_messages_and_bytes() -> None:
     wide.settle()
     wide.raft.propose([b"1" * 40] * 10, NOW)
     assert len(kinds(wide.take(), Append)) == 6
+    assert len(kinds(wide.receive("n2", AppendReply(1, 3)), Append)) == 2
 
 
 def test_a_batch_is_bounded_and_a_large_entry_goes_alone() -> None:
