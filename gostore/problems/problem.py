@@ -125,8 +125,8 @@ class Problem:
     depend more on the instance than on the order of events."""
     tested_with: Mapping[str, Sequence[object]] = {}
     """Values for parameters of the class, of which each random instance draws one. Give small ones for a threshold that
-    a short run would not reach. A role's values take precedence, and so does a subclass's ``__init__`` that lacks the
-    parameter."""
+    a short run would not reach. A role's values take precedence, and so does a subclass's ``__init__`` that fixes the
+    parameter or does not take it."""
     exactly_once: bool = False
     """Whether a request that its client retries must take effect only once. Some runs of :func:`gostore.find_bugs` then
     have clients that retry."""

@@ -151,6 +151,21 @@ class FixesInterval(library.SnapshotRaft):
         super().__init__(me, snapshot_interval=7, **parameters)
 
 
+class PassesAllOn(library.SnapshotRaft):
+    def __init__(self, me, label, **parameters):
+        super().__init__(me, **parameters)
+        self.label = label
+
+
+class FixingMixin:
+    def __init__(self, me, **parameters):
+        super().__init__(me, snapshot_interval=7, **parameters)
+
+
+class BehindFixingMixin(FixingMixin, library.SnapshotRaft):
+    pass
+
+
 class BehindMixin(library.LeaseRaft, library.SnapshotRaft):
     pass
 
@@ -172,7 +187,9 @@ class BehindClosedMixin(PassesNothingOn, library.SnapshotRaft):
         (gs.role(library.SnapshotRaft, timeout_s=1), {1, 2, 4}),
         (gs.role(library.SnapshotRaft, snapshot_interval=50), {50}),
         (BehindMixin, {1, 2, 4}),
+        (gs.role(PassesAllOn, label="x"), {1, 2, 4}),
         (FixesInterval, {None}),
+        (BehindFixingMixin, {None}),
         (BehindClosedMixin, {None}),
     ],
 )
