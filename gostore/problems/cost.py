@@ -121,9 +121,16 @@ def evaluate_expression(expression: str, variables: Mapping[str, float], kinds: 
     The function ``count`` exists only if ``kinds`` counts the requests.
     """
     try:
-        return _value_of(ast.parse(expression, mode="eval").body, variables, kinds)
-    except (SyntaxError, TypeError, ArithmeticError) as error:
+        tree = ast.parse(expression, mode="eval")
+        return _value_of(tree.body, variables, kinds)
+    except (SyntaxError, TypeError) as error:
         raise ValueError(error) from None
+    except ArithmeticError as error:
+        used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
+        values = ", ".join(f"{name} = {value}" for name, value in variables.items() if name in used)
+        raise ValueError(
+            f"it has no value{values and ' for '}{values} ({error}); choose other values, or declare another formula"
+        ) from None
 
 
 def _quantities(totals: Mapping[str, Any]) -> dict[str, int]:

@@ -250,7 +250,14 @@ def test_a_class_without_further_promises_gets_no_focused_test():
     assert invariants_of(PromisesNothing) == {"suspects_are_peers"}
 
 
-@pytest.mark.parametrize(("formula", "remedy"), [("4 * pause_s", "pause_s is unknown"), (0, "a positive number")])
+@pytest.mark.parametrize(
+    ("formula", "remedy"),
+    [
+        ("4 * pause_s", "pause_s is unknown"),
+        (0, "a positive number"),
+        ("1 / (patience - 3)", "no value for patience = 3 .*; choose other values"),
+    ],
+)
 def test_an_invalid_deadline_is_refused(formula, remedy):
     @gs.solves("failure detection", settles_within_s=formula)
     class Misdeclared(library.HeartbeatDetector):
