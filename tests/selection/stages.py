@@ -17,7 +17,7 @@ from tests.selection import record, source
 from tests.selection.changes import History
 
 ROTATION_COMMITS = 120
-"""So many consecutive commits reach every test. A turn then has about 2.5 of the suite's 300 CPU minutes."""
+"""So many consecutive commits reach every test. A turn then takes about two CPU minutes."""
 
 SHORT_MINUTES = 15
 LONG_MINUTES = 45
