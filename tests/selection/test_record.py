@@ -1,5 +1,6 @@
 """A record survives its file and a merge, and a recording sees copies, child processes and shared fixtures."""
 
+import re
 import subprocess
 import sys
 import venv
@@ -9,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.selection import probe
+from tests.selection.conftest import ROOT
 from tests.selection.record import Record, stable_name, with_journals
 from tests.selection.records import record_of
 
@@ -111,3 +113,12 @@ def test_a_recording_sees_all_code_of_a_test_and_resumes(repository, tmp_path, w
     output, known = run(known)
     assert " 1 passed" in output
     assert len(known.tests) == 9
+
+
+def test_the_plugins_of_make_record_work_together():
+    plugins = re.search(r"^plugins=\((.+)\)$", (ROOT / ".ci/record").read_text(encoding="utf-8"), re.MULTILINE)[1]
+    options = ["-p", "no:nbval", "-p", "no:cacheprovider", "--minutes=5"]
+    command = [sys.executable, "-m", "pytest", *plugins.split(), *options, "tests/core/test_hlc.py"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert " passed" in done.stdout
