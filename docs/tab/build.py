@@ -10,6 +10,7 @@ import gzip
 import hashlib
 import html
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -92,7 +93,8 @@ def write_packages(tools: Path, wheels: Iterable[Path], target: Path) -> None:
         write_gostore(folder)
         shutil.copy(HERE / "course_store.py", folder)
         run = ["node", HERE / "run.mjs", tools, folder, "", HERE / "compile.py"]
-        subprocess.run([*map(str, run)], check=True)
+        # Byte code without column numbers saves 2 MB. A traceback through it shows the line, but marks no part of it.
+        subprocess.run([*map(str, run)], check=True, env=os.environ | {"PYTHONNODEBUGRANGES": "1"})
         library = folder / "library"
         with zipfile.ZipFile(target / "python_stdlib.zip", "a", zipfile.ZIP_DEFLATED) as archive:
             for file in sorted(library.rglob("*.pyc")):

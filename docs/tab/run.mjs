@@ -5,7 +5,8 @@ import { pathToFileURL } from "node:url";
 
 const [tools, checkout, libraries, script, ...args] = process.argv.slice(2);
 const { loadPyodide } = await import(pathToFileURL(resolve(tools, "node_modules/pyodide/pyodide.mjs")));
-const python = await loadPyodide({ env: { HOME: "/home/pyodide", PYTHONHASHSEED: "0" } });
+const { PYTHONNODEBUGRANGES = "" } = process.env; // build.py sets it
+const python = await loadPyodide({ env: { HOME: "/home/pyodide", PYTHONHASHSEED: "0", PYTHONNODEBUGRANGES } });
 const site = python.runPython("import site; site.getsitepackages()[0]");
 for (const wheel of readdirSync(resolve(tools, "wheels"))) {
   if (!libraries.split(",").includes(wheel.split("-")[0])) continue;

@@ -203,6 +203,13 @@ def test_the_first_page_is_small(tools: ModuleType, address: str, tmp_path: Path
     assert size < 25e6
 
 
+def test_a_traceback_shows_the_lines_of_precompiled_code(tools: ModuleType, chromium: Any, address: str) -> None:
+    page = Notebook(tools, chromium, address, "04_your_first_protocol.ipynb")
+    page.enter(0, "import gostore, json\ngostore.role(object, json.loads('x'))")
+    shown = page.wait("the error", lambda: page.script("return document.querySelector('[data-mime-type$=stderr]')"))
+    assert "raise JSONDecodeError(" in shown.text
+
+
 def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str, tmp_path: Path) -> None:
     chromium.set_window_size(1024, 700)
     chromium.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
