@@ -20,17 +20,20 @@ def with_tested_parameters(problem: Problem, protocol: Any, rng: Random) -> Any:
     """Return ``protocol`` with a drawn value for each parameter that it leaves open. Raises :class:`ConfigError`."""
     given = protocol if isinstance(protocol, Role) else Role(protocol)
     cls = given.protocol
-    if not isinstance(cls, type) or solver_of(protocol).path:
+    if not problem.tested_with or not isinstance(cls, type) or solver_of(protocol).path:
         return protocol
     role = given
     for name, values in problem.tested_with.items():
         if not any(_names_parameter(base, name) for base in cls.__mro__):
-            raise ConfigError(f"gs.solves: tested_with names {name!r:.60}, which is no parameter of {cls.__name__}")
-        if not takes_keyword(cls, name):
+            raise ConfigError(
+                f"gs.solves: tested_with names {name!r:.60}, which is not a parameter of {cls.__name__}; "
+                "correct the name, or add the parameter to __init__"
+            )
+        if name in given.parameters or not takes_keyword(cls, name):
             continue
-        drawn = replace(role, parameters={name: rng.choice(values), **role.parameters})
+        drawn = replace(role, parameters={**role.parameters, name: rng.choice(values)})
         # An __init__ that passes its keywords on may add a value of its own for this one. Only a call shows that.
-        if _names_parameter(cls, name) or _can_be_created(drawn):
+        if _names_parameter(cls, name) or _accepts_parameters(drawn):
             role = drawn
     return protocol if role is given else role
 
@@ -39,10 +42,14 @@ def _names_parameter(cls: Any, name: str) -> bool:
     return name in inspect.signature(cls.__init__).parameters
 
 
-def _can_be_created(role: Role) -> bool:
-    """Return whether ``__init__`` succeeds with the role's parameters, on a node's own copy of the class."""
+def _accepts_parameters(role: Role) -> bool:
+    """Return whether ``__init__`` takes the role's parameters without a ``TypeError``, on a node's copy of the class.
+
+    Other errors do not count, because this node lacks the graph and the inputs that the class may need.
+    """
     program = prepare_role(role)
     with ResourceLimits(1).applied():
         core = program.core("n1", ("n2", "n3"), life=1, rng=Random(0), clock=float, saved=None, note=lambda text: None)
         actions = core.start()
-    return not any(isinstance(action, Failed) and action.callback == "__init__" for action in actions)
+    failures = (action for action in actions if isinstance(action, Failed) and action.callback == "__init__")
+    return not any(isinstance(failure.error, TypeError) for failure in failures)

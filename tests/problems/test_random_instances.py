@@ -157,6 +157,12 @@ class PassesAllOn(library.SnapshotRaft):
         self.label = label
 
 
+class NeedsAnInput(library.SnapshotRaft):
+    def __init__(self, me, **parameters):
+        super().__init__(me, **parameters)
+        self.rank = me.data["rank"]
+
+
 class FixingMixin:
     def __init__(self, me, **parameters):
         super().__init__(me, snapshot_interval=7, **parameters)
@@ -188,6 +194,7 @@ class BehindClosedMixin(PassesNothingOn, library.SnapshotRaft):
         (gs.role(library.SnapshotRaft, snapshot_interval=50), {50}),
         (BehindMixin, {1, 2, 4}),
         (gs.role(PassesAllOn, label="x"), {1, 2, 4}),
+        (NeedsAnInput, {1, 2, 4}),
         (FixesInterval, {None}),
         (BehindFixingMixin, {None}),
         (BehindClosedMixin, {None}),
@@ -203,7 +210,7 @@ def test_a_tested_parameter_must_be_one_of_the_class():
     class Misspelled(library.SnapshotRaft):
         pass
 
-    with pytest.raises(ConfigError, match="'interval', which is no parameter of Misspelled"):
+    with pytest.raises(ConfigError, match="'interval', which is not a parameter of Misspelled; correct the name"):
         specification_for(Misspelled, 3, 0)
 
 
