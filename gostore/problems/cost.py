@@ -122,15 +122,17 @@ def evaluate_expression(expression: str, variables: Mapping[str, float], kinds: 
     """
     try:
         tree = ast.parse(expression, mode="eval")
-        return _value_of(tree.body, variables, kinds)
-    except (SyntaxError, TypeError) as error:
+    except SyntaxError as error:
         raise ValueError(error) from None
-    except ArithmeticError as error:
+    try:
+        return _value_of(tree.body, variables, kinds)
+    except (NameError, TypeError) as error:
+        raise ValueError(error) from None
+    except (ArithmeticError, ValueError) as error:
         used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
         values = ", ".join(f"{name} = {value}" for name, value in variables.items() if name in used)
-        raise ValueError(
-            f"it has no value{values and ' for '}{values} ({error}); choose other values, or declare another formula"
-        ) from None
+        where = f" for {values}" if values else ""
+        raise ValueError(f"it has no value{where} ({error}); choose other values, or declare another formula") from None
 
 
 def _quantities(totals: Mapping[str, Any]) -> dict[str, int]:
@@ -160,7 +162,7 @@ def _value_of(node: ast.expr, variables: Mapping[str, float], kinds: Counter[str
         case ast.Call(ast.Name(name), arguments, []) if name in _FUNCTIONS:
             return _FUNCTIONS[name](*(_value_of(argument, variables, kinds) for argument in arguments))
     functions = list(_FUNCTIONS) if kinds is None else ["count", *_FUNCTIONS]
-    raise ValueError(
+    raise NameError(
         f"{ast.unparse(node)} is unknown; use numbers, + - * / // **, the variables {', '.join(variables)}, and the "
         f"functions {', '.join(functions)}"
     )

@@ -256,6 +256,7 @@ def test_a_class_without_further_promises_gets_no_focused_test():
         ("4 * pause_s", "pause_s is unknown"),
         (0, "a positive number"),
         ("1 / (patience - 3)", "no value for patience = 3 .*; choose other values"),
+        ("log2(patience - 3)", "no value for patience = 3 .*; choose other values"),
     ],
 )
 def test_an_invalid_deadline_is_refused(formula, remedy):
