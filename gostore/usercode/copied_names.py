@@ -41,6 +41,8 @@ _CONSTANTS: Final = ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT")
 _HARMLESS: Final = (*_ATTRIBUTES, *_CONSTANTS, "FORMAT_", "CONVERT_VALUE", "POP_JUMP", "JUMP_IF", "COPY", "UNARY_NOT")
 """The instructions after a value that show that it is not compared with another node's."""
 
+_Definitions = Callable[[type], dict[str, Any]]
+"""Returns :func:`definitions_seen_by` as a dictionary, which it computes once for each class."""
 
 _accepted: Final[WeakKeyDictionary[type, list[object]]] = WeakKeyDictionary()
 """The functions that were last accepted for each loaded class of a node, as :func:`_reference_to` gives them."""
@@ -57,37 +59,48 @@ def refuse_copied_names(function: Callable[..., object], nodes: Mapping[str, Any
     if len(nodes) > _COMPARED_MAX:
         nodes = _representatives(nodes)
     reference = _reference_to(function)
-    for node in nodes.values():
-        cls = type(node)
-        accepted = _accepted.get(cls, [])
-        if reference not in accepted and _Uses(function).tests_subtypes:
-            _testing_subtypes.add(cls)
-        if cls in _testing_subtypes:  # Any node may have restarted, and so have new copies.
-            link_copies()
-        if reference not in accepted:
-            if name := _copied_name(function, cls):
-                raise ConfigError(
-                    f"the function {getattr(function, '__name__', type(function).__name__)} compares with {name}, but "
-                    "each node has its own copy of that class or object, so it would never match. Compare an "
-                    "attribute instead, such as type(node).__name__ or role.name"
-                )
-            if found := _identity_of_copies(function, node, nodes.values()):
-                raise ConfigError(
-                    f"the function {getattr(function, '__name__', type(function).__name__)} compares the attribute "
-                    f"{found[0]} with `is`, but each node has its own copy of the enum {found[1]}, so the members of "
-                    "two nodes would never match. Use == instead"
-                )
-            if compared := _classes_of_copies(function, node, nodes.values()):
-                raise ConfigError(
-                    f"the function {getattr(function, '__name__', type(function).__name__)} may compare {compared[0]} "
-                    f"between nodes, but each node has its own copy of the class {compared[1]}, so two nodes would "
-                    f"never match. Compare {compared[0]}.__name__ instead"
-                )
-            _accepted[cls] = [reference, *accepted[: _ACCEPTED_MAX - 1]]
+    unchecked = {type(node): node for node in nodes.values() if reference not in _accepted.get(type(node), ())}
+    uses = _Uses(function) if unchecked else None
+    if uses is not None and uses.tests_subtypes:
+        _testing_subtypes.update(unchecked)
+    # Any node may have restarted, and so have new copies.
+    if any(type(node) in _testing_subtypes for node in nodes.values()):
+        link_copies()
+    if uses is None:
+        return
+    definitions = functools.cache(lambda cls: dict(definitions_seen_by(cls)))
+    for cls, node in unchecked.items():
+        if flaw := _describe_flaw(uses, node, nodes.values(), definitions):
+            raise ConfigError(f"the function {getattr(function, '__name__', type(function).__name__)} {flaw}")
+        _accepted[cls] = [reference, *_accepted.get(cls, [])[: _ACCEPTED_MAX - 1]]
+
+
+def _describe_flaw(uses: _Uses, node: Any, nodes: Iterable[Any], definitions: _Definitions) -> str:
+    """Return what a function with these ``uses`` does wrong for ``node``, and the remedy; or else ""."""
+    if is_foreign(type(node).__module__):  # The function gets a reply, not the node's object.
+        return ""
+    if name := _copied_name(uses, type(node)):
+        return (
+            f"compares with {name}, but each node has its own copy of that class or object, so it would never match. "
+            "Compare an attribute instead, such as type(node).__name__ or role.name"
+        )
+    if found := _identity_of_copies(uses, node, nodes):
+        return (
+            f"compares the attribute {found[0]} with `is`, but each node has its own copy of the enum {found[1]}, so "
+            "the members of two nodes would never match. Use == instead"
+        )
+    if compared := _classes_of_copies(uses, node, nodes, definitions):
+        return (
+            f"may compare {compared[0]} between nodes, but each node has its own copy of the class {compared[1]}, so "
+            f"two nodes would never match. Compare {compared[0]}.__name__ instead"
+        )
+    return ""
 
 
 def _reference_to(function: Callable[..., object]) -> object:
     """Return a weak reference if possible. A function that remembers nodes would keep their classes in the cache."""
+    if type(function) is functools.partial and not function.args and not function.keywords:
+        function = function.func  # The wrapper only renames or marks it, and is made anew for each use.
     try:
         return WeakMethod(function) if type(function) is types.MethodType else ref(function)
     except TypeError:
@@ -102,10 +115,7 @@ def _representatives(nodes: Mapping[str, Any]) -> dict[str, Any]:
     return {name: nodes[name] for names in by_class.values() for name in names[:2]}
 
 
-def _copied_name(function: Callable[..., object], cls: type) -> str:
-    if is_foreign(cls.__module__):  # The function gets a reply, not the node's object.
-        return ""
-    uses = _Uses(function)
+def _copied_name(uses: _Uses, cls: type) -> str:
     named = [(name, value, original) for value, name in uses.values if (original := _origin_of(value)) is not None]
     on_node = list(definitions_seen_by(cls)) if named else []
     for name, value, original in named:
@@ -116,10 +126,10 @@ def _copied_name(function: Callable[..., object], cls: type) -> str:
     return ""
 
 
-def _identity_of_copies(function: Callable[..., object], node: Any, nodes: Iterable[Any]) -> tuple[str, str] | None:
-    """Return an attribute whose identity ``function`` tests, and a copied enum that it may hold."""
+def _identity_of_copies(uses: _Uses, node: Any, nodes: Iterable[Any]) -> tuple[str, str] | None:
+    """Return an attribute whose identity the function tests, and a copied enum that it may hold."""
     other = next((other for other in nodes if other is not node), None)
-    if is_foreign(type(node).__module__) or other is None or not (attributes := _Uses(function).identical_attributes):
+    if other is None or not (attributes := uses.identical_attributes):
         return None
     theirs = dict(definitions_seen_by(type(other)))
     for path, cls in definitions_seen_by(type(node)):
@@ -131,16 +141,19 @@ def _identity_of_copies(function: Callable[..., object], node: Any, nodes: Itera
     return None
 
 
-def _classes_of_copies(function: Callable[..., object], node: Any, nodes: Iterable[Any]) -> tuple[str, str] | None:
-    """Return an expression of ``function`` whose value may be a copied class, and the name of such a class."""
-    others = [other for other in nodes if other is not node and not is_foreign(type(other).__module__)]
-    if is_foreign(type(node).__module__) or not others:
+def _classes_of_copies(
+    uses: _Uses, node: Any, nodes: Iterable[Any], definitions: _Definitions
+) -> tuple[str, str] | None:
+    """Return an expression of the function whose value may be a copied class, and the name of such a class."""
+    if not (uses.typed_attributes or uses.bare_attributes):
         return None
-    uses = _Uses(function)
+    others = [other for other in nodes if other is not node and not is_foreign(type(other).__module__)]
+    if not others:
+        return None
     methods = _functions_used_by(type(node))
     names = {type(node).__name__, *(name for method in methods for name in _names_in(method))}
-    own = {path: cls for path, cls in definitions_seen_by(type(node)) if path.rpartition(".")[2] in names}
-    theirs = [dict(definitions_seen_by(cls)) for cls in dict.fromkeys(map(type, others))]
+    own = {path: cls for path, cls in definitions(type(node)).items() if path.rpartition(".")[2] in names}
+    theirs = [definitions(cls) for cls in dict.fromkeys(map(type, others))]
     copied = {
         path: cls
         for path, cls in own.items()

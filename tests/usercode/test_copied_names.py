@@ -6,6 +6,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import ConfigError
+from gostore.usercode import copied_names
 
 
 class Follower:
@@ -83,3 +84,12 @@ def test_the_classes_of_nodes_are_always_copies():
 )
 def test_names_and_built_in_classes_can_be_compared(is_same):
     assert outcome_of(WithCopies, is_same) == "violated"
+
+
+def test_a_run_analyses_each_property_once_however_many_nodes_and_looks_it_has(monkeypatch):
+    analysed = []
+    analyse = copied_names._Uses
+    monkeypatch.setattr(copied_names, "_Uses", lambda function: analysed.append(function.__name__) or analyse(function))
+    assert gs.run(gs.algorithms.Raft, 5)
+    assert "problem_is_solved" in analysed
+    assert len(analysed) == len(set(analysed))
