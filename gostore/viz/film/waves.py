@@ -75,14 +75,18 @@ class _Sentences:
         needed = len(self._joined(set(self._first_of_kind.values())))
         return needed + len(node) + len(predicate) + 1 < HEADLINE_CHARACTERS
 
-    def text(self) -> str:
-        """Return one sentence of each kind, and as many others as fit."""
+    def text(self, *, counts_steps: bool = True) -> str:
+        """Return one sentence of each kind, and as many others as fit. The rest is counted, or its nodes are named."""
         shown = set(self._first_of_kind.values())
         for statement in [other for other in self._nodes if other not in shown]:
             if len(self._joined(shown | {statement})) > HEADLINE_CHARACTERS:
                 break
             shown.add(statement)
         text = self._joined(shown)
+        if not counts_steps:
+            named = {node for statement in shown for node in self._nodes[statement]}
+            others = sorted(self._latest_of_node.keys() - named, key=natural_sort_key)
+            return f"{text} {subject_of(others)} follows the same rule." if others else text
         left_out = sum(len(nodes) for statement, nodes in self._nodes.items() if statement not in shown)
         return f"{text} And {plural(left_out, 'similar step')}." if left_out else text
 
@@ -151,9 +155,12 @@ class _Wave:
         picture = last.picture | {
             "story": setting.story(head, details),
             "actors": list(dict.fromkeys(step.node for step in self._steps)),
+            "reasons": [step.node + step.reason for step in self._steps if step.reason and not step.is_save],
             "is_routine": all(frame.picture["is_routine"] for frame in self._frames),
         }
         picture["story"] = labelled_story(picture)
+        if self._reasons and (narration := self._reasons.text(counts_steps=False)) != head:
+            picture["narration"] = labelled_story(picture | {"story": setting.story(narration, "")})["head"]
         return replace(last, picture=picture, is_key=any(frame.is_key for frame in self._frames))
 
     def _describe_actions(self) -> str:

@@ -536,6 +536,7 @@ class ProtocolWatch:
         picture["story"] = setting.story(head, details)
         self.told = None if self._is_finished and self._awaits_first_request else (step, reason, setting)
         picture["actor"] = step.node
+        picture["reasons"] = [reason] if reason else []
         picture["is_routine"] = not (violated or self._is_finished) and is_routine(step, reason)
 
     @property
