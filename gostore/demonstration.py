@@ -31,8 +31,8 @@ from gostore.viz.film.captions import CHARACTERS_MAX, PAUSE_S, Caption
 from gostore.viz.film.frames import Film
 from gostore.viz.film.page import write_page
 from gostore.viz.film.playback import player_data, shots_of
+from gostore.viz.live.counterexample_films import film_counterexample
 from gostore.viz.live.film_player import FilmPlayer
-from gostore.viz.live.step_films import film_counterexample
 from gostore.viz.live.widget import ClusterView, film_of
 from gostore.viz.messages.diagram import MessageDiagram, message_diagram
 from gostore.viz.protocol_state.encodings import Encodings

@@ -1072,6 +1072,8 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.viz.graph:standing": "gostore.viz.cluster.networkx_graph:order_around_ring",
     "gostore.viz.ink:dark": "gostore.viz.svg_colors:dark_style_sheet",
     "gostore.viz.live.protocol_watch:Show": "gostore.core.view_arguments:Show",
+    "gostore.viz.live.step_films:COUNTEREXAMPLE_STEPS_MAX": "gostore.viz.live.counterexample_films:COUNTEREXAMPLE_STEPS_MAX",
+    "gostore.viz.live.step_films:film_counterexample": "gostore.viz.live.counterexample_films:film_counterexample",
     "gostore.viz.live:Live": "gostore.viz.live.controller:LiveViewController",
     "gostore.viz.live:UPDATE_S": "gostore.core.view_arguments:UPDATE_S",
     "gostore.viz.moment:Moment": "gostore.viz.cluster.state:DisplayState",

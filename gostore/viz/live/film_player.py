@@ -20,8 +20,8 @@ from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.frames import Film
 from gostore.viz.film.picture_view import PictureView
 from gostore.viz.film.playback import Shot, player_data, shots_of, stored_animation
+from gostore.viz.live.counterexample_films import film_counterexample
 from gostore.viz.live.journal_film import film_of_journal
-from gostore.viz.live.step_films import film_counterexample
 from gostore.viz.protocol_state.encodings import Encodings
 
 

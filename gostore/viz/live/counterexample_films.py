@@ -1,0 +1,135 @@
+"""Films a counterexample step by step."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from gostore.core.errors import BadRequest
+from gostore.protocol.layer_messages import timer_label
+from gostore.protocol.rounds import ROUND_TIMER
+from gostore.protocol.state_outline import compact_text
+from gostore.recordings.recorder import timer_of
+from gostore.testbed.state_history import StateChange
+from gostore.viz.cluster.node_names import labelled_story
+from gostore.viz.film.captions import Position
+from gostore.viz.film.frames import Film
+from gostore.viz.live.protocol_watch import FLIGHTS_MAX, ProtocolWatch
+from gostore.viz.live.step_films import Camera
+from gostore.viz.protocol_state.encodings import Encodings
+from gostore.viz.protocol_state.step_narrator import Step, tell_step
+from gostore.viz.spacetime.labels import describe_diagram_event, label_of
+from gostore.viz.spacetime.model import LATE
+from gostore.viz.spacetime.run import Run
+from gostore.viz.spacetime.timeline import Row
+
+COUNTEREXAMPLE_STEPS_MAX: Final = 300
+"""A counterexample is replayed once for each step, so the time grows with the square of its length."""
+
+
+def film_counterexample(replay: Any, encodings: Encodings, **options: Any) -> Film:
+    """Return the film of a :class:`~gostore.explore.replay.counterexample.CounterexampleReplay`.
+
+    ``options`` are those of its ``space_time``. With ``too_late=None``, no search looks for the turning point.
+    """
+    if replay.step > COUNTEREXAMPLE_STEPS_MAX:
+        raise BadRequest(
+            f"a film of a counterexample has at most {COUNTEREXAMPLE_STEPS_MAX} steps, and this one has "
+            f'{replay.step:,}; use space_time().save("run.html") for the debugger'
+        )
+    diagram = replay.space_time(**options)
+    run = diagram.whole_run()
+    changes = run.changes_until(math.inf)
+    style = ProtocolWatch(replay.cluster, encodings)
+    style.catch_up()
+    style.snapshot()
+    style.check_encodings()
+    film = Film(is_stepwise=True)
+    camera = Camera()
+    previous = None
+    for step, cluster in enumerate(replay.clusters_by_step()):
+        watch = ProtocolWatch(cluster, encodings)
+        watch.adopt_choices(style)
+        rows = [row for row in run.rows if row.step == step]
+        if previous is None:
+            camera.begin(watch)
+        else:
+            watch.catch_up()
+            watch.adopt_states(previous)
+            for event in (event for row in rows for event in row.events):
+                camera.add(event)
+        picture = camera.draw(watch, step, rows[-1].time_s if rows else None)
+        # The model checker has no clock and no latencies. It holds each message back until a step delivers it.
+        flights = [flight for flight in _flights(run, step) if not encodings.hidden.has_label(flight["type"])]
+        picture["motion"] = picture["motion"] | {"flights": flights, "dots": [], "timers": {}}
+        picture |= {"uptime": "", "is_finished": False, "actor": next((row.node for row in rows), "")}
+        picture["story"] = _story(run, rows, changes) if step else {"head": "The nodes start.", "more": ""}
+        picture["story"] = labelled_story(picture)
+        if step and step == run.turning_step():
+            picture["story"]["more"] = LATE
+        film.add_picture(Position(step), picture, watch.links())
+        previous = watch
+    if run.is_violation or replay.token.what:
+        last = film.frames[-1]
+        story = {"head": f"Violation: {diagram.title}", "more": last.picture["story"]["head"]}
+        ending = {"story": story, "actor": "", "is_routine": False}
+        film.add_picture(Position(replay.step, 1), last.picture | ending, last.ring)
+    return film
+
+
+def _story(run: Run, rows: Sequence[Row], changes: Mapping[Row, StateChange]) -> dict[str, str]:
+    """Return the headline of a step and the line below it. The step's reasons push the mere events into that line."""
+    sentences = []
+    reasons = []
+    for row in rows:
+        if row.kind == "drop":
+            drop = row.events[0]
+            sentences.append(f"{row.node} {describe_diagram_event(drop, run.causality.cause(drop))}")
+            continue
+        timer = ""
+        if row.kind == "timer" and row.input >= 0:
+            timer = timer_label(timer_of(run.history.inputs[row.input].what[0]), compact_text)
+        reason = f"{row.node} {changes[row].reason}" if row in changes and changes[row].reason else ""
+        if timer == compact_text(ROUND_TIMER) and not (row.events or reason):
+            continue
+        head, details = tell_step(Step(row.node, row.events, timer), reason)
+        if reason:
+            reasons.append(head)
+            sentences += [details] if details else []
+        elif row.events or timer:
+            sentences.append(head)
+    if reasons:
+        return {"head": _joined(reasons), "more": _joined(sentences)}
+    return {"head": _joined(sentences) or "This step changes no node.", "more": ""}
+
+
+def _joined(sentences: Sequence[str]) -> str:
+    return "; ".join(sentence.removesuffix(".") for sentence in sentences) + "." if sentences else ""
+
+
+def _flights(run: Run, step: int) -> list[dict[str, Any]]:
+    """Return the messages that are in flight after a step of a counterexample."""
+    events = run.causality.events
+    ends = {id(run.causality.cause(end)): run.step_of(end) for end in events if end.kind in ("recv", "drop")}
+    flights = []
+    for number, send in enumerate(events):
+        if send.kind != "send" or (sent := run.step_of(send) or 0) > step:
+            continue
+        end = ends.get(id(send))
+        if end is not None and end <= step:
+            continue
+        waited = step - sent + 0.5
+        flights.append(
+            {
+                "id": str(number),
+                "from": send.node,
+                "to": send.data["to"],
+                "type": send.data["function"],
+                "content": label_of(send),
+                "left_s": None,
+                "progress": waited / (2 * waited + 2) if end is None else waited / (end - sent + 0.5),
+                "losable": False,
+            }
+        )
+    return flights[:FLIGHTS_MAX]
