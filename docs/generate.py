@@ -164,7 +164,7 @@ GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
         "Consistency checkers, the model checker, and the game that is built on it.",
         ("check", "explore", "replay", "play"),
     ),
-    "Visualize": ("The events of a run, as tables and diagrams.", ("trace", "viz", "figures")),
+    "Visualize": ("The events of a run, as tables and diagrams.", ("trace", "viz", "figures", "demonstration")),
     "Teach and measure": (
         "Programs that use the rest as any user could.",
         ("lab", "workloads", "experiments", "bench"),

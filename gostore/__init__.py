@@ -14,9 +14,9 @@ from gostore import compat  # noqa: E402 - after stdlib_shadowing.install()
 
 compat.install()
 
-from gostore.help_text import install_in_notebook  # noqa: E402 - after compat.install()
-from gostore.lazy import lazy  # noqa: E402 - after compat.install()
 from gostore.system.browser import IN_TAB  # noqa: E402 - after compat.install()
+from gostore.system.help_text import install_in_notebook  # noqa: E402 - after compat.install()
+from gostore.system.lazy import lazy  # noqa: E402 - after compat.install()
 
 if TYPE_CHECKING:
     from gostore import algorithms, figures, problems
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from gostore.check.specification import Specification
     from gostore.cluster import HashRing
     from gostore.core.errors import GoStoreError
-    from gostore.demonstration import demo
-    from gostore.entry_rules import rules
+    from gostore.demonstration.playing import demo
+    from gostore.demonstration.rules import rules
     from gostore.experiments.sweeps.compare import compare
     from gostore.experiments.sweeps.plot import plot
     from gostore.experiments.sweeps.run import rerun, sweep
@@ -52,9 +52,9 @@ if TYPE_CHECKING:
     from gostore.sim.fault_search import search_faults
     from gostore.sim.host_cluster import simulate_hosts
     from gostore.sim.host_program import Host
+    from gostore.system.version import __version__ as __version__
     from gostore.testbed.connect import connect
     from gostore.usercode.runtime.step_limit import call_with_own_limit
-    from gostore.version import __version__ as __version__
     from gostore.viz import ClusterView, GraphView, predict
     from gostore.workloads.run import workload
 
@@ -111,7 +111,7 @@ __all__ = [
 
 # The module that defines each name.
 _HOMES = {
-    "__version__": "gostore.version",
+    "__version__": "gostore.system.version",
     "algorithms": "gostore.algorithms",
     "assumes": "gostore.protocol.assumptions",
     "problems": "gostore.problems",
@@ -122,8 +122,8 @@ _HOMES = {
     "goal": "gostore.problems.problem",
     "run": "gostore.problems.solved_run",
     "shows": "gostore.protocol.presentation",
-    "demo": "gostore.demonstration",
-    "rules": "gostore.entry_rules",
+    "demo": "gostore.demonstration.playing",
+    "rules": "gostore.demonstration.rules",
     "launch": "gostore.launch",
     "classroom": "gostore.launch.classroom",
     "join": "gostore.launch.classroom_join",

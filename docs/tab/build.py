@@ -26,7 +26,7 @@ from course_store import start_store
 
 from docs.website.redirects import moved
 from gostore.lab.handout import PUBLIC
-from gostore.version import __version__
+from gostore.system.version import __version__
 from gostore.viz.assets import script, style
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.svg import svg_of

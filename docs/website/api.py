@@ -11,7 +11,7 @@ from sphinx.ext.napoleon import Config, GoogleDocstring
 from sphinx.pycode import ModuleAnalyzer
 
 import gostore as gs
-from gostore.help_text import grouped
+from gostore.system.help_text import grouped
 
 
 def skip_blocking_method(_app: Any, _what: str, name: str, _member: Any, _skip: bool, _options: Any) -> bool | None:

@@ -33,7 +33,7 @@ from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.txn.transactions import Access, Transaction
 from gostore.check.user_properties import delivered, replied
 from gostore.check.witnesses import Unmet, none_of
-from gostore.lazy import callable_package
+from gostore.system.lazy import callable_package
 
 __all__ = [
     "FORMATS",

@@ -18,10 +18,10 @@ from gostore.check.specification import Specification
 from gostore.check.violation_summary import Link
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest
+from gostore.core.tab_completion import hidden_members
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict, verdict_line
-from gostore.lazy_views import load_view
 from gostore.protocol.assumptions import OVERRIDDEN, describe_broken
-from gostore.tab_completion import hidden_members
+from gostore.system.lazy_views import load_view
 
 if TYPE_CHECKING:
     from gostore.public_types import Diagram, DiagramOptions, HistoryDiagram, Situations, TurningPoint

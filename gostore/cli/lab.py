@@ -65,7 +65,7 @@ def lab_run(name: str, folder: str | None) -> None:
     from importlib.util import find_spec
 
     from gostore.lab.labs import find_lab
-    from gostore.materials import copy
+    from gostore.system.materials import copy
 
     if find_spec("jupyterlab") is None:
         raise NotSupported(f"JupyterLab is missing here; it comes with gostore[notebook]: {how_to_install('notebook')}")
@@ -184,13 +184,13 @@ def lab_handout(name: str, target: Path, folder: str | None) -> None:
 @command
 def lab_wheel(target: Path, folder: str | None, exercises: tuple[str, ...], played: tuple[str, ...]) -> None:
     """Build a wheel of GoStore for students, without solutions, sample schedules and hidden checks."""
-    from gostore import materials
     from gostore.lab.grading.student_game import pack_games
     from gostore.lab.handout import omitted_files
     from gostore.lab.labs import find_labs, labs_folder
     from gostore.lab.library.course_needs import blocked_materials
     from gostore.lab.library.omitted_entries import omitted_entries, omitted_modules
     from gostore.lab.student_wheel import write_student_wheel
+    from gostore.system import materials
 
     own = find_labs(labs_folder(folder)) if folder else []
     if folder and not own:
@@ -219,8 +219,8 @@ def lab_wheel(target: Path, folder: str | None, exercises: tuple[str, ...], play
 
 def _own_or_installed(folder: str | None, name: str) -> Any:
     """Load the lab ``name`` from the instructor's ``folder``, or else from the labs of GoStore."""
-    from gostore import materials
     from gostore.lab.labs import find_lab
+    from gostore.system import materials
 
     if folder:
         with suppress(NotFound):

@@ -19,7 +19,7 @@ def materials(folder: Path, solutions: bool) -> None:
 
     Files that exist are never overwritten: run it again after an upgrade to get new ones.
     """
-    from gostore.materials import copy
+    from gostore.system.materials import copy
 
     copied = copy(folder, solutions=solutions)
     for path in copied.kept:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from gostore.lazy import lazy
+from gostore.system.lazy import lazy
 
 if TYPE_CHECKING:
     from gostore.client.cluster_location import read_connection

@@ -17,7 +17,7 @@ from functools import wraps
 from inspect import iscoroutinefunction
 from typing import Any, TypeVar, cast
 
-from gostore.tab_completion import hidden_members
+from gostore.core.tab_completion import hidden_members
 
 C = TypeVar("C", bound=type)
 F = TypeVar("F", bound=Callable[..., Any])

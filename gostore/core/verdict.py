@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, Unpack
 
 from gostore.core.assertion_report import with_assertion_report
 from gostore.core.errors import BadRequest
-from gostore.tab_completion import hidden_members
+from gostore.core.tab_completion import hidden_members
 
 if TYPE_CHECKING:
     from gostore.public_types import Diagram, DiagramOptions, MessageDiagram, MessageDiagramOptions, Report

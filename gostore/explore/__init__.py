@@ -17,9 +17,9 @@ from gostore.check.predicates import Invariant, Predicate
 from gostore.check.specification import DEFAULT_TIMERS, accepts_specification
 from gostore.compat.renames import renamed_keywords
 from gostore.explore.interrupts import Interrupts
-from gostore.lazy import callable_package
 from gostore.protocol.assumptions import ASSUMED
 from gostore.system.gc_tuning import collection_paused
+from gostore.system.lazy import callable_package
 
 if TYPE_CHECKING:
     from gostore.explore.result import Exploration

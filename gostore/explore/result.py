@@ -11,6 +11,7 @@ from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.compat.step_texts import StepTexts
 from gostore.core.errors import BadRequest
 from gostore.core.notebook_markup import html_output
+from gostore.core.tab_completion import hidden_members
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.trace_events import JournalContinuation
@@ -23,9 +24,8 @@ from gostore.explore.replay.counterexample import CounterexampleReplay
 from gostore.explore.search_config import Setup
 from gostore.explore.trace import Trace
 from gostore.explore.witness import Witness
-from gostore.lazy_views import load_view
 from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.tab_completion import hidden_members
+from gostore.system.lazy_views import load_view
 
 if TYPE_CHECKING:
     from gostore.public_types import DiagramOptions, FilmPlayer, Player, Situations, SpaceTime, ViewOptions

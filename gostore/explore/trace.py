@@ -13,7 +13,7 @@ from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.replay.counterexample import CounterexampleReplay, perform
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search_config import Setup
-from gostore.lazy_views import load_view
+from gostore.system.lazy_views import load_view
 from gostore.usercode.runtime.error_reports import quiet
 
 

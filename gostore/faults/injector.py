@@ -21,8 +21,8 @@ from typing import Any, Final, Protocol
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.link_fault import NO_FAULT, LinkFault, check_probability, check_seconds
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
+from gostore.core.tab_completion import hidden_members
 from gostore.faults.link_rules import OTHERS, LinkRule, effect_on
-from gostore.tab_completion import hidden_members
 
 FAULTS_MAX: Final = 1_000
 """The most network faults that can be active at the same time."""

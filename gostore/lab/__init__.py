@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from gostore.lazy import callable_package, lazy
+from gostore.system.lazy import callable_package, lazy
 
 if TYPE_CHECKING:
     from gostore.lab.checks import (

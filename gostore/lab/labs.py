@@ -42,9 +42,9 @@ from gostore.compat.lab_names import check_names, current_lab_name, released_lab
 from gostore.core.errors import BadRequest, NotFound, NotSupported
 from gostore.faults.generators import FaultModel
 from gostore.lab.checks import Check, checks_of, place_in
-from gostore.materials import folder
 from gostore.protocol.roles import roles_in
 from gostore.system.extras import missing_extra
+from gostore.system.materials import folder
 
 KINDS: Final = ("class", "protocol")
 

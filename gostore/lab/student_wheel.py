@@ -17,11 +17,11 @@ from importlib.metadata import Distribution, PackageNotFoundError, distribution
 from pathlib import Path
 from typing import Final
 
-from gostore import materials
 from gostore.core.errors import BadRequest, NotFound
 from gostore.lab.handout import public_files, verify_public_files
 from gostore.lab.labs import Lab
 from gostore.lab.library.omitted_entries import replaced_files
+from gostore.system import materials
 from gostore.system.extras import how_to_install
 from gostore.system.files.replacement import replace_file
 from gostore.system.package_root import PACKAGE_ROOT

@@ -4,8 +4,8 @@ See ``docs/protocols/play.md``. :mod:`gostore.play.game` holds the state of a ga
 its notebook widget, and :mod:`gostore.play.fault_coverage` reports which fault scenarios a passing run covered.
 """
 
-from gostore.lazy import callable_package
 from gostore.play.player import play
+from gostore.system.lazy import callable_package
 
 __all__ = ["play"]
 

@@ -16,8 +16,8 @@ from gostore.check.specification import Specification, specification_of
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.replay_token import TokenKind
-from gostore.lazy import callable_package
 from gostore.recordings.recording import SUFFIX, Recording, as_recording
+from gostore.system.lazy import callable_package
 
 if TYPE_CHECKING:
     from gostore.experiments.replay import Replay, Token

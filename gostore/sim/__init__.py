@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, overload
 
-from gostore.lazy import lazy
+from gostore.system.lazy import lazy
 
 if TYPE_CHECKING:
     from gostore.check.specification import Specification
@@ -192,12 +192,12 @@ def simulate(
     from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 
     refuse_cluster()
-    from gostore.cluster_arguments import cluster_arguments
     from gostore.config import refuse_misspelled
     from gostore.core.call_site import user_stacklevel
     from gostore.core.default_seed import choose_seed
     from gostore.protocol.parameter_clashes import check_arguments_against
     from gostore.sim.base import SimOptions
+    from gostore.testbed.cluster_arguments import cluster_arguments
 
     given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels, byzantine)
     # Searches and sweeps pass a seed of their own, which is certainly not meant for the class.

@@ -15,6 +15,7 @@ from gostore.client.nodes import ProcessState
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.core.sync_wrappers import sync_twin
+from gostore.core.tab_completion import hidden_members
 from gostore.core.user_arguments import is_exact_int
 from gostore.faults import Nemesis, Step, draw
 from gostore.faults.assumed_faults import DEFAULT_PROFILE, FaultPlan, MaxDown, down_budgets
@@ -30,7 +31,6 @@ from gostore.sim.network_summary import describe_network
 from gostore.sim.placement import NodePlacement
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World, check_world
-from gostore.tab_completion import hidden_members
 from gostore.testbed.base import Cluster, check_number
 
 

@@ -23,6 +23,7 @@ from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.events import Event, Events
 from gostore.core.policy_slots import SERVICE_PREFIX
+from gostore.core.tab_completion import hidden_members
 from gostore.core.user_arguments import is_exact_int
 from gostore.faults.injector import cover_new_nodes
 from gostore.node import Node
@@ -34,7 +35,6 @@ from gostore.sim.disk_loss_safety import can_spare
 from gostore.sim.faults import SimFaults
 from gostore.sim.packet_codec import SharedCodec
 from gostore.sim.world import SimNode
-from gostore.tab_completion import hidden_members
 from gostore.testbed import Testbed
 from gostore.testbed.user_class_validation import checked_policies
 from gostore.usercode.runtime.class_links import link_copies

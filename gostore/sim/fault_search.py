@@ -29,7 +29,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from gostore.check.predicates import Invariant, subject_of
 from gostore.check.shrinking import minimal_subset
 from gostore.check.specification import Specification
-from gostore.cluster_arguments import cluster_arguments
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import CheckCoverage
@@ -55,6 +54,7 @@ from gostore.sim.host_program import Host
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.watched_run import refuse_unchecked_fields
 from gostore.system.browser_stubs import refuse_without
+from gostore.testbed.cluster_arguments import cluster_arguments
 
 if TYPE_CHECKING:
     from gostore.protocol import NodesArgument

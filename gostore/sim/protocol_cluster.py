@@ -28,6 +28,7 @@ from typing import Any, Final, cast
 from gostore.client.nodes import ProcessState
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import BadRequest, ConfigError, Timeout, Unavailable
+from gostore.core.tab_completion import hidden_members
 from gostore.core.user_arguments import is_exact_int
 from gostore.faults.assumed_faults import (
     FaultPlan,
@@ -75,7 +76,6 @@ from gostore.sim.running_instances import RunningInstances
 from gostore.sim.service_time import ServiceTimes, ServingWire
 from gostore.sim.unready_nodes import UnreadyNodes
 from gostore.sim.world import SimNode
-from gostore.tab_completion import hidden_members
 from gostore.testbed.protocol_cluster import unwrap_reply
 from gostore.testbed.run_records import ClientRequest
 from gostore.usercode.runtime.module_isolation import on_shared

@@ -14,13 +14,13 @@ from gostore.check.broadcasts import Restart, Submission
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import NotSupported
 from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.core.tab_completion import hidden_members
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.layer_views import Hide
 from gostore.protocol.request_identity import RequestIds
 from gostore.protocol.state_graph import EdgeSelector
 from gostore.protocol.topology import Topology
 from gostore.protocol.value_classes import NO_CLASSES
-from gostore.tab_completion import hidden_members
 from gostore.testbed.protocol_cluster import Deliveries
 from gostore.testbed.submissions import find_submissions
 from gostore.testbed.user_code_cluster import UserCodeCluster

@@ -15,7 +15,7 @@ from gostore.core.notebook_markup import html_output
 from gostore.core.sync_wrappers import sync_twin
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.view_arguments import UPDATE_S, Encoding, Layout, Show
-from gostore.lazy_views import load_view
+from gostore.system.lazy_views import load_view
 from gostore.testbed.cluster_queries import ClusterQueries
 from gostore.testbed.cluster_text import summary_html, summary_line
 from gostore.testbed.event_subscriptions import (

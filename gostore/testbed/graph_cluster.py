@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout
 from gostore.core.sync_wrappers import sync_twin
+from gostore.core.tab_completion import hidden_members
 from gostore.core.user_arguments import is_exact_int
-from gostore.lazy_views import load_view
 from gostore.protocol.graph_attributes import Attributes, copy_attributes, warn_of_unsendable
 from gostore.protocol.graph_change import Ends, GraphChange, GraphNode, change_of_link, difference
 from gostore.protocol.graph_conversion import names_for, plain_label
@@ -35,7 +35,7 @@ from gostore.protocol.state_graph import (
     state_graph,
 )
 from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
-from gostore.tab_completion import hidden_members
+from gostore.system.lazy_views import load_view
 from gostore.testbed.base import check_number
 from gostore.testbed.user_code_cluster import UserCodeCluster
 

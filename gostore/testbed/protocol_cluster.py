@@ -29,7 +29,7 @@ from gostore.core.errors import (
 )
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
-from gostore.lazy_views import load_view
+from gostore.core.tab_completion import hidden_members
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.graph_change import GraphNode
@@ -39,7 +39,7 @@ from gostore.protocol.roles import role_of
 from gostore.protocol.state_graph import with_graph
 from gostore.protocol.value_classes import ClassTable
 from gostore.recordings.recording import Recording
-from gostore.tab_completion import hidden_members
+from gostore.system.lazy_views import load_view
 from gostore.testbed.base import check_number
 from gostore.testbed.cluster_records import ClusterRecords
 from gostore.testbed.eventual_condition import POLL_SHARE, ConditionWait, callbacks_between

@@ -27,8 +27,8 @@ from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout,
 from gostore.core.events import Event, Events
 from gostore.core.policy_slots import SERVICE_PREFIX
 from gostore.core.sync_wrappers import Runner, sync_twin
-from gostore.lazy_views import load_view
-from gostore.tab_completion import hidden_members
+from gostore.core.tab_completion import hidden_members
+from gostore.system.lazy_views import load_view
 from gostore.testbed import write_following
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, UNCAUGHT_MAX, Cluster
 from gostore.testbed.run_records import show_note

@@ -21,11 +21,11 @@ from gostore.compat.renames import renamed_members
 from gostore.core.errors import GoStoreError, PolicyError
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin
-from gostore.lazy_views import load_view
+from gostore.core.tab_completion import hidden_members
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.layer_views import HiddenLayers, Hide, class_names_in
 from gostore.protocol.rounds import SYNCHRONOUS
-from gostore.tab_completion import hidden_members
+from gostore.system.lazy_views import load_view
 from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster
 from gostore.testbed.cluster_origin import ClusterOrigin
 from gostore.testbed.protocol_status import attributes_in, protocol_snapshot, sum_statistics

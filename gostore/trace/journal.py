@@ -22,8 +22,8 @@ from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event, ReasonListener
 from gostore.core.plural import plural
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
-from gostore.lazy_views import load_view
 from gostore.system.gc_tuning import collection_paused
+from gostore.system.lazy_views import load_view
 from gostore.trace import journal_file, tables
 from gostore.trace.causality import Causality
 from gostore.trace.event_buffer import EventBuffer, Message, event_of

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from gostore.lazy import lazy
+from gostore.system.lazy import lazy
 
 if TYPE_CHECKING:
     from gostore.viz.cluster.networkx_graph import graph_of

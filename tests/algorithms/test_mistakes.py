@@ -16,7 +16,7 @@ import gostore as gs
 from gostore.algorithms import Paxos
 from gostore.algorithms.mistakes import ghs, paxos
 from gostore.core.errors import BadRequest
-from gostore.entry_rules import TOKENS, key_of
+from gostore.demonstration.rules import TOKENS, key_of
 from gostore.protocol.roles import Role
 from gostore.viz.film.captions import CHARACTERS_MAX
 from tests.algorithms.deep_schedules import SCHEDULES

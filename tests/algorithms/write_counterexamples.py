@@ -11,7 +11,7 @@ from functools import partial
 import gostore as gs
 from gostore.check.predicates import functions_in
 from gostore.core.errors import BadRequest
-from gostore.entry_rules import TOKENS, key_of, replay_token, stored_tokens
+from gostore.demonstration.rules import TOKENS, key_of, replay_token, stored_tokens
 from tests.algorithms.deep_schedules import SCHEDULES, play
 from tests.algorithms.entries import ENTRIES
 

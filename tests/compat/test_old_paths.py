@@ -6,6 +6,7 @@ import re
 import runpy
 import subprocess
 import sys
+from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -71,14 +72,16 @@ def test_every_released_name_of_the_library_is_found_under_its_old_path_inside_a
     library = {module: names for module, names in present.items() if module.startswith("gostore.algorithms.")}
     existing = set().union(*library.values())
     paths = {
-        f"{module}:{name}"
+        f"{module}:{name.lstrip('+')}"
         for module, names in GENERATOR["released_names"]().items()
         for name in names
         if module.startswith("gostore.algorithms.") and (name in existing or f"{module}:{name}" in DEFINITIONS)
     }
     assert {"gostore.algorithms.pbft:Commit", "gostore.algorithms.value_checks:printed_length"} <= paths
     with gs.simulate(Importer, 1) as cluster:
-        assert cluster.ask_sync("n1", "check", {path: DEFINITIONS.get(path, path) for path in sorted(paths)}) == []
+        # One request for each module, because loading them all would exceed a callback's limit of CPU time.
+        for _, of_module in groupby(sorted(paths), lambda path: path.partition(":")[0]):
+            assert cluster.ask_sync("n1", "check", {path: DEFINITIONS.get(path, path) for path in of_module}) == []
 
 
 def table_after(monkeypatch, change, moves=None):

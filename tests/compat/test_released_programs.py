@@ -4,11 +4,11 @@ import json
 
 import pytest
 from click.testing import CliRunner
+from gostore.materials import folder
 
 import gostore as gs
 from gostore.cli import main
 from gostore.compat.lab_names import current_lab_path
-from gostore.materials import folder
 from gostore.usercode.reference_loading import load_reference
 
 LABS = folder("labs")

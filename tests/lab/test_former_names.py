@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 import gostore as gs
-from gostore import materials
 from gostore.lab import find_labs, load_lab
 from gostore.lab.grading.break_it import game_of
 from gostore.lab.labs import labs_folder
@@ -14,6 +13,7 @@ from gostore.lab.lms.submission_folders import submissions_in
 from gostore.lab.lms.submitter_identity import seed_of
 from gostore.lab.stated_limits import solution_at_limits
 from gostore.lab.submissions import extract_class_source
+from gostore.system import materials
 
 LABS = Path(__file__).parents[2] / "labs"
 RELEASED = (

@@ -71,7 +71,7 @@ def test_the_solutions_of_an_installed_package_stay_closed(tmp_path: Path, monke
 INSTALLED = """
 import sys
 sys.path.insert(0, sys.argv[1])
-from gostore import materials
+from gostore.system import materials
 from gostore.system.package_root import PACKAGE_ROOT
 from gostore.lab import confine
 

@@ -2,9 +2,9 @@
 
 import platform
 
-from gostore import materials
 from gostore.explore.model.copying import frame_state
 from gostore.lab import grade, load_lab
+from gostore.system import materials
 
 
 def grade_searches(number):

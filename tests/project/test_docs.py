@@ -18,7 +18,7 @@ from docs.links import LINK, headings_of, prose_of, target_of
 from gostore.core.errors import NotSupported
 from gostore.core.events import SCHEMA
 from gostore.faults.injector import WORDS
-from gostore.materials import manual_pages
+from gostore.system.materials import manual_pages
 from gostore.testbed import Cluster
 from tests.support.modules import load
 

@@ -10,7 +10,7 @@ import tomllib
 from pathlib import Path
 
 import gostore
-from gostore import materials
+from gostore.system import materials
 
 ROOT = Path(__file__).parents[2]
 PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())

@@ -20,9 +20,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from gostore import materials
 from gostore.core.errors import BadRequest
 from gostore.experiments.sweeps import run
+from gostore.system import materials
 from gostore.viz.saving import check_image_path
 
 

@@ -18,13 +18,13 @@ from gostore.explore.model.step import StepKind
 from gostore.explore.search.state_checker import guilty_nodes
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.walk import Walk
-from gostore.lazy_views import load_view
 from gostore.protocol.message_labels import content_of
 from gostore.protocol.node import Deliver, Reply, Send
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.values import short
 from gostore.recordings.recorder import TIMER, key_of_timer
 from gostore.recordings.recording import RecordedStep
+from gostore.system.lazy_views import load_view
 from gostore.testbed.state_history import StateHistory
 
 if TYPE_CHECKING:

@@ -27,10 +27,10 @@ from gostore.explore.replay.earlier_variants import as_in_earlier_run
 from gostore.explore.replay.result import ReplayResult
 from gostore.explore.search_config import Setup
 from gostore.explore.token_properties import describe_missing
-from gostore.lazy_views import load_view
 from gostore.protocol.model_comparison import broken_by_scenario
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.rerun import discard
+from gostore.system.lazy_views import load_view
 
 if TYPE_CHECKING:
     from gostore.public_types import DiagramOptions, FilmPlayer, SpaceTime, ViewOptions

@@ -15,7 +15,7 @@ import traitlets
 from gostore.check.planned_requests import parse_client_requests
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.entry_rules import ClassicMistake, Rules, inherited_rules
+from gostore.demonstration.rules import ClassicMistake, Rules, inherited_rules
 from gostore.problems.declaration import problem_of
 from gostore.problems.scenarios import sizes_of, specification_for
 from gostore.protocol.assumptions import assumptions_of

@@ -15,8 +15,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from gostore.compat import old_attribute
-from gostore.help_text import help_text
 from gostore.system.extras import how_to_install
+from gostore.system.help_text import help_text
 
 
 def lazy(

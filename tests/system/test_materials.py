@@ -10,15 +10,15 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from gostore import materials
 from gostore.cli import main
 from gostore.core.errors import BadRequest
 from gostore.lab.grading.break_it import game_of
 from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import load_lab
+from gostore.system import materials
 from gostore.usercode.capture.from_text import Cell
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 
 
 def test_a_copy_is_complete_and_a_second_one_overwrites_nothing(tmp_path: Path) -> None:
@@ -71,7 +71,7 @@ def test_a_lab_of_the_installed_package_is_opened_as_a_copy(tmp_path: Path, monk
     package = tmp_path / "site-packages" / "gostore" / "_materials"
     shutil.copytree(ROOT / "labs" / "07_mutual_exclusion", package / "labs" / "07_mutual_exclusion")
     (package / "notebooks").mkdir()
-    for module in ("gostore.materials", "gostore.lab.labs"):
+    for module in ("gostore.system.materials", "gostore.lab.labs"):
         monkeypatch.setattr(f"{module}.folder", lambda kind: package / kind)
     opened: list[Path] = []
 

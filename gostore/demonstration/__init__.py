@@ -1,0 +1,1 @@
+"""Demonstrations of an algorithm (``gs.demo``), and its rules with the mistakes that break them (``gs.rules``)."""
