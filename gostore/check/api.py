@@ -37,6 +37,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, VIOLATED, CheckCoverage
 from gostore.protocol.assumptions import overridden_bounds
+from gostore.protocol.notices import caveat_bounds
 from gostore.system.files.input_limits import deep_values
 
 if TYPE_CHECKING:
@@ -134,7 +135,7 @@ def check(
     model: Any = check
     if is_spec:
         model = spec.always if spec.check is None else spec.check
-    checked = replace(answer.checked, bounds={**answer.checked.bounds, **overridden_bounds(run)})
+    checked = replace(answer.checked, bounds={**answer.checked.bounds, **overridden_bounds(run), **caveat_bounds(run)})
     return replace(answer, seed=seed, run=run, model=model, spec=spec, checked=checked)
 
 

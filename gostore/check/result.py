@@ -21,6 +21,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.tab_completion import hidden_members
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict, verdict_line
 from gostore.protocol.assumptions import OVERRIDDEN, describe_broken
+from gostore.protocol.notices import CAVEATS
 from gostore.system.lazy_views import load_view
 
 if TYPE_CHECKING:
@@ -102,7 +103,9 @@ class CheckResult(Verdict):
         """The verdict in one line: the outcome, the property, and the violation, the reason or the scope."""
         detail = self.reason or self.finding.removeprefix(f"not {self.consistency}: ")
         line = verdict_line(self.outcome, self.properties, detail)
-        return f"{line} {describe_broken(self.checked.bounds.get(OVERRIDDEN, ()))}".rstrip()
+        bounds = self.checked.bounds
+        caveats = () if self.outcome == VIOLATED else bounds.get(CAVEATS, ())
+        return " ".join([line, *caveats, describe_broken(bounds.get(OVERRIDDEN, ()))]).rstrip()
 
     @property
     def description(self) -> str:

@@ -16,6 +16,7 @@ from gostore.check.specification import Specification
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import check_positive_number, from_numpy_scalar, is_exact_int
+from gostore.explore.caveats import with_caveats
 from gostore.explore.findings import Findings
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED, SearchLimits
@@ -73,7 +74,8 @@ def search(
         spec = spec.replace(symmetric=None)
     options.validate(spec)
     memory = MemoryLimit(parse_max_memory(from_numpy_scalar(max_memory)), len(spec.names))
-    return _Run(spec, options, limit_s, max_states, memory, interrupts or Interrupts(), WorkMeter(max_work)).perform()
+    run = _Run(spec, options, limit_s, max_states, memory, interrupts or Interrupts(), WorkMeter(max_work))
+    return with_caveats(run.perform)
 
 
 @dataclass(slots=True)

@@ -21,6 +21,7 @@ from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
 from gostore.protocol.assumptions import overridden_bounds
+from gostore.protocol.notices import caveat_bounds
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.quiescence import wait_quiet
 from gostore.sim.specified_run import SpecifiedRun
@@ -179,7 +180,8 @@ class ProblemRun(SpecifiedRun):
         names = [method.__name__ for kind in self._checked_kinds for method in self.problem.properties(kind)]
         names += [describe_check(self.spec)] if self.spec.check is not None else []
         seen = {"operations": len(cluster.history), "deliveries": len(cluster.deliveries)}
-        checked = CheckCoverage(tuple(names), {"nodes": len(self.names), "runs": 1} | overridden_bounds(cluster), seen)
+        bounds = {"nodes": len(self.names), "runs": 1} | overridden_bounds(cluster) | caveat_bounds(cluster)
+        checked = CheckCoverage(tuple(names), bounds, seen)
         common: dict[str, Any] = {"run": cluster, "seed": cluster.seed, "spec": self.spec, "checked": checked}
         subject = (self.problem.name,)
         if (violation := self.violation) is not None:

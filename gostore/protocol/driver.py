@@ -40,7 +40,7 @@ from gostore.protocol.node import (
     WatchCrash,
     Write,
 )
-from gostore.protocol.node_models import BrokenCondition, NodeModel, Report, SlowMessage, model_of
+from gostore.protocol.node_models import NodeModel, Report, SlowMessage, model_of
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_walk import is_plain_value
@@ -300,7 +300,7 @@ class Driver:
             except TypeError as error:
                 self._fail(Failed("__init__", error))
 
-    def _report_model(self, report: NodeModel | BrokenCondition) -> None:
+    def _report_model(self, report: Report) -> None:
         if self.on_report is None:
             return
         if isinstance(report, NodeModel):

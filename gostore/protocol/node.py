@@ -77,7 +77,7 @@ from gostore.usercode.runtime.step_limit import CALLBACKS, StepBudget
 if TYPE_CHECKING:
     from gostore.protocol.layer_network import LayerNetwork
     from gostore.protocol.layers import LayerStack
-    from gostore.protocol.node_models import BrokenCondition, NodeModel
+    from gostore.protocol.node_models import NodeModel, Report
     from gostore.usercode.runtime.module_isolation import IsolatedModules
 
 __all__ = [
@@ -168,7 +168,7 @@ class Core:
     check_layer: Callable[[Core, Any, LayerNetwork], NodeModel] | None = None
     """Validates each new layer, given its object and its network, and returns its model."""
 
-    on_model: Callable[[NodeModel | BrokenCondition], None] | None = None
+    on_model: Callable[[Report], None] | None = None
     """Is called with that model, and with each broken condition; see :mod:`gostore.protocol.node_models`."""
 
     roles: tuple[str, ...] = ()

@@ -48,7 +48,15 @@ class BrokenCondition(NamedTuple):
     if_down: tuple[str, ...] = ()
 
 
-Report = NodeModel | SlowMessage | BrokenCondition
+class Notice(NamedTuple):
+    """The arguments of :func:`gostore.protocol.notices.notify`."""
+
+    topic: str
+    text: str
+    is_caveat: bool
+
+
+Report = NodeModel | SlowMessage | BrokenCondition | Notice
 
 
 def model_of(instance: Any) -> NodeModel:
@@ -106,10 +114,13 @@ class HeldReports:
         self._slow: deque[tuple[SlowMessage, float]] = deque(maxlen=SLOW_MESSAGES_KEPT_MAX)
         """The latest slow messages, each with the time of its arrival."""
         self._conditions: dict[tuple[str, tuple[str, ...]], BrokenCondition] = {}
+        self._notices: dict[str, Notice] = {}
 
     def add(self, node: str, report: Report) -> None:
         if isinstance(report, NodeModel):
             self._models[report] = None
+        elif isinstance(report, Notice):
+            self._notices.setdefault(report.topic, report)
         elif isinstance(report, BrokenCondition):
             if len(self._conditions) < CONDITIONS_KEPT_MAX:
                 self._conditions.setdefault((report.condition, report.if_down), report)
@@ -117,13 +128,14 @@ class HeldReports:
             self._slow.append((report, self._clock()))
 
     def take(self) -> list[dict[str, Any]]:
-        """Return all models, and the other reports since the last call, for :func:`report_from_wire`.
+        """Return all models and notices, and the other reports since the last call, for :func:`report_from_wire`.
 
         The models are repeated, because the cluster may have stopped waiting for the previous reply.
         """
         now_s = self._clock()
         reports: list[Report] = [
             *self._models,
+            *self._notices.values(),
             *self._conditions.values(),
             *(slow._replace(age_s=now_s - arrived_s) for slow, arrived_s in self._slow),
         ]
@@ -136,6 +148,8 @@ def report_from_wire(wire: Mapping[str, Any]) -> Report:
     """Decode one of the reports of :meth:`HeldReports.take`."""
     if "sender" in wire:
         return SlowMessage(**wire)
+    if "topic" in wire:
+        return Notice(**wire)
     if "condition" in wire:
         return BrokenCondition(wire["condition"], wire["cause"], wire["remedy"], tuple(wire["if_down"]))
     declared = tuple((name, tuple(value) if isinstance(value, list) else value) for name, value in wire["declared"])

@@ -46,6 +46,7 @@ from gostore.faults.nemesis import CRASH_STOP, Step
 from gostore.faults.scripted_scenario import PlannedStep, Schedule, read_schedule
 from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarning, assumptions_of
 from gostore.protocol.graph_conversion import keyed_by_name
+from gostore.protocol.notices import CAVEATS, collecting_caveats
 from gostore.sim import simulate
 from gostore.sim.fault_search_result import NOT_EVALUATED, FaultSearchResult, Moment, Trial
 from gostore.sim.fault_trials import TrialRunner, Workload
@@ -364,9 +365,9 @@ def _seed_list(seeds: Any) -> list[int | str]:
     return listed
 
 
-def _with_overridden(result: FaultSearchResult, assumptions: Iterable[str]) -> FaultSearchResult:
-    """Return ``result`` with a note in its bounds that the search has overridden these assumptions of the class."""
-    bounds = {**result.checked.bounds, OVERRIDDEN: list(assumptions)}
+def _with_notes(result: FaultSearchResult, key: str, notes: Iterable[str]) -> FaultSearchResult:
+    """Return ``result`` with a further entry of its bounds, such as the assumptions that the search has overridden."""
+    bounds = {**result.checked.bounds, key: list(notes)}
     return replace(result, checked=replace(result.checked, bounds=bounds))
 
 
@@ -427,12 +428,14 @@ def search_faults(
     search = _Search(trials)
     seed_list = _seed_list(seeds)
     # The result names the broken assumptions once, instead of a warning for each run.
-    with warnings.catch_warnings(action="ignore", category=AssumptionWarning):
+    with warnings.catch_warnings(action="ignore", category=AssumptionWarning), collecting_caveats() as caveats:
         result = search.over_seeds(seed_list, faults, max_down, schedule)
     # The faults that the arguments ask for say more than those that the runs have happened to have.
     broken = [*trials.broken_by_arguments, *broken_assumptions] if broken_assumptions else list(trials.broken_by_runs)
     if broken:
-        result = _with_overridden(result, broken)
+        result = _with_notes(result, OVERRIDDEN, broken)
+    if caveats and not result.violation:
+        result = _with_notes(result, CAVEATS, caveats.values())
 
     warning = trials.false_earlier or trials.raised_earlier
     if warning and not result.violation:

@@ -21,6 +21,7 @@ from gostore.core.verdict import (
 )
 from gostore.faults.nemesis import Step
 from gostore.protocol.assumptions import OVERRIDDEN, describe_broken
+from gostore.protocol.notices import CAVEATS
 
 if TYPE_CHECKING:
     from gostore.public_types import Diagram, DiagramOptions
@@ -120,7 +121,7 @@ class FaultSearchResult(Verdict):
         caveats = [describe_broken(bounds[OVERRIDDEN])] if OVERRIDDEN in bounds else []
         if NOT_EVALUATED in bounds and not self.violation:
             caveats.append(f"Note: {bounds[NOT_EVALUATED]}.")
-        return caveats
+        return [*caveats, *bounds.get(CAVEATS, ())]
 
     def _verdict_line(self) -> str:
         seen = self.checked.seen

@@ -80,6 +80,7 @@ class TrialRunner:
         watchers = self._watch(trial)
         if isinstance(cluster, SimProtocolCluster):
             cluster.model_watch.has_random_faults = True
+            cluster.model_watch.may_warn = False  # The result says once what each run would repeat.
             self.broken_by_arguments = cluster.broken_assumptions
         with quiet():
             try:

@@ -23,6 +23,7 @@ from gostore.core.errors import ConfigError, GoStoreError, Timeout
 from gostore.core.sync_wrappers import sync_twin
 from gostore.core.verdict import CheckCoverage
 from gostore.protocol.assumptions import overridden_bounds
+from gostore.protocol.notices import caveat_bounds
 from gostore.testbed.cluster_state import READY_TIMEOUT_S, ClusterState, check_number
 from gostore.testbed.eventual_condition import ConditionWait
 from gostore.testbed.status_polling import poll_until
@@ -180,7 +181,8 @@ class ClusterQueries(ClusterState):
             verdict = inconclusive(node_failure)
         else:
             verdict = CheckResult("fine", f"true after {waited_s:.3f} s")
-        checked = CheckCoverage((name_of(predicate),), {"within_s": within_s} | overridden_bounds(self))
+        bounds = {"within_s": within_s} | overridden_bounds(self) | caveat_bounds(self)
+        checked = CheckCoverage((name_of(predicate),), bounds)
         return replace(verdict, time_s=waited_s, checked=checked, run=self, properties=checked.properties)
 
     eventually_sync = sync_twin(eventually)

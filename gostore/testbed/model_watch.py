@@ -24,7 +24,7 @@ from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.fixed_membership import is_reconfigurable, keeps_first_nodes, with_first_nodes
 from gostore.protocol.groups import UNGROUPED, roles_by_group
 from gostore.protocol.model_comparison import ScopedModel, declared_models
-from gostore.protocol.node_models import BrokenCondition, NodeModel, Report, SlowMessage
+from gostore.protocol.node_models import BrokenCondition, NodeModel, Notice, Report, SlowMessage
 from gostore.protocol.roles import Role, role_of
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.usercode.declarations import Declaration, declaration_of
@@ -55,7 +55,11 @@ class ModelWatch:
         self.breaches: dict[str, Breach] = {}
         """The first breach of each assumption. Several layers of one stack often make the same."""
         self.may_warn = False
-        """Whether a warning is wanted, and none has been given. Only a user's own cluster warns."""
+        """Whether warnings are wanted. Only a user's own cluster warns."""
+        self._has_warned = False
+        self.notices: dict[str, Notice] = {}
+        """The first notice on each topic."""
+        self._unshown: list[Notice] = []
         self.has_random_faults = False
         """Whether GoStore chooses the faults at present. Those that only delay messages are then within any model."""
         self.has_delay_limit = False
@@ -112,12 +116,16 @@ class ModelWatch:
         self.warn()
 
     def take_report(self, node: str, report: Report) -> None:
-        """Take a node's report of one of its objects, of a slow message or of a broken condition."""
+        """Take a node's report of one of its objects, of a slow message or a broken condition, or its notice."""
         group = self._group_of(node)
         if isinstance(report, SlowMessage):
             self._compare_delay(node, report)
         elif isinstance(report, BrokenCondition):
             self._note_condition(report)
+        elif isinstance(report, Notice):
+            if report.topic not in self.notices:
+                self.notices[report.topic] = report
+                self._unshown.append(report)
         elif (report, group) not in self._reported:
             self._reported.add((report, group))
             self._note_membership(report.declared)
@@ -433,11 +441,13 @@ class ModelWatch:
         return [breach.phrase for breach in self.breaches.values()]
 
     def warn(self) -> None:
-        """Warn of the breaches so far, unless there is none or this cluster has warned before."""
+        """Warn of the new notices, and of the breaches so far unless this cluster has warned of any before."""
         if self._outages:
             self._note_lasting_outages()
-        if self.breaches and self.may_warn:
-            self.may_warn = False
+        while self._unshown and self.may_warn:
+            warnings.warn(self._unshown.pop(0).text, RuntimeWarning, stacklevel=user_stacklevel())
+        if self.breaches and self.may_warn and not self._has_warned:
+            self._has_warned = True
             text = " ".join(map(str, self.breaches.values()))
             warnings.warn(text, AssumptionWarning, stacklevel=user_stacklevel())
 

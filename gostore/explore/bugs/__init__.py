@@ -74,7 +74,8 @@ def find_bugs(
     def run() -> Exploration:
         with collection_paused():  # The first import creates many objects, and none of them is garbage.
             from gostore.explore.bugs.search import BugSearch
+            from gostore.explore.caveats import with_caveats
 
-        return BugSearch(subject, limit_s, seed, runs, jobs, interrupts).perform()
+        return with_caveats(BugSearch(subject, limit_s, seed, runs, jobs, interrupts).perform)
 
     return interrupts.run(run)

@@ -54,6 +54,8 @@ class Report(NamedTuple):
     parts: list[Findings]
     tolerated: Any = None
     """The budgets that ``crashes="tolerated"`` has stood for. Those of layers are known only after the start."""
+    caveats: dict[str, str] | None = None
+    """The caveats of the nodes, if another process has run them."""
 
 
 def batches_of(runs: float) -> Iterator[Batch]:

@@ -16,6 +16,7 @@ from gostore.explore.findings import Findings
 from gostore.explore.properties import with_goal, with_predicate
 from gostore.explore.search_config import setup_for
 from gostore.explore.trace import Trace
+from gostore.protocol.notices import add_caveats, caveats_so_far
 from gostore.system.process.forks import Fork
 
 POLL_S: Final = 0.2
@@ -127,7 +128,7 @@ class ForkedBatches:
 
 def with_tokens(report: Report) -> Report:
     """Return ``report`` in a form that can leave a process. A trace holds code, so its token takes its place."""
-    return _converted(report, lambda trace: trace.token)
+    return _converted(report, lambda trace: trace.token)._replace(caveats=caveats_so_far())
 
 
 def with_traces(sampler: BatchSampler, report: Report) -> Report:
@@ -141,6 +142,7 @@ def with_traces(sampler: BatchSampler, report: Report) -> Report:
             config = with_predicate(config, "sometimes", token.predicates_in(config.spec)[0])
         return trace_from_token(config, token)
 
+    add_caveats(report.caveats or {})
     return _converted(report, rebuild)
 
 

@@ -1,0 +1,62 @@
+"""Notices: what the code of a node has to tell the user once, however many nodes and runs find it.
+
+A cluster turns the first notice on each topic into a warning. A *caveat* is a notice that weakens a check, such as that
+the messages of a Byzantine node have had no effect. A verdict without a violation repeats it, also that of a search.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final
+
+from gostore.protocol.node_models import Notice
+
+CAVEATS: Final = "caveats"
+"""The key of ``checked.bounds`` that has the caveats of a run."""
+
+_collected: Final[list[dict[str, str]]] = [{}]
+"""The caveats of this process by their topics, and then those of each search that is running in it."""
+
+
+def notify(me: object, text: str, *, topic: str = "", is_caveat: bool = False) -> None:
+    """Tell the user ``text``, unless there has been a notice on its ``topic``, which by default is the text itself.
+
+    The call changes nothing in the run. A test's substitute for ``me`` has no cluster, and so gets no notice.
+    """
+    core = getattr(me, "_core", None)
+    if core is None or core.is_byzantine:
+        return
+    notice = Notice(topic or text, text, is_caveat)
+    if is_caveat:
+        add_caveats({notice.topic: text})
+    if core.on_model is not None:
+        core.on_model(notice)
+
+
+def add_caveats(caveats: Mapping[str, str]) -> None:
+    """Keep those caveats for the running search whose topics are new."""
+    for topic, text in caveats.items():
+        _collected[-1].setdefault(topic, text)
+
+
+def caveats_so_far() -> dict[str, str]:
+    """Return the caveats of the running search, by their topics."""
+    return dict(_collected[-1])
+
+
+@contextmanager
+def collecting_caveats() -> Iterator[dict[str, str]]:
+    """Yield a dictionary that gets the caveats of all nodes that run in this process meanwhile."""
+    _collected.append({})
+    try:
+        yield _collected[-1]
+    finally:
+        _collected.pop()
+
+
+def caveat_bounds(run: object) -> dict[str, Any]:
+    """Return the entry of ``checked.bounds`` with the caveats of a cluster's run, if there are any."""
+    watch = getattr(run, "model_watch", None)
+    caveats = [] if watch is None else [notice.text for notice in watch.notices.values() if notice.is_caveat]
+    return {CAVEATS: caveats} if caveats else {}
