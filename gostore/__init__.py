@@ -168,6 +168,6 @@ if IN_TAB:
         "gostore.system.browser_stubs",
     )
 
-__getattr__, __dir__ = lazy(__name__, _HOMES)
+__getattr__, __dir__ = lazy(__name__, _HOMES, extra="notebook")
 
 install_in_notebook()

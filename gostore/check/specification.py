@@ -269,7 +269,10 @@ class Specification:
         is_count = is_exact_int(nodes, at_least=1, at_most=NODES_MAX)
         is_names = isinstance(nodes, list | tuple) and all(isinstance(name, str) and name for name in nodes)
         if not (is_count or (is_names and 1 <= len(set(self.names)) == len(self.names) <= NODES_MAX)):
-            raise ConfigError(f"nodes = {nodes!r:.100}: expected a number of nodes, or a list of distinct names")
+            raise ConfigError(
+                f"nodes = {nodes!r:.100}: expected a number of nodes from 1 to {NODES_MAX:,}, a list of so many "
+                "distinct names, or a networkx graph, which nx.Graph(edges) makes from a list of edges"
+            )
         if roles_in(self.protocol) and is_count and nodes not in (DEFAULT_NODES, len(self.names)):
             raise ConfigError(f"nodes = {nodes}: the roles already give the number of nodes; change their counts")
         self._validate_crashes()

@@ -34,7 +34,9 @@ def with_assertion_report(describe: Callable[[Any], str]) -> Callable[[Any], str
         if (seed := getattr(result, "seed", None)) is not None:
             lines.append(f"Seed: {seed!r}")
         print(*lines, sep="\n", file=sys.stderr)
-        return "<{}>".format(report.partition("\n")[0])
+        summary = getattr(result, "summary", "")
+        is_headed = not summary or report.startswith(summary) or summary not in report
+        return "<{}>".format(report.partition("\n")[0] if is_headed else summary)
 
     return wrapped
 

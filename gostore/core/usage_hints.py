@@ -4,12 +4,39 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Generator, Mapping
 from difflib import get_close_matches
-from typing import Any, NoReturn, ParamSpec, TypeVar
+from typing import Any, Final, NoReturn, ParamSpec, Self, TypeVar
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+FAULT_KEYWORDS: Final = ("crashes", "restarts", "partition", "timers", "retries", "clock_drift")
+SCENARIO_KEYWORDS: Final = (
+    "ask", "check", "always", "eventually", "eventually_always", "sometimes", "channels", "byzantine", "others",
+)  # fmt: skip
+NETWORK_KEYWORDS: Final = ("latency", "regions", "bandwidth", "service_time", "net")
+SEARCH_KEYWORDS: Final = ("limit_s", "runs", "jobs")
+NODES_KEYWORDS: Final = ("n", "size", "count", "graph", "network", "topology", "processes", "replicas")
+"""Keywords that users carry from one call to another, or guess, grouped by their remedy."""
+
+KeywordRemedies = Mapping[tuple[str, ...], str]
+"""What to do instead of passing each of these keywords, for which ``{keyword}`` stands in the text."""
+
+
+class FinishedResult:
+    """The base of a result that needs no ``await``. Since most calls on a cluster need one, it is allowed here too."""
+
+    __slots__ = ()
+
+    def __await__(self) -> Generator[Any, None, Self]:
+        yield from ()
+        return self
+
+
+def needs_await(value: object) -> bool:
+    """Return whether ``value`` stands for work that only ``await`` completes."""
+    return inspect.isawaitable(value) and not isinstance(value, FinishedResult)
 
 
 def class_hint(value: object) -> str:
@@ -40,3 +67,32 @@ def suggests_keywords(function: Callable[P, T]) -> Callable[P, T]:
         return function(*args, **keywords)
 
     return call
+
+
+def keyword_remedy(keyword: str, known: Collection[str], remedies: KeywordRemedies) -> str:
+    """Return what to do instead of passing ``keyword`` to a call that takes only the ``known`` ones, or ""."""
+    for keywords, remedy in remedies.items():
+        if keyword in keywords:
+            return remedy.format(keyword=keyword)
+    near = get_close_matches("nodes" if keyword in NODES_KEYWORDS else keyword, known, 1)
+    return f"did you mean {near[0]}?" if near else ""
+
+
+def explains_keywords(remedies: KeywordRemedies, *, otherwise: str) -> Callable[[Callable[P, T]], Callable[P, T]]:
+    """Let a function of ``gs`` answer an unknown keyword with its remedy, or else with the remedy ``otherwise``."""
+
+    def decorate(function: Callable[P, T]) -> Callable[P, T]:
+        known = inspect.signature(function).parameters
+
+        @functools.wraps(function)
+        def call(*args: Any, **keywords: Any) -> T:
+            for keyword in keywords:
+                if keyword not in known:
+                    remedy = keyword_remedy(keyword, known, remedies)
+                    remedy = remedy or f"its arguments are {', '.join(known)}; {otherwise.format(keyword=keyword)}"
+                    raise TypeError(f"gs.{function.__name__} has no argument {keyword!r}; {remedy}")
+            return function(*args, **keywords)
+
+        return call
+
+    return decorate

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, Unpack
 from gostore.core.assertion_report import with_assertion_report
 from gostore.core.errors import BadRequest
 from gostore.core.tab_completion import hidden_members
+from gostore.core.usage_hints import FinishedResult
 
 if TYPE_CHECKING:
     from gostore.public_types import Diagram, DiagramOptions, MessageDiagram, MessageDiagramOptions, Report
@@ -87,7 +88,7 @@ class CheckCoverage:
 
 
 @hidden_members("verdict_fields")
-class Verdict:
+class Verdict(FinishedResult):
     """The base class of every result that reports whether a property holds.
 
     Every result has these members:

@@ -4,23 +4,34 @@ from __future__ import annotations
 
 import contextlib
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, Unpack
 
 import traitlets
 
 from gostore.check.planned_requests import parse_client_requests
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.usage_hints import (
+    FAULT_KEYWORDS,
+    NETWORK_KEYWORDS,
+    SCENARIO_KEYWORDS,
+    SEARCH_KEYWORDS,
+    class_hint,
+    explains_keywords,
+)
 from gostore.demonstration.rules import ClassicMistake, Rules, inherited_rules
 from gostore.problems.declaration import problem_of
-from gostore.problems.scenarios import sizes_of, specification_for
+from gostore.problems.given_nodes import Size, size_from
+from gostore.problems.problem_run import link_count
+from gostore.problems.scenarios import first_view, sizes_of, specification_for, specify
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.plain_text import plain_text
-from gostore.protocol.presentation import Presentation, presentation_of
+from gostore.protocol.presentation import CHANNELS, Presentation, presentation_of
+from gostore.protocol.topology import NetworkxGraph, topology_in
 from gostore.protocol.values import short
 from gostore.sim import simulate
 from gostore.sim.protocol_cluster import SimProtocolCluster
@@ -37,6 +48,11 @@ from gostore.viz.live.widget import ClusterView, film_of
 from gostore.viz.messages.diagram import MessageDiagram, message_diagram
 from gostore.viz.protocol_state.encodings import Encodings
 
+if TYPE_CHECKING:
+    from gostore.public_types import MessageDiagramOptions
+
+NODES_MAX: Final = 100
+"""Nobody could follow the steps of more nodes."""
 DIAGRAM_NODES_MAX: Final = 7
 """The diagram of more nodes would not fit beside the film."""
 DIAGRAM_WIDTH_PX_MAX: Final = 12_000
@@ -51,6 +67,16 @@ LATENCY_S: Final = 0.005
 ENDING_STEPS_MAX: Final = 100
 ENDING_S_MAX: Final = 60.0
 """An undeclared script ends when the nodes rest, or after so many steps or seconds beyond its last request."""
+ENDING_STEPS_PER_LINK: Final = 8
+"""A large network gets this many steps for each of its links and nodes instead."""
+
+
+class _Played(NamedTuple):
+    """A film, the diagram that fits beside it, and the function that draws any diagram of its run."""
+
+    film: Film
+    diagram: MessageDiagram | None
+    draw: Callable[..., MessageDiagram]
 
 
 class Demonstration(FilmPlayer):
@@ -65,12 +91,21 @@ class Demonstration(FilmPlayer):
     rules: Any = traitlets.Dict().tag(sync=True)
     films: Any = traitlets.Dict().tag(sync=True)
 
-    def __init__(self, film: Film, diagram: MessageDiagram | None, rules: Rules | None = None, first: str = "") -> None:
+    def __init__(
+        self,
+        film: Film,
+        diagram: MessageDiagram | None,
+        rules: Rules | None = None,
+        first: str = "",
+        *,
+        draw: Callable[..., MessageDiagram] | None = None,
+    ) -> None:
         """``rules`` has the mistakes of the switch, and ``first`` names the one that ``film`` shows, if any."""
         super().__init__(_narrated(film, diagram))
         self.figure = film.figure
         self.diagram: MessageDiagram | None = diagram
         """The message diagram of the run, or None if it would be unreadable."""
+        self._draw_diagram = draw
         self._rules = rules
         self._other_films: list[str] = []
         if rules is not None:
@@ -89,8 +124,27 @@ class Demonstration(FilmPlayer):
         if name in self.films or self._rules is None:
             return
         played = _play_mistake(self._rules.mistakes[name]) if name else _play_script(self._rules.entry)
-        film = _narrated(*played)
+        film = _narrated(played.film, played.diagram)
         self.films = self.films | {name: {"playback": player_data(shots_of(film)), "figure": film.figure}}
+
+    def film(self) -> Self:
+        """Return the film, as the results of ``gs.run`` and ``gs.find_bugs`` do. It is this player."""
+        return self
+
+    def message_diagram(self, **options: Unpack[MessageDiagramOptions]) -> MessageDiagram:
+        """Return the diagram beside the film, or draw another part of the run.
+
+        Args:
+            **options: The part to draw, such as ``nodes`` or ``until_s``, as for ``cluster.message_diagram``.
+
+        Raises:
+            BadRequest: An option is invalid, or the diagram would be unreadable.
+        """
+        if self.diagram is not None and not options:
+            return self.diagram
+        if self._draw_diagram is None:
+            raise BadRequest("this player has only a film, and not its run; create it with gs.demo")
+        return self._draw_diagram(**options)
 
     def save(self, path: str | Path) -> Path:
         """Write the film to a file, and return its path.
@@ -119,7 +173,23 @@ def _narrated(film: Film, diagram: MessageDiagram | None) -> Film:
     return film
 
 
-def demo(cls: type, mistake: str | None = None) -> Demonstration:
+@explains_keywords(
+    {
+        ("ask", "seed", "within_s", "channels", "byzantine", "others", *NETWORK_KEYWORDS): "to film a run of your own "
+        "choice, use gs.run(TheClass, {keyword}=...).film()",
+        (*FAULT_KEYWORDS, *SCENARIO_KEYWORDS): "gs.find_bugs(gs.problems.specify(TheClass, {keyword}=...)) searches "
+        "such runs, and with gs.simulate you inject faults yourself",
+        SEARCH_KEYWORDS: "it is an argument of gs.find_bugs",
+        CHANNELS: "declare it with @gs.shows({keyword}=...), or use gs.run(TheClass).film({keyword}=...)",
+    },
+    otherwise="a parameter of the class goes into gs.run(TheClass, {keyword}=...).film()",
+)
+def demo(
+    cls: type,
+    mistake: str | int | NetworkxGraph | None = None,
+    *,
+    nodes: int | Sequence[str] | NetworkxGraph | None = None,
+) -> Demonstration:
     """Play the demonstration of a protocol class: a film whose headlines give the reasons, beside a message diagram.
 
     The class declares the demonstration with :func:`gostore.shows`, and a subclass inherits it. If a subclass takes
@@ -132,7 +202,9 @@ def demo(cls: type, mistake: str | None = None) -> Demonstration:
     Args:
         cls: An entry of ``gs.algorithms``, a variant of one with a classic mistake, or your own protocol class.
         mistake: The name of one of the entry's classic mistakes, such as ``"NeverSaves"`` for Paxos. The film is then
-            the counterexample of that mistake.
+            the counterexample of that mistake. A number or a graph in this place stands for ``nodes``.
+        nodes: The number of nodes, up to 100, or their names, or a networkx graph. If the script is written for other
+            nodes, the class's default workload plays in its place.
 
     Returns:
         The player, which a notebook displays. Its ``save`` writes an ``.html`` page, and ``diagram.save`` a figure.
@@ -140,7 +212,7 @@ def demo(cls: type, mistake: str | None = None) -> Demonstration:
     Raises:
         BadRequest: The argument is no class, or its declared ``simulation`` returns no simulation of a protocol. Or
             the class is not an entry with this ``mistake``.
-        ConfigError: The declaration is invalid.
+        ConfigError: The declaration is invalid, or the nodes are not as the class assumes.
 
     Example::
 
@@ -159,15 +231,26 @@ def demo(cls: type, mistake: str | None = None) -> Demonstration:
     """
     if not isinstance(cls, type):
         raise BadRequest(
-            f"gs.demo takes a protocol class, such as gs.algorithms.Raft, got {cls!r:.60}; "
-            "to choose its parameters, declare a simulation with gs.shows"
+            f"gs.demo takes a protocol class, such as gs.algorithms.Raft, got {cls!r:.60}"
+            + (class_hint(cls) or "; to choose its parameters, use gs.run(...).film(), or declare them with gs.shows")
         )
+    if nodes is None and not isinstance(mistake, str | type | list | tuple):
+        nodes, mistake = mistake, None
     rules = inherited_rules(cls)
     chosen = _chosen_mistake(cls, rules, mistake)
     if chosen is not None:
-        return Demonstration(*_play_mistake(chosen), rules, chosen.name)
-    # The stored counterexamples are those of the entry, and say nothing about a user's subclass.
-    return Demonstration(*_play_script(cls), rules if rules and rules.entry is cls else None)
+        if nodes is not None:
+            raise BadRequest(
+                f"the counterexample of {chosen.name} is stored with its nodes, so leave nodes= out. To search for one "
+                f"on other nodes, use gs.find_bugs(gs.rules(TheEntry).mistakes[{chosen.name!r}].cls, nodes=...).film()"
+            )
+        played = _play_mistake(chosen)
+        return Demonstration(played.film, played.diagram, rules, chosen.name, draw=played.draw)
+    size = None if nodes is None else size_from(cls, nodes, call="gs.demo", nodes_max=NODES_MAX)
+    played = _play_script(cls, size)
+    # The stored counterexamples are those of the entry on its own nodes, and say nothing about a user's subclass.
+    has_switch = rules is not None and rules.entry is cls and size is None
+    return Demonstration(played.film, played.diagram, rules if has_switch else None, draw=played.draw)
 
 
 def _chosen_mistake(cls: type, rules: Rules | None, name: object) -> ClassicMistake | None:
@@ -175,14 +258,17 @@ def _chosen_mistake(cls: type, rules: Rules | None, name: object) -> ClassicMist
     mistakes = {} if rules is None else rules.mistakes
     if name is None:
         return next((mistake for mistake in mistakes.values() if mistake.cls is cls), None)
+    of_nodes = "; a list of names goes into nodes=" if isinstance(name, list | tuple) else ""
     if rules is None:
         raise BadRequest(
             f"mistake={name!r:.60}: only the entries of gs.algorithms have classic mistakes; to see a bug of your own "
-            f"class, use gs.find_bugs({cls.__name__}).film()"
+            f"class, use gs.find_bugs({cls.__name__}).film(){of_nodes}"
         )
     entry = rules.entry.__name__
     if not isinstance(name, str) or name not in mistakes:
-        raise BadRequest(f"mistake={name!r:.60}: the mistakes of {entry} are {', '.join(map(repr, mistakes))}")
+        raise BadRequest(
+            f"mistake={name!r:.60}: the mistakes of {entry} are {', '.join(map(repr, mistakes))}{of_nodes}"
+        )
     if cls is not rules.entry:
         raise BadRequest(
             f"the counterexample of {name} is stored for {entry}, and not for its subclass {cls.__name__}; pass "
@@ -192,14 +278,15 @@ def _chosen_mistake(cls: type, rules: Rules | None, name: object) -> ClassicMist
     return mistakes[name]
 
 
-def _play_mistake(mistake: ClassicMistake) -> tuple[Film, MessageDiagram | None]:
+def _play_mistake(mistake: ClassicMistake) -> _Played:
     """Film the stored counterexample. Its caption is the mistake, and the consequence stands below the violation."""
     replay = mistake.counterexample()
     declared = presentation_of(mistake.cls)
     try:
         film = film_counterexample(replay, Encodings.for_replay(replay), too_late=None)
         run = replay.space_time(too_late=None, title="")
-        diagram = _diagram_of(replay.cluster, partial(run.message_diagram, fields=declared.fields, hide=declared.hide))
+        draw = partial(run.message_diagram, fields=declared.fields, hide=declared.hide)
+        diagram = _diagram_of(replay.cluster, draw)
     finally:
         discard(replay.cluster)
     last = film.frames[-1]
@@ -208,38 +295,63 @@ def _play_mistake(mistake: ClassicMistake) -> tuple[Film, MessageDiagram | None]
     opening = f"Rule {mistake.rule} is broken. {mistake.summary}"
     film.captions.add(Caption(opening, film.frames[0].position, PAUSE_S, waits=False))
     film.captions.add(Caption("", film.frames[-2].position, PAUSE_S, waits=False))
-    return film, diagram
+    return _Played(film, diagram, draw)
 
 
-def _play_script(cls: type) -> tuple[Film, MessageDiagram | None]:
-    declared = presentation_of(cls)
-    scenario = None if declared.simulation or declared.script or declared.requests else _scenario_of(cls)
-    simulation = declared.simulation(cls) if declared.simulation else _simulate(cls, scenario)
+def _play_script(cls: type, size: Size | None = None, declared: Presentation | None = None) -> _Played:
+    """Film the script. If it does not fit the ``size`` that the user has chosen, film the default workload."""
+    declared = declared or presentation_of(cls)
+    scenario = None if declared.simulation or declared.script or declared.requests else _scenario_of(cls, size)
+    simulation = declared.simulation(cls) if declared.simulation else _simulate(cls, scenario, size)
     if not isinstance(simulation, SimProtocolCluster):
         raise BadRequest(f"the simulation of {cls.__name__} must return gs.simulate(cls, ...), got {simulation!r:.60}")
     if declared.script is not None:  # it may break an assumption in order to show what happens then
         simulation.model_watch.may_warn = False
-    with simulation as cluster, contextlib.closing(cluster.view()) as view:
-        try:
-            (declared.script or partial(_send_requests, declared, scenario))(cluster, view)
-        except (AssertionError, GoStoreError) as error:
-            _report_deviation(cls, view, error)
-        diagram = _diagram_of(cluster, partial(message_diagram, cluster.events))
-        if diagram is None and len(cluster.nodes) > DIAGRAM_NODES_MAX:
-            view.caption(NO_DIAGRAM.format(len(cluster.nodes)))
-        return film_of(view), diagram
+    with simulation as cluster:
+        if declared.simulation and size is not None and not _has_size(cluster, size):
+            return _play_script(cls, size, _without_script(cls, declared))
+        with contextlib.closing(cluster.view()) as view:
+            try:
+                (declared.script or partial(_send_requests, declared, scenario))(cluster, view)
+            except (AssertionError, GoStoreError, LookupError) as error:
+                if size is not None and declared.script and not declared.simulation:  # it expects the default nodes
+                    return _play_script(cls, size, _without_script(cls, declared))
+                if not isinstance(error, AssertionError | GoStoreError):
+                    raise
+                _report_deviation(cls, view, error)
+            draw = partial(message_diagram, cluster.events)
+            diagram = _diagram_of(cluster, draw)
+            if diagram is None and len(cluster.nodes) > DIAGRAM_NODES_MAX:
+                view.caption(NO_DIAGRAM.format(len(cluster.nodes)))
+            return _Played(film_of(view), diagram, draw)
 
 
-def _scenario_of(cls: type) -> Specification | None:
+def _has_size(cluster: SimProtocolCluster, size: Size) -> bool:
+    if isinstance(size, int):
+        return len(cluster.nodes) == size
+    return list(cluster.nodes) == list(size) and cluster.topology == topology_in(size)
+
+
+def _without_script(cls: type, declared: Presentation) -> Presentation:
+    """Return the declaration that plays the problem's workload or, without a problem, the declared requests."""
+    return replace(declared, simulation=None, script=None, requests=() if problem_of(cls) else declared.requests)
+
+
+def _scenario_of(cls: type, size: Size | None = None) -> Specification | None:
     """Return a small instance of the problem that a class declares, without faults, or None if it declares none."""
-    if problem_of(cls) is None:
+    if (problem := problem_of(cls)) is None:
         return None
-    return specification_for(cls, sizes_of(cls)[0], 0, is_small=True).replace(byzantine=None, crashes=0)
+    if size is None or isinstance(size, int):
+        return specification_for(cls, size or sizes_of(cls)[0], 0, is_small=True).replace(byzantine=None, crashes=0)
+    scenario = specify(cls, size)
+    problem.refuse_input(first_view(scenario))
+    return scenario
 
 
-def _simulate(cls: type, scenario: Specification | None) -> Any:
+def _simulate(cls: type, scenario: Specification | None, size: Size | None) -> Any:
     delay_s_max = assumptions_of(cls).max_delay_s
-    return simulate(scenario or cls, latency=LATENCY_S if delay_s_max is None else min(LATENCY_S, delay_s_max / 2))
+    latency_s = LATENCY_S if delay_s_max is None else min(LATENCY_S, delay_s_max / 2)
+    return simulate(scenario, latency=latency_s) if scenario else simulate(cls, size, latency=latency_s)
 
 
 def _send_requests(
@@ -255,7 +367,8 @@ def _send_requests(
         view.caption(short(f"A client sends {kind}({', '.join(map(plain_text, args))}) to {node}.", CHARACTERS_MAX))
         cluster.ask_sync(node, kind, *args)
     log = cluster.interventions
-    last_step = log.count_steps() + ENDING_STEPS_MAX
+    steps_max = max(ENDING_STEPS_MAX, ENDING_STEPS_PER_LINK * (len(names) + link_count(cluster)))
+    last_step = log.count_steps() + steps_max
     if not is_quiet(cluster):
         ProtocolControl(cluster).advance(ENDING_S_MAX, lambda: log.count_steps() >= last_step or is_quiet(cluster))
 
@@ -264,7 +377,7 @@ def _report_deviation(cls: type, view: ClusterView, error: Exception) -> None:
     what = error.message if isinstance(error, GoStoreError) else str(error)
     text = f"{cls.__name__} departs from the script here" + (f": {what}" if what else ", so the film ends.")
     view.caption(short(text, CHARACTERS_MAX))
-    warnings.warn(text, RuntimeWarning, stacklevel=4)
+    warnings.warn(text, RuntimeWarning, stacklevel=5)
 
 
 def _diagram_of(cluster: SimProtocolCluster, draw: Callable[..., MessageDiagram]) -> MessageDiagram | None:

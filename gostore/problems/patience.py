@@ -11,8 +11,9 @@ from gostore.check.specification import TIMERS_MAX, Specification
 from gostore.check.witnesses import Unmet
 from gostore.problems.declaration import declared_problem
 from gostore.problems.focused_tests import without_losses
+from gostore.problems.given_nodes import Size
 from gostore.problems.problem import GOAL
-from gostore.problems.scenarios import combined, problem_is_solved, random_instance, time_in
+from gostore.problems.scenarios import adapt_instance, combined, problem_is_solved, random_instance, time_in
 from gostore.protocol.rounds import SYNCHRONOUS
 
 MAX_DELAY_S: Final = 0.001
@@ -33,14 +34,14 @@ class Disturbances(NamedTuple):
         return cls(len(view.requests), crashes, len(view.names) - len(view.running) - len(view.byzantine))
 
 
-def timely_instance(protocol: Any, size: int, rng: Random, *, has_lasting_faults: bool) -> Specification | None:
+def timely_instance(protocol: Any, size: Size, rng: Random, *, has_lasting_faults: bool) -> Specification | None:
     """Return a random test of only the goals, with a fast network, no losses and punctual timers.
 
     With ``has_lasting_faults``, crashed nodes stay down and Byzantine ones are silent. Otherwise, none is Byzantine.
     Return None if the test has no goal, is steered, or has rounds in place of time.
     """
     problem = declared_problem(protocol)
-    spec = problem.adapt(rng, random_instance(problem, protocol, size, rng))
+    spec = adapt_instance(problem, rng, random_instance(problem, protocol, size, rng), size)
     if not spec.goals or spec.channels == SYNCHRONOUS or spec.prune or spec.partition:
         return None
     spec = spec.without("always", "sometimes", "check", *problem.check_options()).replace(

@@ -18,11 +18,14 @@ from gostore.core.errors import ConfigError, NotSupported
 from gostore.core.user_arguments import check_positive_number
 from gostore.problems.declaration import declared_problem
 from gostore.problems.delivery_bound import with_delivery_bound
+from gostore.problems.given_nodes import Size
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
 from gostore.problems.tested_parameters import with_tested_parameters
 from gostore.problems.witnesses import first
 from gostore.protocol.assumptions import ASSUMED, assumptions_of
 from gostore.protocol.solving_layers import solver_of
+from gostore.protocol.state_graph import state_graph
+from gostore.protocol.topology import Topology
 from gostore.system.extras import how_to_install
 
 if TYPE_CHECKING:
@@ -222,7 +225,7 @@ def sizes_of(protocol: Any) -> tuple[int, ...]:
     return tuple(sorted({max(size, least) for size in declared_problem(protocol).sizes}))
 
 
-def specification_for(protocol: Any, size: int, seed: int | str, *, is_small: bool = False) -> Specification:
+def specification_for(protocol: Any, size: Size, seed: int | str, *, is_small: bool = False) -> Specification:
     """Return a random test of a class: an instance, a workload, the properties, and the faults that it tolerates.
 
     With ``is_small``, the workload suits an exhaustive search. Raises :class:`ConfigError`.
@@ -234,7 +237,7 @@ def specification_for(protocol: Any, size: int, seed: int | str, *, is_small: bo
     focused = [] if is_small or solver_of(protocol).path else problem.focused_tests(rng, spec)
     if focused and rng.random() < FOCUSED_SHARE:
         return rng.choice(focused)
-    spec = problem.adapt(rng, spec)
+    spec = adapt_instance(problem, rng, spec, size)
     if problem.terminates:
         spec = _with_quiescence(spec)
     if problem.deliveries_max is not None and not solver_of(protocol).path:  # a stack supplies other, changing links
@@ -246,22 +249,50 @@ def specification_for(protocol: Any, size: int, seed: int | str, *, is_small: bo
     return spec.replace(timers=0, crashes=0, byzantine=None, always=[*spec.invariants, *map(observed, undisturbed)])
 
 
+def adapt_instance(problem: Problem, rng: Random, spec: Specification, size: Size) -> Specification:
+    """Let the problem adapt a random instance. A network that the user has given stays as it is."""
+    adapted = problem.adapt(rng, spec)
+    return adapted if isinstance(size, int) else adapted.replace(nodes=spec.nodes)
+
+
 def random_instance(
-    problem: Problem, protocol: Any, size: int, rng: Random, *, is_small: bool = False
+    problem: Problem, protocol: Any, size: Size, rng: Random, *, is_small: bool = False
 ) -> Specification:
     """Return a random instance with its workload and its faults, which the problem has not adapted yet."""
     protocol = with_tested_parameters(problem, protocol, rng)
+    if isinstance(size, int):
+        nodes, names = _random_network(problem, protocol, size, rng)
+    else:
+        nodes, names = _with_missing_inputs(problem, size, rng), list(size)
+    faults = _tolerated_faults(problem, rng, protocol, names)
+    spec = _specify(problem, protocol, nodes, {"ask": None, **faults})
+    count = SMALL_WORKLOAD if is_small else rng.choice(WORKLOADS)
+    return with_workload(problem, spec, rng, count)
+
+
+def _random_network(problem: Problem, protocol: Any, size: int, rng: Random) -> tuple[int | nx.Graph, list[str]]:
+    """Return the argument ``nodes`` for a random graph with random inputs, and the names of its nodes."""
     shape = assumptions_of(protocol).topology or problem.topology
     if assumptions_of(solver_of(protocol).protocol).topology == "complete":  # a stack cannot add links
         shape = "complete"
     graph = random_graph(rng, shape, size, problem.sparse_share)
     problem.instance(rng, graph)
     # A class on a complete graph may rely on having no graph at all, as it does with a number of nodes.
-    nodes = size if shape == "complete" and not _has_inputs(graph) else graph
-    faults = _tolerated_faults(problem, rng, protocol, list(graph))
-    spec = _specify(problem, protocol, nodes, {"ask": None, **faults})
-    count = SMALL_WORKLOAD if is_small else rng.choice(WORKLOADS)
-    return with_workload(problem, spec, rng, count)
+    return size if shape == "complete" and not _inputs_of(graph) else graph, list(graph)
+
+
+def _with_missing_inputs(problem: Problem, names: Sequence[str], rng: Random) -> Sequence[str] | nx.Graph:
+    """Return a user's network with random values for the inputs, such as weights, that it has nowhere."""
+    import networkx as nx
+
+    graph = state_graph(names, {}) if isinstance(names, Topology) else nx.complete_graph(names)
+    drawn = graph.copy()
+    problem.instance(rng, drawn)
+    missing = [key for key in _inputs_of(drawn) if key not in _inputs_of(graph)]
+    for key in missing:
+        nx.set_node_attributes(graph, nx.get_node_attributes(drawn, key), key)
+        nx.set_edge_attributes(graph, nx.get_edge_attributes(drawn, key), key)
+    return graph if missing else names
 
 
 def with_workload(problem: Problem, spec: Specification, rng: Random, count: int) -> Specification:
@@ -269,8 +300,9 @@ def with_workload(problem: Problem, spec: Specification, rng: Random, count: int
     return spec.replace(ask=problem.requests(rng, first_view(spec), count) or None)
 
 
-def _has_inputs(graph: nx.Graph) -> bool:
-    return any(data for *_, data in (*graph.nodes(data=True), *graph.edges(data=True)))
+def _inputs_of(graph: nx.Graph) -> list[str]:
+    """Return the names of the attributes that any node or edge has."""
+    return list(dict.fromkeys(key for *_, data in (*graph.nodes(data=True), *graph.edges(data=True)) for key in data))
 
 
 def _tolerated_faults(problem: Problem, rng: Random, protocol: Any, names: list[str]) -> dict[str, Any]:

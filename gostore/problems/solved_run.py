@@ -6,23 +6,31 @@ import base64
 import html
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from difflib import get_close_matches
 from functools import cached_property
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, Unpack
 
 from gostore.check.run_view import RunView
+from gostore.core.assertion_report import with_assertion_report
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.notebook_markup import html_output
+from gostore.core.usage_hints import (
+    FAULT_KEYWORDS,
+    SCENARIO_KEYWORDS,
+    SEARCH_KEYWORDS,
+    FinishedResult,
+    KeywordRemedies,
+    keyword_remedy,
+)
 from gostore.core.user_arguments import is_number
 from gostore.core.view_arguments import Layout
 from gostore.problems.cost import Cost, evaluate_formula
 from gostore.problems.declaration import declared_problem, formulas_of
+from gostore.problems.given_nodes import refuse_unassumed_network
 from gostore.problems.problem_run import ProblemRun, link_count
 from gostore.problems.scenarios import first_view, specify, with_workload
 from gostore.protocol.assumptions import assumptions_of
-from gostore.protocol.model_comparison import refuse_network
 from gostore.protocol.roles import Role, keywords_of
 from gostore.protocol.solving_layers import solver_of, with_solver_parameters
 from gostore.sim import DEFAULT_NODES, simulate
@@ -36,7 +44,7 @@ if TYPE_CHECKING:
     from gostore.check.specification import Specification
     from gostore.problems.problem import Problem
     from gostore.protocol.topology import NetworkxGraph
-    from gostore.public_types import Diagram, DiagramOptions, RequestsByClient
+    from gostore.public_types import Diagram, DiagramOptions, MessageDiagram, MessageDiagramOptions, RequestsByClient
     from gostore.viz import ClusterView
     from gostore.viz.live.film_player import FilmPlayer
 
@@ -47,6 +55,17 @@ RESULT_CHARACTERS_MAX: Final = 300
 
 SCENARIO_OPTIONS: Final = ("channels", "byzantine", "others")
 SIMULATOR_OPTIONS: Final = ("latency", "regions", "bandwidth", "service_time", "net", "actions_per_s_max")
+
+_REMEDIES: Final[KeywordRemedies] = {
+    (*FAULT_KEYWORDS, "faults", "loss"): "gs.run injects no faults. gs.find_bugs(TheClass) tries those that the class "
+    "tolerates, and with gs.simulate you inject your own",
+    SCENARIO_KEYWORDS: "gs.run checks the properties of the class's problem. To check others, use "
+    "gs.find_bugs(gs.problems.specify(TheClass, {keyword}=...))",
+    SEARCH_KEYWORDS: "it is an argument of gs.find_bugs. gs.run makes one run, whose virtual time within_s limits",
+    ("mistake",): "to watch a classic mistake, use gs.demo(TheEntry, mistake=...)",
+    ("color", "label", "edges", "layout", "hide"): "pass it to the film, as in gs.run(...).film({keyword}=...)",
+    ("requests", "workload"): 'pass the requests as ask={{"n1": [("write", 5), "read"]}}',
+}
 
 
 def run(
@@ -72,7 +91,7 @@ def run(
     Args:
         protocol: A class that declares its problem with :func:`gostore.solves`, or a role of one.
         nodes: A networkx graph, a list of names, or a number of nodes, which are connected as the class assumes. The
-            default is 5.
+            default is 5. It may be passed as ``nodes=``, unless the class takes a parameter of that name.
         ask: The requests of each client, as for ``gs.Specification``. The default is a small workload of the problem.
         seed: The seed of all random choices. The default is 0 or, within a row of a sweep, the row's seed.
         within_s: The virtual time after which to stop waiting for a reply or for the solution. The default is 60 s for
@@ -110,13 +129,18 @@ def _solve(
         raise ConfigError(f"within_s must be a positive number of seconds below a million, got {within_s!r:.60}")
     own, options = _split_parameters(solver_of(protocol).protocol, parameters)
     protocol = with_solver_parameters(protocol, own) if own else protocol
+    if "nodes" in options:
+        if nodes is not None:
+            raise ConfigError("the nodes are given twice, as the second argument and as nodes=; leave one out")
+        nodes = options.pop("nodes")
+    has_parameters = bool(own or options)
     if nodes is None:
         nodes = assumptions_of(protocol).default_nodes(DEFAULT_NODES)
     seed = choose_seed(seed)
     spec = specify(
         protocol, nodes, ask=ask, **{name: options.pop(name) for name in SCENARIO_OPTIONS if name in options}
     )
-    _refuse_network(spec)
+    refuse_unassumed_network(spec)
     problem.refuse_input(first_view(spec))
     if ask is None:
         spec = with_workload(problem, spec, Random(str(seed)), WORKLOAD)
@@ -130,7 +154,7 @@ def _solve(
             cluster.sleep_sync(warm_up_s)
         cluster.run(solver.solve(has_own_workload=ask is None))
         # A parameter or an attribute of the graph may shorten a timeout, slow the network, or plant a fault.
-        if not parameters and not isinstance(protocol, Role) and not _has_attributes(cluster):
+        if not has_parameters and not isinstance(protocol, Role) and not _has_attributes(cluster):
             solver.check_undisturbed()
         return Run(solver)
     finally:
@@ -150,22 +174,17 @@ def _split_parameters(protocol: type | Role, parameters: Mapping[str, Any]) -> t
     cls = protocol.protocol if isinstance(protocol, Role) else protocol
     names, takes_any = keywords_of(cls)
     known_options = [name for name in (*SCENARIO_OPTIONS, *SIMULATOR_OPTIONS) if name not in names]
+    if "nodes" not in names and not takes_any:
+        known_options.append("nodes")
     options = {name: value for name, value in parameters.items() if name in known_options}
     own = {name: value for name, value in parameters.items() if name not in known_options}
     unknown = [name for name in own if name not in names]
     if unknown and not takes_any:
         name = unknown[0]
-        near = get_close_matches(name, [*names, *known_options, "ask", "seed", "within_s"], 1)
+        remedy = keyword_remedy(name, [*names, *known_options, "ask", "seed", "within_s"], _REMEDIES)
         has = f"its parameters are {', '.join(names)}" if names else "it has no parameters"
-        raise ConfigError(
-            f"{name}: {cls.__name__} has no such parameter; {f'did you mean {near[0]}?' if near else has}"
-        )
+        raise ConfigError(f"{name}: {cls.__name__} has no such parameter; {remedy or has}")
     return own, options
-
-
-def _refuse_network(spec: Specification) -> None:
-    # Weaker channels are the user's explicit choice, of which the simulation warns.
-    refuse_network(spec.protocol, spec.names, assumptions_of(spec.protocol).channels or spec.channels)
 
 
 def _cost_of(spec: Specification, totals: Mapping[str, Any], *, links: int, kinds: Counter[str], time_s: float) -> Cost:
@@ -177,7 +196,7 @@ def _cost_of(spec: Specification, totals: Mapping[str, Any], *, links: int, kind
     return Cost(totals["sent"], totals["bytes"], totals.get("rounds"), time_s, formulas)
 
 
-class Run:
+class Run(FinishedResult):
     """The outcome of :func:`gostore.run`. It is true if the verdict is, and a notebook shows it with a picture."""
 
     problem: Problem
@@ -211,6 +230,11 @@ class Run:
             raise BadRequest(f"the run has no result. {self.verdict.summary} plot() and film() show what happened")
         return self._result
 
+    @property
+    def summary(self) -> str:
+        """The verdict in one line."""
+        return self.verdict.summary
+
     def __bool__(self) -> bool:
         return bool(self.verdict)
 
@@ -219,6 +243,7 @@ class Run:
         checked = ", ".join(self.verdict.checked.properties)
         return [*rows, ("Cost", str(self.cost)), ("Verdict", str(self.verdict)), ("Checked", checked)]
 
+    @with_assertion_report
     def __repr__(self) -> str:
         indent = "\n" + " " * len("Verdict: ")
         return "\n".join(f"{label + ':':<9}{indent.join(text.splitlines())}" for label, text in self._rows())
@@ -282,6 +307,17 @@ class Run:
             **options: The options of the diagram, as for ``cluster.space_time``.
         """
         return self.verdict.space_time(**options)
+
+    def message_diagram(self, **options: Unpack[MessageDiagramOptions]) -> MessageDiagram:
+        """Draw the run as textbooks do, with a column for each phase. A violation is marked.
+
+        Args:
+            **options: The part to draw, such as ``request=0``, as for ``cluster.message_diagram``.
+
+        Raises:
+            BadRequest: An option is invalid, or the diagram would be unreadable.
+        """
+        return (self.verdict if self.verdict.violation else self.cluster).message_diagram(**options)
 
 
 def _describe_result(result: object) -> str:

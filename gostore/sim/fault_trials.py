@@ -23,6 +23,7 @@ from gostore.check.predicates import Invariant, Invariants, functions_in
 from gostore.check.property_names import describe_properties
 from gostore.check.specification import Specification, normalize_checks
 from gostore.core.errors import BadRequest
+from gostore.core.usage_hints import needs_await
 from gostore.core.verdict import Verdict
 from gostore.faults.scripted_scenario import Schedule
 from gostore.sim.errors import DeterminismError
@@ -264,7 +265,7 @@ def _take_result(trial: Trial, watcher: FaultyRun) -> None:
 
 async def _run_workload(workload: Workload, cluster: UserCodeCluster) -> None:
     started = workload(cluster)
-    if not inspect.isawaitable(started):
+    if not needs_await(started):
         raise BadRequest(f"the workload returned {started!r:.60}; define it with `async def`")
     await started
 

@@ -10,7 +10,6 @@ the notebook.
 from __future__ import annotations
 
 import asyncio
-import inspect
 from collections.abc import Callable, Mapping, Sequence
 from html import escape
 from typing import Any, Final
@@ -18,6 +17,7 @@ from typing import Any, Final
 import traitlets
 
 from gostore.core.errors import BadRequest
+from gostore.core.usage_hints import needs_await
 from gostore.viz.assets import HOME, build_widget_module
 from gostore.viz.static_image import live
 from gostore.viz.widget_base import FallbackWidget
@@ -78,7 +78,7 @@ class Prediction(FallbackWidget):
         except Exception as error:  # an exception from the reader's experiment is shown as its result
             self._end(error)
             return
-        if inspect.isawaitable(result):
+        if needs_await(result):
             self._task = asyncio.ensure_future(self._wait(result))
         else:
             self._end(result)

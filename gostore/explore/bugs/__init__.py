@@ -8,22 +8,38 @@ looks for a goal that stays false for the problem's patience.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
+from gostore.core.usage_hints import FAULT_KEYWORDS, NETWORK_KEYWORDS, SCENARIO_KEYWORDS, explains_keywords
 from gostore.explore.interrupts import Interrupts
 from gostore.system.gc_tuning import collection_paused
 
 if TYPE_CHECKING:
     from gostore.explore.result import Exploration
+    from gostore.protocol.topology import NetworkxGraph
     from gostore.public_types import ProtocolOrSpecification
 
 LIMIT_S: Final = 30.0
 
 
+@explains_keywords(
+    {
+        FAULT_KEYWORDS: "it injects the faults that the class tolerates; to choose them, pass "
+        "gs.problems.specify(TheClass, {keyword}=...) in place of the class",
+        SCENARIO_KEYWORDS: "pass gs.problems.specify(TheClass, {keyword}=...) in place of the class",
+        NETWORK_KEYWORDS: "it chooses the delays itself; for one run on such a network, use gs.run",
+        ("within_s", "timeout", "timeout_s", "seconds", "time"): "its time limit is limit_s",
+        ("mode", "max_states"): "that is an argument of gs.explore",
+        ("mistake",): "pass the class of that mistake, gs.rules(TheEntry).mistakes[name].cls, or watch it with gs.demo",
+    },
+    otherwise="a parameter of the class goes into gs.find_bugs(gs.role(TheClass, {keyword}=...))",
+)
 def find_bugs(
     subject: ProtocolOrSpecification,
     limit_s: float | None = None,
     *,
+    nodes: int | Sequence[str] | NetworkxGraph | None = None,
     seed: int | str | None = None,
     runs: int | None = None,
     jobs: int | None = None,
@@ -54,6 +70,8 @@ def find_bugs(
             problem with ``gs.solves``, or a role of one. Its runs have several sizes, random workloads, and the faults
             that its ``gs.assumes`` tolerates. Some have clients that retry, if the problem has ``exactly_once=True``.
         limit_s: The time after which no further run begins. The default is 30 s, or no limit if ``runs`` is given.
+        nodes: The number of nodes in every run, up to 16, or their names, or a networkx graph. Inputs that the graph
+            lacks, such as weights, are random. The default is a few small sizes, or the nodes of a specification.
         seed: The seed of the random runs, 0 by default.
         runs: The number of random runs. With it, the result is the same for any number of ``jobs``, and on every
             machine with the same versions of GoStore and Python, unless ``limit_s`` ends the search first. The
@@ -76,6 +94,6 @@ def find_bugs(
             from gostore.explore.bugs.search import BugSearch
             from gostore.explore.caveats import with_caveats
 
-        return with_caveats(BugSearch(subject, limit_s, seed, runs, jobs, interrupts).perform)
+        return with_caveats(BugSearch(subject, limit_s, seed, runs, jobs, interrupts, nodes).perform)
 
     return interrupts.run(run)

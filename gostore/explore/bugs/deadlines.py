@@ -52,7 +52,7 @@ from gostore.explore.timing.running_clocks import NEEDS_STOPPED_CLOCKS
 from gostore.problems.declaration import declared_problem
 from gostore.problems.patience import Disturbances, describe_wait, timely_instance, with_deadline
 from gostore.problems.problem import GOAL
-from gostore.problems.scenarios import problem_is_solved, sizes_of
+from gostore.problems.scenarios import problem_is_solved
 from gostore.protocol.me import Me
 from gostore.usercode.runtime.output_capture import ROUTING
 
@@ -304,7 +304,7 @@ class DeadlineStage:
 
     def _instance(self, rng: Random, number: int) -> Specification | None:
         is_larger = number % LARGER_EVERY == LARGER_EVERY - 1
-        sizes = reversed(sizes_of(self._subject)[: 2 if is_larger else 1])
+        sizes = reversed(self._sampler.instances.sizes[: 2 if is_larger else 1])
         draw = partial(timely_instance, self._subject, rng=rng, has_lasting_faults=number % 2 == 1)
         return next((spec for size in sizes for _ in range(DRAWS_MAX) if (spec := draw(size)) is not None), None)
 

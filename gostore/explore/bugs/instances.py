@@ -9,8 +9,10 @@ from gostore.check.deliveries import is_delivery_check
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.core.usage_hints import class_hint
+from gostore.explore.model.object_states import NODES_MAX
 from gostore.problems.declaration import declared_problem, problem_of
-from gostore.problems.scenarios import sizes_of, specification_for
+from gostore.problems.given_nodes import Size, count_of, size_from
+from gostore.problems.scenarios import first_view, sizes_of, specification_for
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.roles import Role, roles_in
 
@@ -31,14 +33,18 @@ FEW_REQUESTS_SHARE: Final = 0.5
 class Instances:
     """The instances of ``subject``: one specification, or any number for a class that declares its problem.
 
-    Raises :class:`ConfigError` for any other subject.
+    With ``nodes``, all instances have this number of nodes or this graph. Raises :class:`ConfigError`.
     """
 
-    def __init__(self, subject: Any, seed: int | str) -> None:
+    def __init__(self, subject: Any, seed: int | str, nodes: Any = None) -> None:
         self.is_fixed = isinstance(subject, Specification)
         self.subject = subject
         self.seed = seed
+        self.nodes = nodes
+        self.sizes: tuple[Size, ...] = ()
+        """The sizes of a class's instances, in ascending order."""
         if self.is_fixed:
+            self.subject = subject if nodes is None else subject.replace(nodes=nodes)
             return
         if not (isinstance(subject, type | Role) or roles_in(subject)):
             expected = "expected a protocol class, a role or a gs.Specification"
@@ -48,6 +54,11 @@ class Instances:
                 "gs.find_bugs does not know what this protocol promises; declare the problem of its class, as in "
                 '@gs.solves("election"), or pass gs.Specification(protocol, ask=..., check=...)'
             )
+        if nodes is None:
+            self.sizes = sizes_of(subject)
+        else:
+            self.sizes = (size_from(subject, nodes, call="gs.find_bugs", nodes_max=NODES_MAX),)
+            declared_problem(subject).refuse_input(first_view(self.small()))
 
     @property
     def first_steps(self) -> int | None:
@@ -60,7 +71,7 @@ class Instances:
         if self.is_fixed:
             spec: Specification = self.subject
             return _with_time(spec.without("sometimes").replace(retries=0))
-        return _with_time(specification_for(self.subject, sizes_of(self.subject)[0], self.seed, is_small=True))
+        return _with_time(specification_for(self.subject, self.sizes[0], self.seed, is_small=True))
 
     def drawn(self, batch: int, number: int) -> Specification:
         """Return the instance with this ``number`` within a ``batch``. Every second one has the smallest size."""
@@ -68,7 +79,7 @@ class Instances:
             spec: Specification = self.subject
             return _with_time(spec.replace(clock_resolution_s=None, clock_ticks=None))  # Random runs draw exact times.
         seed = f"{self.seed} {batch} {number}"
-        sizes = sizes_of(self.subject)
+        sizes = self.sizes
         larger = sizes[1:] or sizes
         size = larger[(batch + number // 2) % len(larger)] if number % 2 else sizes[0]
         spec = _with_varied_crashes(_with_time(specification_for(self.subject, size, seed)), Random(seed))
@@ -84,7 +95,7 @@ class Instances:
         Most bugs need only the fewest nodes, but several requests at each of them.
         """
         nodes = len(spec.names)
-        share = LARGER_SHARE if nodes > sizes_of(self.subject)[0] else 1.0
+        share = LARGER_SHARE if nodes > count_of(self.sizes[0]) else 1.0
         requests = sum(map(len, (spec.ask or {}).values()))
         return share if requests >= 2 * nodes else share * FEW_REQUESTS_SHARE
 

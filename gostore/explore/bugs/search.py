@@ -37,6 +37,7 @@ from gostore.explore.result import Exploration
 from gostore.explore.run import search
 from gostore.explore.sampling.fault_sampler import describe_malformed
 from gostore.explore.sampling.session import only_seeks_witnesses, sampling_budget
+from gostore.protocol.topology import is_graph
 from gostore.system.browser import IN_TAB
 from gostore.system.gc_tuning import fewer_collections
 from gostore.system.process.forks import can_fork
@@ -69,11 +70,14 @@ RETRY_HINT: Final = (
 class BugSearch:
     """The search for a bug in ``subject``. Raises :class:`ConfigError` for an invalid argument."""
 
-    def __init__(self, subject: Any, limit_s: Any, seed: Any, runs: Any, jobs: Any, interrupts: Interrupts) -> None:
+    def __init__(
+        self, subject: Any, limit_s: Any, seed: Any, runs: Any, jobs: Any, interrupts: Interrupts, nodes: Any = None
+    ) -> None:
         limit_s, seed, runs, jobs = map(from_numpy_scalar, (limit_s, seed, runs, jobs))
         _validate(limit_s, seed, runs, jobs)
         self._seed = choose_seed(seed)
-        self._instances = Instances(subject, self._seed)
+        self._instances = Instances(subject, self._seed, nodes)
+        self._is_limit_given = limit_s is not None
         self._runs: float = runs or math.inf
         self._limit_s: float = limit_s or (math.inf if runs else LIMIT_S)
         self._jobs: int = 1 if IN_TAB else jobs or processors()
@@ -87,6 +91,14 @@ class BugSearch:
 
     def perform(self) -> Exploration:
         """Search until a run is wrong or a limit is reached, and return the result."""
+        result = self._search()
+        # A counterexample does not depend on the limit, but a given one may have been meant as a number of nodes.
+        if self._limit_s == math.inf or (result.violation and not self._is_limit_given):
+            return result
+        limit = f"Time limit: {self._limit_s:g} s (limit_s)."
+        return replace(result, summary=f"{result.summary} {limit}", _display=f"{result._display} {limit}")
+
+    def _search(self) -> Exploration:
         exhaustive = self._search_exhaustively()
         if exhaustive.violation or exhaustive.stopped == INTERRUPTED:
             return _with_replies(exhaustive)
@@ -217,6 +229,8 @@ def _with_retry_hint(violation: Violation) -> Violation:
 
 
 def _validate(limit_s: object, seed: object, runs: object, jobs: object) -> None:
+    if is_graph(limit_s) or isinstance(limit_s, list | tuple):
+        raise ConfigError("the second argument of gs.find_bugs is limit_s, in seconds; pass the network as nodes=...")
     if limit_s is not None:
         check_positive_number("limit_s", limit_s, expected="seconds, more than 0")
     if seed is not None and type(seed) not in (int, str):

@@ -31,7 +31,7 @@ _Outcome = list[Report] | None
 
 def pack_subject(instances: Instances) -> PickledFunction | None:
     """Return a function that makes ``instances`` in another process, or None if their subject cannot be sent."""
-    function = partial(Instances, instances.subject, instances.seed)
+    function = partial(Instances, instances.subject, instances.seed, instances.nodes)
     try:
         return pack_with_modules(function, [ValueIdentity(function)])[0]
     except GoStoreError:  # cloudpickle is missing, or a property uses something like a lock

@@ -13,6 +13,7 @@ import traitlets
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.plural import plural
+from gostore.core.usage_hints import FinishedResult
 from gostore.core.user_arguments import is_exact_int
 from gostore.protocol.layer_views import Hide
 from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds
@@ -25,7 +26,7 @@ from gostore.viz.live.journal_film import film_of_journal
 from gostore.viz.protocol_state.encodings import Encodings
 
 
-class FilmPlayer(PictureView):
+class FilmPlayer(PictureView, FinishedResult):
     """A widget that plays a film from its start. ``view.film()`` and ``gs.explore(...).film()`` return one."""
 
     playback: Any = traitlets.List().tag(sync=True)
