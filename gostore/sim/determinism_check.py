@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Unpack
 
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest
+from gostore.core.events import Event
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
 from gostore.protocol.value_walk import DEPTH_MAX, is_deeper, is_plain_value
 from gostore.protocol.values import short
@@ -29,8 +30,8 @@ _PACKETS: Final = {
     b"D": "a datagram", b"d": "a lost datagram", b"S": "TCP data", b"F": "the end of a stream", b"C": "a connection",
 }  # fmt: skip
 _CAUSES: Final = (
-    "Usual causes are state that is left from the first run (see gs.Host), iteration over a set of objects, "
-    "id(), and a clock or random generator that a C extension reads."
+    "Usual causes are state that is left from the first run (see gs.Host and private_modules), "
+    "iteration over a set of objects, id(), and a clock or random generator that a C extension reads."
 )
 
 
@@ -177,3 +178,27 @@ def _first_difference(first: list[_Entry], second: list[_Entry], seed: int | str
                 f"  before it:  {before}\n  first run:  {here}\n  second run: {there}\n{_CAUSES}"
             )
     return ""
+
+
+def first_different_event(first: Iterable[Event], second: Iterable[Event]) -> str:
+    """Return a sentence that says where the journals of two finished runs first differ."""
+    for number, (one, other) in enumerate(zip_longest(first, second), 1):
+        if one is None or other is None or _content(one) != _content(other):
+            return (
+                f"The two runs first differ at event {number:,}: "
+                f"the first has {_describe(one, other)}, and the second {_describe(other, one)}."
+            )
+    return "The two runs have the same events, so they differ only in values that no event records, or in the check."
+
+
+def _content(event: Event) -> tuple[object, ...]:
+    return event.time_s, event.node, event.kind, event.data
+
+
+def _describe(event: Event | None, other: Event | None) -> str:
+    """Describe an event with those of its fields that the other event does not have."""
+    if event is None:
+        return "no further event"
+    known = {} if other is None else other.data
+    fields = [f"{name}={short(repr(value), 60)}" for name, value in event.data.items() if known.get(name) != value]
+    return f"{event.kind}({', '.join(fields)}) on {event.node} at {event.time_s:.6f} s"

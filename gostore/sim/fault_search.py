@@ -48,6 +48,7 @@ from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarn
 from gostore.protocol.graph_conversion import keyed_by_name
 from gostore.protocol.notices import CAVEATS, collecting_caveats
 from gostore.sim import simulate
+from gostore.sim.determinism_check import first_different_event
 from gostore.sim.fault_search_result import NOT_EVALUATED, FaultSearchResult, Moment, Trial
 from gostore.sim.fault_trials import TrialRunner, Workload
 from gostore.sim.host_cluster import simulate_hosts
@@ -191,9 +192,14 @@ class _Search:
 
     def _shrink(self, failed: Trial) -> Trial:
         """Return a run with fewer faults that has the same symptom. It is inconclusive if it does not repeat."""
+        smallest = failed
 
         def fails(steps: list[Any]) -> bool:
-            return self._trials.run(failed.seed, steps).symptom == failed.symptom
+            nonlocal smallest
+            trial = self._trials.run(failed.seed, steps)
+            if trial.symptom == failed.symptom:
+                smallest = trial
+            return smallest is trial
 
         fewest_faults, _ = minimal_subset(failed.schedule, fails)
         shrunk = self._trials.run(failed.seed, fewest_faults)
@@ -202,7 +208,10 @@ class _Search:
         # This seed and schedule have failed before, so the program is not deterministic.
         problem = failed.violation or failed.reason
         first_line = problem.partition("\n")[0]
-        reason = f"a failure did not repeat; find the cause with gs.check_determinism. It was: {first_line}"
+        difference = first_different_event(smallest.cluster.events, shrunk.cluster.events)
+        reason = (
+            f"a failure did not repeat; find the cause with gs.check_determinism. {difference} It was: {first_line}"
+        )
         return replace(failed, violation="", reason=reason)
 
     def _result(self, run: Trial, bounds: Mapping[str, Any], reason: str = "") -> FaultSearchResult:

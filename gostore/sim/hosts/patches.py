@@ -31,7 +31,7 @@ from gostore.sim.hosts import (
     threads,
 )
 from gostore.sim.hosts.cpython import Function, Patch, assignment, can_redirect, redirection, unpatched
-from gostore.sim.hosts.libraries import extensions, numpy_support, process_pool, set_order
+from gostore.sim.hosts.libraries import extensions, numpy_support, process_pool, set_order, worker_pools
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, real_thread_id
 
 _GUARDED: Final = {(owner, name): new for owner, name, new in determinism_guard._PATCHES}
@@ -126,7 +126,8 @@ def _library_patches(name: str, library: ModuleType) -> list[Patch]:
     if name == "uvloop":
         return _compile(event_loop.uvloop_replacements(library))
     refusals = _compile(extensions.refusals(name, library), modules.responsible_process)
-    adapted = _compile([*set_order.replacements(name, library), *numpy_support.replacements(name, library)])
+    adapters = (set_order, numpy_support, worker_pools)
+    adapted = _compile(entry for adapter in adapters for entry in adapter.replacements(name, library))
     return [*refusals, *adapted, *sources.generator_patches(name, library)]
 
 

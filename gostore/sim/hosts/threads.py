@@ -23,6 +23,7 @@ from gostore.sim.determinism_guard import forbid
 from gostore.sim.errors import DeterminismError
 from gostore.sim.hosts.cpython import Function, Patch, assignment
 from gostore.sim.hosts.libraries.set_order import InsertionOrderedSet
+from gostore.sim.hosts.libraries.worker_pools import note_waiting, refuse_dead_worker
 from gostore.sim.hosts.process import HostProcess, HostThread, Kernel, Replacement
 
 REAL_WAIT_S: Final = 5.0
@@ -63,6 +64,8 @@ def _acquire(process: HostProcess, lock: Any, blocking: bool = True, timeout: fl
         process.sleep(process.wake_s())  # without this, a thread that acquires in a loop would starve the others
     must_wait = not _is_free(kernel, lock)
     timeout_s = None if timeout < 0 else timeout
+    if must_wait and blocking and _is_owned(process, lock):  # a condition waits in this way
+        note_waiting(process, lock)
     if must_wait and not (blocking and process.wait(lock, partial(_is_free, kernel, lock), timeout_s)):
         return False
     if not _ACQUIRE[kind](lock, timeout=REAL_WAIT_S if blocking else 0):
@@ -80,6 +83,7 @@ def _release(process: HostProcess, lock: Any, *exception: object) -> None:
     kind = _kind(lock)
     if kind is _RLOCK and not _is_owned(process, lock):
         raise RuntimeError("cannot release un-acquired lock")
+    refuse_dead_worker(process, lock)
     _RELEASE[kind](lock)
     if owners := kernel.lock_owners.get(lock):
         owners.pop()
@@ -129,11 +133,14 @@ def _lock_method(name: str) -> property:
 
 
 def _put(process: HostProcess, items: Any, item: object, block: bool = True, timeout: float | None = None) -> None:
+    refuse_dead_worker(process, items)
     _PUT(items, item)
     process.scheduler.notify(items)
 
 
 def _get(process: HostProcess, items: Any, block: bool = True, timeout: float | None = None) -> Any:
+    if block and items.empty():
+        note_waiting(process, items)
     has_waited = block and items.empty() and process.wait(items, items.qsize, timeout)
     item = items.get_nowait()
     if has_waited:
