@@ -24,7 +24,7 @@ NBVAL = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest $(WITH_NOTEBOOKS) $(RECORDED)
 
 SETUPS := setup-core setup-test setup-dev setup-docs setup-mutation
 .PHONY: help demo lab check rotation record setup-npm test test-all test-rest docs pictures lint types front-end platform-types windows windows-smoke macos macos-smoke spawn \
-  pythons slow notebooks tab try-site try-tab bench kills soak mutation lock ledger-summary clean $(SETUPS)
+  pythons slow sweeps notebooks tab try-site try-tab bench kills soak mutation lock ledger-summary clean $(SETUPS)
 
 help:
 	@echo 'make demo      store a real directory tree in five processes, kill one, read everything back'
@@ -33,7 +33,8 @@ help:
 	@echo 'make check     the tests of what you have changed, cheapest first, for five minutes (MINUTES=5 BASE=COMMIT FILES=... TESTS=...)'
 	@echo 'make record    run tests and note the functions that they execute, for make check (TESTS=tests/sim; all take hours; resumes)'
 	@echo 'make test-all  that, the linter, the type check and all other tests but the slow ones'
-	@echo 'make slow      the slow tests: more seeds, every planted bug, real nodes killed under load, the other notebooks'
+	@echo 'make slow      the slow tests: every planted bug, real nodes killed under load, the other notebooks'
+	@echo 'make sweeps    the long sweeps over seeds, which no other target runs (TESTS=tests/sim; all take almost an hour of one core)'
 	@echo 'make front-end ESLint, the type check and the unit tests of the JavaScript modules (needs npm)'
 	@echo 'make docs      the documentation as a website, in build/site'
 	@echo 'make pictures  draw the pictures of the manual and the labs again (needs Chromium and an idle machine; ONLY=PATH)'
@@ -170,6 +171,10 @@ pythons: setup-core
 slow: setup-dev setup-npm
 	$(NBVAL) $(SAMPLED) $(LATER)
 	$(PYTEST) $(RECORDED) $(SAMPLED) -n $(WORKERS) --dist loadfile --no-loadscope-reorder -m slow tests
+
+sweeps: TESTS = tests
+sweeps: setup-dev
+	$(PYTEST) $(RECORDED) $(SAMPLED) -n $(WORKERS) --dist loadfile -m sweep $(ARGS) $(TESTS)
 
 # `make test-all` runs two of the labs' notebooks, which have the same cells; `make slow` the others, the published experiments,
 # and the notebooks that take longest.

@@ -60,14 +60,23 @@ def pytest_report_header() -> str:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Deselect the tests that are marked ``platforms`` unless ``PLATFORMS=1``, and sort the others."""
+    """Deselect the tests that are marked ``platforms`` unless ``PLATFORMS=1``, and sort the others.
+
+    The long sweeps over seeds run only if ``-m`` names their marker.
+    """
     if not os.environ.get("PLATFORMS"):
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("platforms")])
-        items[:] = [item for item in items if not item.get_closest_marker("platforms")]
+        _deselect_marked(config, items, "platforms")
+    if "sweep" not in config.option.markexpr:
+        _deselect_marked(config, items, "sweep")
     for item in items:
         if item.get_closest_marker("processes"):  # The load of the machine decides how long their messages take.
             item.add_marker(pytest.mark.filterwarnings("ignore:.* assumes delays of at most"))
     _longest_first(items)
+
+
+def _deselect_marked(config: pytest.Config, items: list[pytest.Item], marker: str) -> None:
+    config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker(marker)])
+    items[:] = [item for item in items if not item.get_closest_marker(marker)]
 
 
 def _longest_first(items: list[pytest.Item]) -> None:

@@ -53,6 +53,8 @@ jobs:
           - platforms
           - tab
           - labs
+          - contributor
+          - sweeps
     runs-on: ubuntu-latest
     timeout-minutes: 360
     steps:

@@ -1,6 +1,6 @@
 """The tests that every entry of the library passes. ``entries/`` has their data.
 
-``GOSTORE_SEEDS=100 pytest -m slow tests/algorithms -k fault_model`` runs more seeds than CI does.
+``GOSTORE_SEEDS=100 pytest -m sweep tests/algorithms -k fault_model`` runs more seeds than CI does.
 """
 
 import ast
@@ -78,7 +78,7 @@ def test_an_entry_keeps_its_guarantee_under_its_fault_model(entry):
     assert trial.simulate(entry, 0)
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @every_entry
 def test_an_entry_keeps_its_guarantee_under_its_fault_model_with_more_seeds(entry):
     for seed in range(1, SEEDS):

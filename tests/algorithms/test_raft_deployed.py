@@ -139,7 +139,7 @@ def churn(cls, seed):
 
 
 @pytest.mark.parametrize(
-    "seed", [seed if seed < 2 else pytest.param(seed, marks=pytest.mark.slow) for seed in range(SEEDS)]
+    "seed", [seed if seed < 2 else pytest.param(seed, marks=pytest.mark.sweep) for seed in range(SEEDS)]
 )
 def test_all_extensions_are_linearizable_with_joins_departures_and_faults(seed):
     assert churn(DeployedRaft, seed)

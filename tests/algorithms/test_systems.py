@@ -34,7 +34,7 @@ def tablets(node):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 100, 10))
+@pytest.mark.parametrize("first", [0, *(pytest.param(first, marks=pytest.mark.sweep) for first in range(10, 100, 10))])
 def test_spanner_is_strictly_serializable_for_100_seeds_of_its_fault_model(first):
     [entry] = [entry for entry in systems.ENTRIES if entry.cls is Spanner]
     for seed in range(first, first + 10):

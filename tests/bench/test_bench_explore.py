@@ -46,7 +46,7 @@ def test_paxos_holds_only_if_a_proposer_adopts_the_accepted_value():
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not (shutil.which("spin") and shutil.which("gcc")), reason="needs Spin and gcc")
+@pytest.mark.skipif(not (shutil.which("spin") and shutil.which("gcc")), reason="needs Spin: apt install spin gcc")
 def test_the_command_compares_with_spin(monkeypatch):
     monkeypatch.setattr(bench, "INSTANCES", (Instance(TWO_PHASE, 3), Instance("ABD", 3)))
     result = CliRunner().invoke(main, ["bench", "explore", "--json", "--vs", "spin", "--rounds", "1"])

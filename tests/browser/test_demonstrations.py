@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from tests.browser.test_protocol_stage import AXE, SERIOUS
+from tests.browser.test_protocol_stage import SERIOUS
+from tests.support.extras import axe_source
 
 FIGURE = """
 const figure = document.querySelector(".gs-figure");
@@ -96,7 +97,6 @@ def test_a_class_without_rules_plays_without_a_switch(tools: ModuleType, chromiu
 @pytest.mark.slow
 @pytest.mark.parametrize("theme", ["light", "dark"])
 def test_it_has_no_serious_fault_of_accessibility(tools: ModuleType, chromium: Any, tmp_path: Path, theme: str) -> None:
-    assert AXE.exists(), "run `make front-end` first"
     open_pbft(tools, chromium, tmp_path, theme).click()
-    chromium.execute_script(AXE.read_text(encoding="utf-8"))
+    chromium.execute_script(axe_source())
     assert chromium.execute_script(SERIOUS) == []

@@ -9,8 +9,8 @@ from gostore.explore.search_config import setup_for
 from gostore.lab.exam.executions import setup_of, state_graph
 from gostore.lab.exam.questions import AnswerType
 from gostore.lab.exam.sheets import read_exam
-from tests.browser.test_protocol_stage import AXE
 from tests.lab.exam.exams import create, mark, parts_of
+from tests.support.extras import axe_source
 
 pytestmark = pytest.mark.slow
 
@@ -61,9 +61,8 @@ def test_a_page_is_answered_saved_and_marked(tools, chromium, tmp_path):
     assert (student["roster_id"], student["points_max"] - student["points"], student["remarks"]) == ("1012", 1, [])
     assert tools.errors_of(chromium) == []
     assert [url for url in tools.requests_of(chromium) if url.startswith(("http", "ws"))] == []
-    if AXE.exists():
-        chromium.execute_script(AXE.read_text("utf-8"))
-        assert chromium.execute_script(VIOLATIONS) == []
+    chromium.execute_script(axe_source())
+    assert chromium.execute_script(VIOLATIONS) == []
 
 
 def test_a_page_offers_exactly_the_steps_of_the_engine_also_after_a_violation(tools, chromium, tmp_path):

@@ -8,7 +8,8 @@ import pytest
 
 import gostore as gs
 from tests.browser.served_view import ServedView
-from tests.browser.test_protocol_stage import AXE, SERIOUS
+from tests.browser.test_protocol_stage import SERIOUS
+from tests.support.extras import axe_source
 
 SHOWN = """
 return [...document.querySelectorAll(`.gs-view :is(${arguments[0]})`)]
@@ -63,7 +64,7 @@ def test_the_store_shows_a_control_when_it_is_needed_or_asked_for(store, tools, 
 def test_the_folded_view_is_legible_and_accessible(store, tools, chromium, layout):
     if layout == "beside":
         store.click(".gs-to-beside")
-    chromium.execute_script(AXE.read_text(encoding="utf-8"))
+    chromium.execute_script(axe_source())
     for is_dark in (False, True):
         store.set_theme(is_dark)
         store.wait("a layout without overlaps", lambda: not chromium.execute_script(tools.OVERLAPS))

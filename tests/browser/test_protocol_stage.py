@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import sys
-from pathlib import Path
 
 import networkx as nx
 import pytest
@@ -12,9 +10,9 @@ from selenium.webdriver.support.select import Select
 
 import gostore as gs
 from tests.browser.served_view import ServedView
+from tests.support.extras import axe_source
 from tests.support.view_gallery import GALLERY, Echo
 
-AXE = Path(sys.prefix, "front-end/node_modules/axe-core/axe.min.js")
 SERIOUS = """
 return axe.run(".gs-view", { iframes: false }).then(({ violations }) => violations
   .filter(({ impact }) => ["serious", "critical"].includes(impact))
@@ -46,7 +44,6 @@ def show(tools, chromium, tmp_path):
 
 @pytest.mark.slow
 def test_eight_unfamiliar_protocols_are_readable_and_accessible(show, chromium):
-    assert AXE.exists(), "run `make front-end` first"
     violations = []
     for number, (name, exhibit) in enumerate(GALLERY.items()):
         with show(exhibit.simulate(), name, **exhibit.encodings) as page:
@@ -58,7 +55,7 @@ def test_eight_unfamiliar_protocols_are_readable_and_accessible(show, chromium):
             page.set_theme(number % 2 == 1)
             page.unfold()
             page.click(".gs-to-encodings")
-            chromium.execute_script(AXE.read_text(encoding="utf-8"))
+            chromium.execute_script(axe_source())
             violations += chromium.execute_script(SERIOUS)
     assert not violations, str(violations)
 

@@ -7,7 +7,8 @@ import pytest
 
 import gostore as gs
 from docs.pictures.screenshots import leaders_in, reference_of
-from tests.browser.test_protocol_stage import AXE, SERIOUS
+from tests.browser.test_protocol_stage import SERIOUS
+from tests.support.extras import axe_source
 from tests.support.film_gallery import Wave, lost_update
 from tests.support.view_gallery import Echo, PushSum
 
@@ -83,12 +84,12 @@ def test_a_saved_page_steps_scrubs_and_shows_a_node(tools, chromium, tmp_path, s
     page.expect(".gs-play", "Replay")
     assert tools.errors_of(chromium) == []
     assert [url for url in tools.requests_of(chromium) if url.startswith(("http", "ws"))] == []
-    for theme in ("light", "dark") if AXE.exists() else ():
+    for theme in ("light", "dark"):
         media = {"features": [{"name": "prefers-color-scheme", "value": theme}]}
         chromium.execute_cdp_cmd("Emulation.setEmulatedMedia", media)
         chromium.refresh()
         page.find(".gs-film-next").click()
-        chromium.execute_script(AXE.read_text("utf-8"))
+        chromium.execute_script(axe_source())
         assert chromium.execute_script(SERIOUS) == []
 
 

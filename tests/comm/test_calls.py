@@ -94,7 +94,7 @@ def busy_world(seed: int, count: int) -> World:
     return world
 
 
-@pytest.mark.slow  # minutes: rare coincidences need many calls
+@pytest.mark.sweep  # minutes: rare coincidences need many calls
 def test_at_most_once_over_a_million_calls() -> None:
     ended = Counter[str]()
     for seed in range(501):

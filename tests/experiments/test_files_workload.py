@@ -27,7 +27,7 @@ def test_lost_and_copied_disks_lose_no_acknowledged_file(seed: int) -> None:
     assert run_files(seed, nodes=3, seconds=3.0, profile="disks").wrong == []
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("profile", ["disks", "promised"])
 def test_new_seeds_lose_no_acknowledged_file(profile: str) -> None:
     """Other seeds for each commit."""

@@ -1,6 +1,6 @@
-"""Seeds with the faults that the services promise to survive: five of them always, a hundred in `make slow`.
+"""Seeds with the faults that the services promise to survive: two of them always, a hundred in `make sweeps`.
 
-`make slow` also runs some with all faults, on seeds that follow from the commit. `make soak` runs far more.
+`make sweeps` also runs some with all faults, on seeds that follow from the commit. `make soak` runs far more.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ ENOUGH = {
     "suspect": 100, "refute": 100, "master": 100, "raft_leader": 500, "raft_snapshot": 100,
     "raft_configuration": 500, "commit": 5_000, "operations": 5_000,
 }  # fmt: skip
-"""A quiet run proves nothing: what must have happened at least so often in all of the slow ones."""
+"""A quiet run proves nothing: what must have happened at least so often in all runs together."""
 MORE = range(101, 161)
 """What is rare may happen seldom in a hundred seeds: more are run, with crashes only, until it has happened enough."""
 
@@ -39,12 +39,12 @@ def survive(seed: int, profile: str) -> Mapping[str, int]:
     return run.coverage
 
 
-@pytest.mark.parametrize("seed", [*QUICK, *(pytest.param(seed, marks=pytest.mark.slow) for seed in SLOW)])
+@pytest.mark.parametrize("seed", [*QUICK, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in SLOW)])
 def test_the_faults_that_are_survived(seed: int) -> None:
     survive(seed, "promised")
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.timeout(3_600)  # In a process that has not run the test above, this one simulates its seeds too.
 def test_the_runs_contain_enough_of_each_fault_and_event() -> None:
     runs = [(seed, "promised") for seed in (*QUICK, *SLOW)] + [(seed, "crash") for seed in MORE]
@@ -56,7 +56,7 @@ def test_the_runs_contain_enough_of_each_fault_and_event() -> None:
     assert not missing, "these have happened too seldom"
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("seed", seeds.of_this_commit())
 def test_no_promise_is_broken_on_new_seeds(seed: int) -> None:
     run = run_seed(seed, seconds=20.0, profile="swarm")

@@ -133,7 +133,7 @@ def test_an_exception_at_any_moment_returns_a_result(name):
     check_moments(name, raise_interrupt, 6)
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("name", SEARCHES)
 def test_a_signal_at_many_moments_returns_a_result(name):
     check_moments(name, send_signal, 100)

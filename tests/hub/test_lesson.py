@@ -34,7 +34,7 @@ wait_headline(f"{leader} is down.")
 room.faults.restart_sync(leader)
 wait_headline("Five nodes, all healthy.")
 """
-MISSING = "make slow installs the proxy of JupyterHub where npm is installed"
+MISSING = "the proxy of JupyterHub is not installed: install npm, and run `make setup-npm`"
 ECHO = "class Echo:\n    def on_request(self, request):\n        return request.kind\n"
 RECORD = f"""{ECHO}
 with gs.simulate(2, protocol=Echo) as cluster:

@@ -72,7 +72,7 @@ def test_the_game_has_the_nodes_and_the_main_request_of_its_lab(number: str) -> 
             assert player.game.act(option.step).kind != "failed", (file.name, player.game.now.wrong)
 
 
-@pytest.mark.parametrize("runs", [2, pytest.param(30, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("runs", [2, pytest.param(30, marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("number", a_third_of(LABS))
 def test_the_property_accepts_every_solution(number: str, runs: int) -> None:
     for name, solution in solutions_of(LABS[number]).items():

@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 import gostore as gs
+from tests.support.extras import import_or_skip
 
-pytest.importorskip("cosmic_ray")
+import_or_skip("cosmic_ray", extra="mutation")
 pytest.importorskip("resource")
 
 

@@ -9,6 +9,7 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from tests.project.first_pull_request import commands_of
 from tests.project.plain_installation import all_commands
 from tests.selection import record
 
@@ -59,6 +60,12 @@ def test_the_workflow_calls_every_stage():
     shards = [options for stage, options in jobs if stage == "tests"]
     assert shards == [f" --shard {number}/{len(shards)}" for number in range(1, len(shards) + 1)]
     assert ".ci/run --all system ${{ matrix.job }}" in workflow
+
+
+def test_the_stage_for_contributors_takes_their_steps_in_order():
+    starts = [" ".join(command.split()[:2]) for command in commands_of(read("CONTRIBUTING.md"))]
+    expected = ["make test", "source .venv/bin/activate", "git switch", "make check", "make lint", "git commit"]
+    assert [start for start in dict.fromkeys(starts) if start in expected] == expected
 
 
 def test_the_lock_file_satisfies_every_dependency():

@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 import gostore as gs
-from docs.website.gallery import pages, products
+from docs.website.gallery import products
 from docs.website.gallery.cards import read_card, read_cards
 from tests.algorithms.entry import Cost
+from tests.support.extras import import_or_skip
 
 SCRIPT = '''"""Echo
 
@@ -44,6 +45,7 @@ def test_every_algorithm_has_a_card_whose_script_runs_it():
 
 
 def test_the_card_of_an_entry_is_its_demonstration(tmp_path, monkeypatch):
+    pages = import_or_skip("docs.website.gallery.pages", extra="docs")
     monkeypatch.setattr(products, "CACHE", tmp_path)
     [card] = [card for card in read_cards() if card.name == "causal_broadcast"]
     made = products.products_of(replace(card, subject=replace(card.subject, measure=list)))

@@ -156,7 +156,7 @@ def run(engine, cls):
 
 
 @pytest.mark.parametrize(
-    "numbers", [range(5), *(pytest.param(range(n, n + 40), marks=pytest.mark.slow) for n in range(0, 200, 40))]
+    "numbers", [range(5), *(pytest.param(range(n, n + 40), marks=pytest.mark.sweep) for n in range(0, 200, 40))]
 )
 def test_a_replay_has_the_state_of_its_simulation(generated, numbers):
     for number in numbers:
@@ -166,7 +166,7 @@ def test_a_replay_has_the_state_of_its_simulation(generated, numbers):
 
 
 @pytest.mark.processes
-@pytest.mark.parametrize("number", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in range(1, 20))])
+@pytest.mark.parametrize("number", [0, *(pytest.param(n, marks=pytest.mark.sweep) for n in range(1, 20))])
 def test_real_processes_have_the_state_of_a_simulation(generated, number):
     cls = generated(number)
     assert run(gs.launch, cls)[0] == run(gs.simulate, cls)[0], class_source(number)

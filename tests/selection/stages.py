@@ -16,8 +16,8 @@ from typing import NamedTuple
 from tests.selection import record, source
 from tests.selection.changes import History
 
-ROTATION_COMMITS = 120
-"""So many consecutive commits reach every test. A turn then takes about two CPU minutes."""
+ROTATION_COMMITS = 126
+"""So many consecutive commits reach every test. A turn then takes under two CPU minutes."""
 
 SHORT_MINUTES = 15
 LONG_MINUTES = 45
@@ -33,10 +33,11 @@ STAGE_FILES = {
     "platforms": rf"\.ci/(wine|piped)|tests/platforms/|gostore/system/|gostore/launch/spawn|{_DEPENDENCIES}",
     "tab": r"docs/tab/|tests/browser/in_a_tab|gostore/system/browser",
     "labs": r"gostore/lab/proof",
+    "contributor": rf"CONTRIBUTING\.md|\.pre-commit|run\.py|tests/project/first_pull_request|{_DEPENDENCIES}",
 }
 """The stages of the rotation, in the order in which they run, and the start of the paths that make each one due."""
 
-ONE_SCOPE = {"website"}
+ONE_SCOPE = {"website", "contributor"}
 """The stages whose sample is already everything."""
 
 

@@ -33,13 +33,13 @@ def test_a_change_decides_the_time_limit_and_the_stages(paths, minutes, jobs):
 
 
 def test_the_rotation_reaches_every_sample_of_every_stage(repository, monkeypatch):
-    monkeypatch.setattr(stages, "ROTATION_COMMITS", 12)
+    monkeypatch.setattr(stages, "ROTATION_COMMITS", 14)
     plans = []
-    for _ in range(12):
+    for _ in range(14):
         repository.commit()
         plans.append(stages.find_plan(repository.root, "HEAD"))
-    assert sorted(plan.turn for plan in plans) == list(range(12))
-    assert len({(*plan.jobs, plan.stage_turn % 2) for plan in plans}) == 12
+    assert sorted(plan.turn for plan in plans) == list(range(14))
+    assert len({(*plan.jobs, plan.stage_turn % 2) for plan in plans}) == 14
 
 
 def test_every_file_counts_as_changed_without_the_commit_of_the_record(repository):

@@ -116,7 +116,7 @@ def test_a_mistake_in_saving_is_found_shrunk_and_replayed(mistake):
 
 
 @pytest.mark.parametrize(
-    "seeds", [range(4), *(pytest.param(range(n, n + 100), marks=pytest.mark.slow) for n in range(0, 1000, 100))]
+    "seeds", [range(4), *(pytest.param(range(n, n + 100), marks=pytest.mark.sweep) for n in range(0, 1000, 100))]
 )
 def test_correct_saving_passes(seeds):
     result = search(StateFile, None, seeds=seeds)
@@ -124,7 +124,7 @@ def test_correct_saving_passes(seeds):
     assert result.checked.seen["faults"] > 2 * len(seeds)
 
 
-@pytest.mark.parametrize("seeds", [2, pytest.param(40, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seeds", [2, pytest.param(40, marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("journal", ["delete", "truncate", "wal"])
 def test_sqlite_keeps_its_commits_unless_syncs_are_off(journal, seeds):
     assert search(Database, journal, "full", seeds=seeds, faults="crash")

@@ -17,7 +17,7 @@ def assert_balanced(totals):
     assert totals["sent"] + totals["duplicated"] == accounted
 
 
-@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 16))])
+@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(4, 16))])
 @pytest.mark.parametrize(
     "options",
     [

@@ -44,7 +44,7 @@ def lines(command: list[str]) -> dict[str, object]:
 def test_a_tab_answers_as_a_computer_does(labs: tuple[str, ...], mistakes: int) -> None:
     if not (TOOLS / "wheels").is_dir() or not shutil.which("node"):
         assert not os.environ.get("REQUIRE_BROWSER"), "make installs what this needs where npm is installed"
-        pytest.skip("Python for browsers is not installed: install npm, then run make slow")
+        pytest.skip("Python for browsers is not installed: install npm, and run `make setup-npm`")
     script = Path(__file__).with_name("same.py")
     node = ["node", ROOT / "docs/tab/run.mjs", TOOLS, ROOT, LIBRARIES, script, "/gostore/labs"]
     tab = lines([*map(str, node), str(mistakes), *labs])

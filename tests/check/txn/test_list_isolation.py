@@ -121,7 +121,7 @@ def test_verdicts_equal_those_of_brute_force():
     assert all(outcomes[level, expected] > 2 for level in LEVELS for expected in (False, True)), outcomes
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("first", [1000, 3000])
 def test_verdicts_equal_those_of_brute_force_on_many_histories(first):
     compare(range(first, first + 2000))

@@ -92,7 +92,7 @@ def test_what_is_in_the_way_of_one_file_concerns_no_other(cluster: Testbed, tmp_
     }
 
 
-@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 40))])
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(2, 40))])
 def test_nodes_that_are_killed_lose_nothing_that_was_acknowledged(seed: int) -> None:
     """And what was written since is not overwritten by what a node had begun."""
     with gs.simulate(5, seed=seed) as cluster:

@@ -27,7 +27,7 @@ def test_async_tables_have_the_verdicts_of_the_reference():
     assert all(outcomes[kind] for kind in ("holds", "violated", "same states")), outcomes
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("first", of_this_commit(1))
 def test_async_tables_on_the_seeds_of_this_commit(first):
     compare_async(range(first, first + 6 * len(FAMILIES)))

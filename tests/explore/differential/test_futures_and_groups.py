@@ -35,7 +35,7 @@ def test_the_tables_have_the_verdicts_of_the_reference(variant):
     assert all(outcomes[kind] for kind in ("holds", "violated", "same states")), outcomes
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @VARIANTS
 @pytest.mark.parametrize("first", of_this_commit(1))
 def test_the_tables_on_the_seeds_of_this_commit(first, variant):

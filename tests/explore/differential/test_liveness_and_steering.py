@@ -191,7 +191,7 @@ def test_a_vacuous_check_states_its_bound_on_duplicates():
     assert compare_eventually(Case(6107632)) == "inconclusive"
 
 
-@pytest.mark.parametrize("seeds", [range(5), pytest.param(range(5, 40), marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seeds", [range(5), pytest.param(range(5, 40), marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("fault_model", [{"restarts": False, "crashes": 1}, {"channels": "lossy-fifo"}], ids=str)
 @pytest.mark.parametrize("compare", [compare_steering, compare_eventually, compare_eventually_always])
 def test_other_fault_models_agree_with_brute_force(compare, fault_model, seeds):
@@ -199,7 +199,7 @@ def test_other_fault_models_agree_with_brute_force(compare, fault_model, seeds):
     assert outcomes["skipped"] < outcomes.total() * 2 / 3, outcomes
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("first", of_this_commit(2))
 @pytest.mark.parametrize("compare", EXPECTED)
 def test_the_search_agrees_with_brute_force_on_the_seeds_of_this_commit(compare, first):

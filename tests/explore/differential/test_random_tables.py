@@ -37,7 +37,7 @@ def test_the_search_agrees_with_the_reference(family):
         assert outcomes["violated"]
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("first", of_this_commit())
 def test_the_search_agrees_with_the_reference_on_the_seeds_of_this_commit(first):
     outcomes_of(range(first, first + SEEDS_PER_SLOW_CASE))

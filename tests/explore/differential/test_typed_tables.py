@@ -38,7 +38,7 @@ def test_typed_tables_have_the_verdicts_of_the_reference():
     assert all(outcomes[kind] for kind in ("holds", "violated", "same states", "moving clients")), outcomes
 
 
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("first", of_this_commit(1))
 def test_typed_tables_on_the_seeds_of_this_commit(first):
     compare_typed(range(first, first + 4 * len(FAMILIES)))

@@ -158,7 +158,7 @@ def test_a_reading_that_a_library_refuses_is_inconclusive(define):
 
 
 # A state is expanded as soon as `prune` is false at one of its times, so the other times are not tried.
-@pytest.mark.slow
+@pytest.mark.sweep
 @pytest.mark.parametrize("path", [path for path in PATHS if not path.startswith("prune")])
 @pytest.mark.parametrize("draw", ["self.me.now()", "random.random()", "random.randrange(3)"])
 @pytest.mark.parametrize("use", ["bool(own > 0.9)", "int(own * 7) % 2 == 1", "str(own) > '0.9'"])
@@ -283,7 +283,7 @@ def dependent_expressions(rng, scope):
             yield draw, use, set(results)
 
 
-@pytest.mark.parametrize(("seed", "count"), [(0, 15), pytest.param(1, 400, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(("seed", "count"), [(0, 15), pytest.param(1, 400, marks=pytest.mark.sweep)])
 def test_a_proof_has_seen_each_result_that_real_ids_give(define, seed, count):
     expressions = dependent_expressions(random.Random(seed), vars(define("1", "None")))
     missed = []

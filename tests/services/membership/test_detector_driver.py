@@ -34,7 +34,7 @@ def names(count: int) -> tuple[str, ...]:
     return tuple(f"n{number}" for number in range(1, count + 1))
 
 
-@pytest.mark.parametrize("crashes", [CRASHES, pytest.param(MORE_CRASHES, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("crashes", [CRASHES, pytest.param(MORE_CRASHES, marks=pytest.mark.sweep)])
 def test_all_survivors_agree_soon_that_one_is_gone(crashes: int) -> None:
     """Every node crashes again and again, the master among them, and while others are back for a moment only."""
     with World(1) as world:

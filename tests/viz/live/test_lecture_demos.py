@@ -96,7 +96,8 @@ def test_a_scene_that_fails_says_why_and_another_can_begin(stage: Any) -> None:
 @pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.timeout(3000)
-def test_each_scene_runs_again_and_again_beside_other_clusters() -> None:
+@pytest.mark.parametrize("rounds", [2, pytest.param(ROUNDS, marks=pytest.mark.sweep)])
+def test_each_scene_runs_again_and_again_beside_other_clusters(rounds: int) -> None:
     failed = []
     with contextlib.ExitStack() as others:
         for _ in range(NEIGHBOURS):
@@ -105,7 +106,7 @@ def test_each_scene_runs_again_and_again_beside_other_clusters() -> None:
             cluster.wait_settled_sync()
             room = Room(cluster)
             assert room.director.titles(cluster) == [scene.title for scene in SCENES]
-            for number in range(ROUNDS):
+            for number in range(rounds):
                 for scene in SCENES:
                     room.director.start(scene.title)
                     if room.until("ask") == "ask":
