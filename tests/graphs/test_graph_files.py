@@ -338,6 +338,31 @@ def test_a_pajek_vertex_without_a_name_is_called_by_its_number(tmp_path, vertice
     assert (list(graph), list(graph.edges)) == (labels, [tuple(labels[:2])])
 
 
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("a.net", "*Vertices 3\n*Edgeslist\n1 2 3\n"),
+        ("a.net", "*Network star\n*Vertices 3\n*Arcs\n1 2\n*Arcslist\n1 3\n2\n*Edges\n"),
+        ("a.net", '# a star\n*Vertices 3\n*Edges :1 "near"\n# from to\n1 2\n*Edges :2 "far"\n1 3\n'),
+        ("a.md", "| from | to |\n|:---|---:|\n| 1 | 2 |\n| 1 | 3 |\n"),
+        ("a.md", "| from | to |\n|-|-|\n| 1 | 2 |\n| 1 | 3 |\n"),
+        ("a.txt", "+---+---+\n| u | v |\n+===+===+\n| 1 | 2 |\n| 1 | 3 |\n+---+---+\n"),
+        ("a.txt", "from  to\n----  --\n1     2\n1     3\n"),
+    ],
+)
+def test_lists_comments_and_horizontal_lines_change_no_edge(tmp_path, name, text):
+    graph = read(tmp_path, text, name)
+    assert (list(graph), list(graph.edges)) == ([1, 2, 3], [(1, 2), (1, 3)])
+
+
+def test_a_file_of_lgl_is_refused_or_warned_of(tmp_path, capsys):
+    text = "# 1\n2 7\n# 2\n3 9\n"
+    with pytest.raises(BadRequest, match="LGL"):
+        read(tmp_path, text, "a.lgl")
+    read(tmp_path, text, "a.txt")
+    assert "LGL" in capsys.readouterr().err
+
+
 @pytest.mark.parametrize("suffix", WRITERS)
 def test_the_limit_of_nodes_is_exact_in_every_format(tmp_path, suffix):
     WRITERS[suffix](nx.path_graph(6), file := tmp_path / f"graph.{suffix}")

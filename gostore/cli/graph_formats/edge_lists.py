@@ -19,6 +19,8 @@ SAMPLE_LINES: Final = (1_000, 10_000)
 """The nodes in this many first lines of a longer file are counted before the whole file is analysed."""
 
 _BOOLEANS: Final = {"true": True, "false": False}
+_HEADING: Final = re.compile(r"^# (\S+) *$", re.MULTILINE)
+"""Matches the line with which the format LGL begins the neighbours of a node."""
 _THOUSANDS: Final = re.compile(r"[+-]?[1-9]\d{0,2}(,\d{3})+")
 _DECIMAL_COMMA: Final = re.compile(r"[+-]?(0,\d+|\d*,(\d{1,2}|\d{4,}))")
 """Matches a number whose comma cannot group thousands."""
@@ -63,6 +65,11 @@ def parse_edge_list(
         nodes = _nodes_in(row, layout)
         attributes = {name: values[number] for name, values in columns.items() if values[number] is not None}
         graph.add_edges_from([(*nodes, attributes | (row.attributes or {}))])
+    headings = _HEADING.findall(text) if _HEADING.match(text) else []
+    if any(heading in graph for heading in headings[1:]):
+        _warn(
+            ["lines of a # and a node were read as comments; if the file is LGL, which has no reader here, convert it"]
+        )
     return graph
 
 

@@ -26,6 +26,9 @@ _GEXF_1_1: Final = "{http://www.gexf.net/1.1draft}"
 _TUPLE: Final = re.compile(r"\([\d, -]*\)")
 """Matches a label such as ``(0, 1)``, whose space separates no nodes."""
 
+_PAJEK_EDGES: Final = {"*edges": "*Edges", "*edgeslist": "*Edges", "*arcs": "*Arcs", "*arcslist": "*Arcs"}
+"""The heading that networkx needs for each section of edges. In a list, a vertex is followed by all its neighbours."""
+
 _UNSUPPORTED: Final = {
     "Matrix Market": (r"%%MatrixMarket", (".mtx",)),
     "DOT": (r"(strict\s+)?(di)?graph\b[^\n\[,;]*\s*\{", (".dot", ".gv")),
@@ -35,6 +38,7 @@ _UNSUPPORTED: Final = {
     "LEDA": (r"(#.*\n)*LEDA\.GRAPH", (".leda",)),
     "UCINET": (r"(?i:dl[\s,]+n\s*=)", (".dl",)),
     "TGF": (r"(?!)", (".tgf",)),
+    "LGL": (r"(?!)", (".lgl",)),
     "SIF": (r"(?!)", (".sif",)),
 }
 """The beginning and the suffixes of the formats that could be mistaken for an edge list."""
@@ -138,9 +142,9 @@ def _parse_json(text: str, is_directed: bool) -> nx.Graph:
 
 
 def _parse_pajek(text: str, is_directed: bool) -> nx.Graph:
-    lines = [line.strip() for line in text.split("\n") if line.strip() and not line.lstrip().startswith("%")]
+    lines = [line.strip() for line in text.split("\n") if line.strip() and not line.lstrip().startswith(("%", "#"))]
     sections = [line.split()[0].lower() for line in lines if line.startswith("*")]
-    lines = _with_all_vertices(lines)
+    lines = _with_all_vertices(_with_single_edges(lines))
     # Pajek writes the headings of empty sections too, and networkx would take the first for the kind of all edges.
     followers = [*lines[1:], "*"]
     is_empty = [line[0] == after[0] == "*" for line, after in zip(lines, followers, strict=True)]
@@ -152,6 +156,24 @@ def _parse_pajek(text: str, is_directed: bool) -> nx.Graph:
     if len(graph) != int(lines[0].split()[1]):
         raise ValueError("its vertices do not have distinct names, or its edges name other vertices")
     return nx.MultiGraph(graph) if "*arcs" not in used and not is_directed else graph
+
+
+def _with_single_edges(lines: list[str]) -> list[str]:
+    """Return a Pajek file's lines with one edge in each, and with successive sections of one kind joined."""
+    result = []
+    section = ""
+    for line in lines:
+        first, *rest = line.split()
+        if line.startswith("*"):
+            heading = _PAJEK_EDGES.get(first.lower(), line)
+            if heading != _PAJEK_EDGES.get(section):
+                result.append(heading)
+            section = first.lower()
+        elif section in ("*edgeslist", "*arcslist"):
+            result += [f"{first} {neighbour}" for neighbour in rest]
+        else:
+            result.append(line)
+    return result
 
 
 def _with_all_vertices(lines: list[str]) -> list[str]:

@@ -14,6 +14,8 @@ SEPARATORS: Final = {"\t": "tabs", ";": "semicolons", ",": "commas", "|": "bars"
 
 _DICTIONARY: Final = re.compile(r"""[\s,;|]"?(\{(?:\s*\}|\s*['"\d].*\}))"?[\s,;]*$""")
 _TUPLE: Final = re.compile(r"(?:^|(?<=[\s,;|]))\((?:[^()]|\([^()]*\))*,(?:[^()]|\([^()]*\))*\)(?=$|[\s,;|])")
+_RULE: Final = re.compile(r"(?=.*[-=]{2})[-=:+|,;\s]+|\s*\|(\s*:?-:?\s*\|)+\s*")
+"""Matches a horizontal line of a table in Markdown, reStructuredText or the output of a database's shell."""
 _SPACES_AND_DECIMAL_COMMAS: Final = re.compile(r"[^\s,]+ +[^\s,]+( +-?\d+(,\d+)?)+")
 
 
@@ -45,7 +47,7 @@ class Table:
 
 def split_table(text: str) -> Table:
     """Return the rows of a text that are neither empty nor comments. Raises ``ValueError``."""
-    lines = text.split("\n")
+    lines = ["" if _RULE.fullmatch(line) else line for line in text.split("\n")]
     declared = re.fullmatch(r'"?sep=([\t;,|])"?', lines[0])  # Excel's way to state the separator
     if declared:
         lines[0] = ""
