@@ -5,6 +5,16 @@ of clients, :mod:`gostore.check.models` has the sequential specifications they a
 :mod:`gostore.check.io.formats` reads history files, including those of Jepsen.
 
 Apart from its sub-packages, the package is flat, because a specification refers to every kind of property.
+
+A class names its ``Problem`` (``problems/``), which ``problems/scenarios.py`` turns into specifications. The decorator
+stores only names and plain values, because every node runs it. ``gs.run`` runs them on a simulated cluster
+(``problems/problem_run.py``). A problem's properties read each node's *record* of requests and deliveries
+(``check/run_records.py``). A cluster derives the records from its history (``testbed/cluster_records.py``). The model
+checker keeps them in the nodes' states, and starts again with more detail when a property first needs it
+(``explore/model/record_monitor.py``).
+
+The monitors of the model checker (``explore/model/*monitor*.py``) call the checkers of ``check/`` on the history or the
+deliveries so far. Only linearizability has a separate incremental algorithm, which merges more states.
 """
 
 from __future__ import annotations

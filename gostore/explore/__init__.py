@@ -5,6 +5,36 @@ the shortest counterexample. :mod:`gostore.explore.model.global_state` defines t
 :mod:`gostore.explore.search.subsumption_search` searches its state space,
 :mod:`gostore.explore.diagnosis.turning_point` diagnoses a counterexample, and
 :mod:`gostore.explore.replay.counterexample` replays it in a simulated cluster.
+
+The path of a search
+--------------------
+1. The specification is compiled into classes, clients and a property monitor (``explore/search_config.py``).
+2. Each node state is copied and numbered, with the variables that its code can reach
+   (``explore/model/object_states.py``, ``explore/model/node_instance.py``).
+3. A callback runs once for each pair of node state and event, and its result is cached
+   (``explore/model/transitions.py``).
+4. The rules define a global state, its enabled steps and their successors (``explore/model/global_state.py``).
+5. A search algorithm is chosen for the network model, and runs with growing fault budgets (``explore/run.py``,
+   ``explore/search/selection.py``, ``explore/safety_session.py``).
+6. Further searches check the ends of executions for deadlocks and missing deliveries (``explore/end_checks.py``).
+7. For liveness and time, a budget of timers that the user left out is raised level by level
+   (``explore/timer_levels.py``).
+8. Monitors and invariants check each new state; ``eventually`` and ``eventually_always`` need a search for fair cycles
+   (``explore/model/monitors.py``, ``explore/liveness/fair_model.py``).
+9. With time, a state has a zone and clock readings are symbolic; a linear program gives a counterexample exact times
+   (``explore/timing/continuous_time.py``, ``explore/timing/concrete_trace.py``).
+10. The simulator tests a search that has found nothing (``explore/second_opinion.py``,
+    ``explore/sampling/cluster_run.py``).
+11. A counterexample is confirmed in the simulator, and encoded as a token (``explore/confirmation.py``,
+    ``explore/counterexample_token.py``).
+12. The outcome is "holds" only if nothing within the bounds was left out (``explore/model/approximations.py``,
+    ``explore/report.py``).
+
+The search begins with optimistic assumptions, such as that global variables are constant, and verifies them at run
+time. If one fails, it starts again with that state tracked (``HiddenStateFound``). It also starts again if calls recur,
+and then renumbers them after each step (``explore/model/call_numbers.py``). Once a protocol draws unique IDs, it and
+the properties run with hooks on their operands (``explore/model/id_uses.py``). The reductions (``explore/merging/``,
+``explore/symmetry/``) are verified in the same way, and the differential tests compare them with a naive explorer.
 """
 
 from __future__ import annotations

@@ -13,6 +13,24 @@ A lab is a folder ``labs/NN_name`` with these files:
 * ``wrong.py``: common bugs that the checks must catch.
 * ``hidden.py`` (optional): checks that students do not get.
 * ``break_it.py`` (optional): a game in which students expose those bugs; see :mod:`gostore.lab.grading.break_it`.
+
+The path of a grade
+-------------------
+A lab is a folder with a text, checks and solutions. ``lab/labs.py`` loads the folder, and finds a lab by its number,
+its folder name or a standard name from ``lab.toml``. ``lab/proof.py`` validates a lab against its solutions and planted
+bugs, and ``lab/search_bounds.py`` suggests bounds for its model-checking runs. Every injected fault passes
+``lab/fault_gate.py``, which enforces the lab's fault model. ``lab/attacks/`` is the adversary that steers messages and
+crashes. It records its actions as a schedule, and minimizes a failure by replaying parts of that.
+``lab/student_wheel.py`` builds a wheel of GoStore without the solutions.
+
+A submission runs in a sandboxed process, which returns only values and the actions of the core in ``protocol/node.py``.
+The simulated cluster, the checks and the points stay in the grader's process. The sandboxed process sets up and tests
+its restrictions before it receives the class, so any failure up to that point is a failure of the grader, not of the
+submission. ``lab/grading/attribution.py`` attributes later failures.
+
+If CPUs are free, further grader processes run the last checks in parallel (``lab/grading/parallel.py``). A browser has
+no processes, so a student's class runs in the grader's interpreter there (``lab/sandbox/in_process.py``), and the score
+is only feedback.
 """
 
 from __future__ import annotations

@@ -5,6 +5,68 @@ them. ``prepare(Turn)`` compiles a class once so that many clusters can run it.
 
 The package is flat because its topics form no layers: the core needs values, roles and a node's neighbourhood, while
 the modules that prepare roles, describe values and report activities need the core.
+
+The path of a message
+---------------------
+1. ``me.send`` checks the receiver, serializes the value and issues a ``Send`` (``protocol/me.py``,
+   ``protocol/values.py``).
+2. The core holds it back until an earlier ``me.save`` is on disk (``protocol/node.py``).
+3. The driver counts it, and hands it to the engine (``protocol/driver.py``).
+4. A simulation applies the faults, and schedules its arrival (``sim/protocol_process.py``, ``sim/net.py``).
+5. A real node sends it through the RPC layer instead (``launch/protocol_node.py``, ``comm/endpoint.py``).
+6. The receiver's driver passes it to its core, which calls ``on_message`` with a copy (``protocol/driver.py``,
+   ``protocol/node.py``).
+
+A search has no driver: the ``Send`` joins the messages in flight of the next global state.
+
+Values, coroutines and saved state
+----------------------------------
+A protocol's typed values (dataclasses, named tuples, enums) are serialized with the names of their class and fields
+(``protocol/value_headers.py``). Each party looks these names up in its own ``ClassTable``: a node in its copy of the
+source, a client in the user's program. A party without a table, such as the grader or a diagram, gets stand-ins. Roles
+and parameters become the last statement of a class's source (``protocol/role_programs.py``), so they reach every engine
+with it. So does the mark of a Byzantine node (``protocol/byzantine.py``).
+
+An ``async`` callback of a protocol runs without an event loop: its calls are ordinary messages and its timeouts
+ordinary timers (``protocol/tasks.py``), so drivers and recordings need no special case for it. The model checker
+identifies a suspended frame (``explore/model/copying/frame_state.py``) and rebuilds it by replaying the node's inputs
+(``explore/model/copying/state_recipes.py``).
+
+What a protocol node persists is one set of entries (``protocol/durable_state.py``): the value of ``me.save``, and the
+keys of ``me.storage``. A ``Write`` carries only the changed entries, and the node's file, a replay and the model
+checker each combine the writes with ``state_after``. A request's identity travels inside its number
+(``protocol/request_identity.py``), so wrappers of a core need no further argument.
+
+Layers and groups
+-----------------
+``me.use`` runs one protocol class inside another (``protocol/layers.py``). The inner object's ``me`` adds an address to
+its messages, calls and timers (``protocol/layer_messages.py``), and keeps its durable state in a scope of its own. The
+core dispatches by that address, and a delivery to the owner is a function call, so no engine has a special case for
+layers. Only code that copies a node's state must include ``core.layers``: the model checker and the checkpoints of
+recordings. ``protocol/layer_views.py`` shows and hides layers.
+
+A *group* narrows what ``me.nodes()`` and ``me.peers`` return, so algorithms need no code for it. The group of a role
+travels in the class's source with its parameters (``protocol/groups.py``). That of a layer is kept in ``core.layers``
+(``protocol/layer_network.py``), beside the peers and rounds that an owner may supply
+(``protocol/supplied_network.py``).
+
+Graphs and rounds
+-----------------
+A ``Topology`` (``protocol/topology.py``) is a tuple of node names, and a node's ``Neighbourhood`` is a sequence of its
+peers. Both therefore pass through every engine in place of these, without networkx. The end of a synchronous round is a
+reserved timer (``protocol/rounds.py``), which ``sim/rounds.py``, ``launch/rounds.py`` and
+``explore/model/lock_step.py`` fire.
+
+Inside GoStore, a node has only its name. Labels are translated where they enter: by ``Nodes.name_of`` for a cluster's
+calls, and by ``Core.name_of`` for ``me``. Every change of a graph, from one failed link to ``set_graph``, is a
+``GraphChange`` (``protocol/graph_change.py``), which ``testbed/graph_cluster.py`` plans and each backend applies in one
+method.
+
+State and timers
+----------------
+``protocol/object_attributes.py`` decides what an object's attributes are, and ``protocol/attribute_values.py`` copies
+them from a real process. ``tests/protocol/test_equal_state.py`` compares the engines. By its node's clock, a timer
+never fires early (``protocol/punctual_timer.py``, ``tests/protocol/test_timer_rule.py``).
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 The tokens of counterexamples are replayed by :mod:`gostore.explore.replay`, and those of ``gostore sim`` by
 :mod:`gostore.experiments.replay`.
+
+A protocol node records the inputs of its core (``recordings/``). Feeding the same inputs to the same core in a
+simulated cluster replays a run of real processes (``replay/replay_cluster.py``).
 """
 
 from __future__ import annotations

@@ -7,6 +7,22 @@ these, on which the modules ``host_*`` run ordinary programs.
 
 Apart from that sub-package, the package is flat on purpose. Its modules refer to each other too much to form layers:
 for example, the event loop opens sockets in the network, and the network posts callbacks to the event loop.
+
+The network
+-----------
+``Network.transit`` computes the arrival time on every kind of channel, from the nodes' placement (``sim/placement.py``)
+and the link. Nothing is stored per pair of nodes: faults are rules (``faults/link_rules.py``), and membership is one
+append-only table (``protocol/peer_names.py``). Small datagrams take a fast path that gives the same run
+(``sim/direct_driver.py``), and so do saves (``sim/direct_save.py``) and the messages of a round
+(``sim/round_driver.py``).
+
+Checked runs
+------------
+``WatchedRun`` (``sim/watched_run.py``) evaluates a specification's properties after every callback or replayed step,
+and refuses a field that it does not know. ``SpecifiedRun`` (``sim/specified_run.py``) adds the clients of ``ask``. The
+fault search, the second opinion, both replays and the labs' runs of a specification derive from these classes, and only
+choose what happens. A runner that chooses single messages, timers or clock readings, the labs' adversary included, does
+so through ``sim/steering.py``.
 """
 
 from __future__ import annotations

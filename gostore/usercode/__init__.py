@@ -44,4 +44,7 @@ file.
 
 This package knows nothing about clusters. The part that the store loads inside its nodes
 (:mod:`gostore.usercode.runtime.loader` and its imports) performs no I/O.
+
+*Protocol code*, of which each node has its own instrumented copy, is the user's modules, the entries of the library,
+and installed modules that define a protocol class.
 """

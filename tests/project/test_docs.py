@@ -164,6 +164,15 @@ def test_files_that_are_named_exist(name: str) -> None:
     assert [file for file in named if not any((place / file).exists() for place in (ROOT, ROOT / "gostore"))] == []
 
 
+def test_files_that_the_docstrings_of_packages_name_exist() -> None:
+    missing = []
+    for file in (ROOT / "gostore").rglob("__init__.py"):
+        named = re.findall(r"``(\w[\w/]*/\w+\.py)``", file.read_text(encoding="utf-8"))
+        places = (ROOT, ROOT / "gostore", file.parent)
+        missing += [name for name in named if not any((place / name).exists() for place in places)]
+    assert missing == []
+
+
 GENERATE = load(ROOT / "docs" / "generate.py")
 
 

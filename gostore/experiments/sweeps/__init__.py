@@ -13,4 +13,8 @@
 - :mod:`gostore.experiments.sweeps.compare` compares it with published results.
 
 This package imports nothing itself, because a worker needs only one of its modules.
+
+A sweep serializes its function with each row's settings (``experiments/sweeps/plan.py``). Every row and ``gs.rerun``
+start from a new copy of that value. Its hash (``usercode/capture/value_identity.py``) and the files that the row read
+decide whether a stored row is reused.
 """

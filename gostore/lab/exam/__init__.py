@@ -3,4 +3,8 @@
 A *form* (:mod:`~gostore.lab.exam.questions`) draws questions of one size from a random generator. An exam gives every
 student the same forms, drawn with a generator of the student's own. No key is written by hand: it comes from a checker,
 from a run of the library's algorithm, or from the model checker's state graph.
+
+The forms are listed in ``lab/exam/catalog.py``, and the generators are seeded from the lecturer's secret. An execution
+that a student writes is marked by following it in the state graph. A page has no Python, so it composes a table of
+single nodes' transitions (``lab/exam/step_tables.py``), which is built without the property.
 """

@@ -5,6 +5,10 @@ transactions.
 replicas, and :mod:`gostore.services.db.router` forwards requests to the leader of a shard. A shard
 (:mod:`gostore.services.db.shard`) is a state machine (:mod:`gostore.services.db.state_machine`) on top of a replicated
 log (:mod:`gostore.services.db.raft`).
+
+A lease is ordinary objects in two system containers (``core/lease_records.py``), so logs and snapshots have no format
+for it. Only its shard's leader knows the deadline (``services/db/lease_keeper.py``). Locks and elections are client
+code (``client/coordination/locks.py``).
 """
 
 from gostore.services.db.service import DbService
