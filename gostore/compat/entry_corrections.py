@@ -3,6 +3,8 @@
 A token or recording from before such a correction still opens, but its steps may no longer apply. The replay then names
 the correction, and the release that repeats the run. Add a row whenever a change to an entry alters its messages,
 timers, random draws or saved values for the same inputs.
+
+The *revision* in a token is the number of the last row that concerned its classes, so rows are only ever appended.
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ class Correction(NamedTuple):
 
 
 FIRST_LIBRARY_RELEASE: Final = "0.3.0.post2572+g7f63e5d95"
+SECOND_LIBRARY_RELEASE: Final = "0.3.0.post3022+g7bdb763b7"
 
 CORRECTIONS: Final[list[Correction]] = [
     Correction("heartbeat_detector", FIRST_LIBRARY_RELEASE, "HeartbeatDetector now suspects a node that was removed"),

@@ -22,7 +22,8 @@ from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.policy_slots import PolicySource
 from gostore.core.replay_token import TokenKind
-from gostore.explore.library_releases import released_text, released_text_with_ghs, without_group
+from gostore.explore.library_identity import identity_of
+from gostore.explore.library_releases import released_texts, revision_of
 from gostore.explore.model.clients import request_entry
 from gostore.explore.model.fixed_random import BRANCHING, SAMPLING
 from gostore.explore.model.global_state import Budget, Rules, Step
@@ -100,6 +101,12 @@ class Token:
         """The names of the nodes, as a topology if the search had a graph."""
         return tuple(self.classes) if self.properties.graph is None else Topology.from_wire(self.properties.graph)
 
+    @property
+    def revision(self) -> int:
+        """The revision of the library's modules that the search used, or 0 if the token states none."""
+        numbers = [stored.partition("@")[2] for stored in self.classes.values()]
+        return max((int(number[:9]) for number in numbers if number.isdecimal()), default=0)
+
     def predicates_in(self, spec: Specification) -> tuple[Predicate, ...]:
         """Return the predicate of ``spec`` that this token violates or reaches.
 
@@ -176,7 +183,7 @@ class Token:
                 raise ValueError("a request is addressed to a node that does not exist")
             return cls(
                 int(nodes), channels, Network(network), answers, requests, check, parsed_steps, what, kind,
-                dict(classes), properties,
+                {name: str(stored) for name, stored in dict(classes).items()}, properties,
             )  # fmt: skip
         except (ValueError, TypeError, msgpack.UnpackException) as error:
             raise BadRequest(f"the token {text[:24]}... is damaged ({error}): copy the whole token again") from None
@@ -195,26 +202,36 @@ def _parse_steps(wire: Iterable[Any]) -> tuple[Any, ...]:
 def hash_of(program: Runnable) -> str:
     """Return a short hash of the source code of a class, including the definitions that it uses.
 
-    An entry of the library keeps its hash when its text changes; see :mod:`gostore.explore.library_releases`.
+    A class of the library counts with its name instead of its text. If the source uses a module of the library that has
+    been corrected, "@" and the revision follow; see :mod:`gostore.explore.library_releases`.
     """
     return _hash_of_source(program.source)
 
 
 @functools.lru_cache(maxsize=64)
 def _hash_of_source(source: PolicySource) -> str:
-    return _hash_of_text(released_text(source))
+    digest = _hash_of_text(identity_of(source.source))
+    revision = revision_of(source)
+    return f"{digest}@{revision}" if revision else digest
 
 
 def _hash_of_text(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def has_hash(program: Runnable, stored: str) -> bool:
-    """Return whether a token of this or an earlier release may identify ``program`` by the hash ``stored``."""
-    if stored == hash_of(program):
+def has_hash(program: Runnable, stored: str, beside: Iterable[Runnable] = ()) -> bool:
+    """Return whether a token of any release or revision may identify ``program`` by the hash ``stored``.
+
+    ``beside`` are the programs of the cluster's nodes.
+    """
+    if stored.partition("@")[0] == hash_of(program).partition("@")[0]:
         return True
-    ungrouped = without_group(program.source)
-    return stored in (_hash_of_source(ungrouped), _hash_of_text(released_text_with_ghs(ungrouped)))
+    return stored in _released_hashes(program.source, frozenset(other.source for other in beside))
+
+
+@functools.lru_cache(maxsize=64)
+def _released_hashes(source: PolicySource, beside: frozenset[PolicySource]) -> frozenset[str]:
+    return frozenset(map(_hash_of_text, released_texts(source, beside)))
 
 
 def budget_of(steps: Iterable[TokenStep | Step]) -> Budget:

@@ -703,6 +703,6 @@ def play(
     if run is not None:
         player._draw(player.load(_shrunk_run(player, run)))
     if parsed is not None:
-        with naming_corrections(config.programs):
+        with naming_corrections(config.programs, parsed.revision):
             player._draw(player.load(parsed.steps))
     return player

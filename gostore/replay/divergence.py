@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from gostore.core.policy_slots import PolicySource
-from gostore.explore.library_releases import describe_corrections, released_text
+from gostore.explore.library_releases import describe_corrections, is_same_program
 from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import Recording
 from gostore.system import interpreter
@@ -53,7 +53,7 @@ def has_run(recording: Recording, node: str, program: Runnable) -> bool:
     present = program.source
     if recorded.name != present.name:
         return False
-    return recorded.source == present.source or released_text(recorded) == released_text(present)
+    return recorded.source == present.source or is_same_program(recorded.source, present.source)
 
 
 def _same_with(recording: Recording, seed: str) -> bool:

@@ -23,6 +23,9 @@ CALLBACKS: Final = {"on_start": 0, "on_message": 2, "on_timer": 1, "on_request":
 
 LIBRARY: Final = "gostore.algorithms"
 
+LIBRARY_MARK: Final = "  # the library's class "
+"""Precedes the dotted name of a captured class of the library, at the end of its source's first line."""
+
 _TELLING_CALLBACKS: Final = {**CALLBACKS, "on_round": 1, "on_link": 2}
 
 

@@ -1,4 +1,4 @@
-"""Tokens, recordings and saved state of the library's entries, as the first release with a library wrote them."""
+"""Tokens, recordings and saved state of the library's entries, as the first two releases with a library wrote them."""
 
 from __future__ import annotations
 
@@ -15,10 +15,14 @@ from gostore.compat.entry_corrections import CORRECTIONS, FIRST_LIBRARY_RELEASE,
 from gostore.core.errors import BadRequest
 from gostore.core.policy_slots import PolicySource
 from gostore.explore import library_releases
-from gostore.explore.counterexample_token import Token, has_hash
+from gostore.explore.counterexample_token import Token, has_hash, hash_of
+from gostore.explore.library_identity import identity_of
 from gostore.lab.library.omitted_entries import omitted_modules, replaced_files
+from gostore.protocol.class_loading import Program
 from gostore.recordings.recording import Recording
+from gostore.replay.divergence import has_run
 from gostore.usercode.module_bundle import BundledModule, append_bundle
+from tests.formats import write_library_v2 as second
 from tests.formats.write_library_v1 import (
     FOLDER,
     INSTALLATION,
@@ -27,10 +31,12 @@ from tests.formats.write_library_v1 import (
     SAVED,
     programs_of,
     results_of,
+    token_of,
     user,
 )
 
 STORED = json.loads((FOLDER / "samples.json").read_text(encoding="utf-8"))
+SECOND = json.loads((second.FOLDER / "samples.json").read_text(encoding="utf-8"))
 
 CORRECTED_TOKENS: dict[str, str] = {"Chord": "chord"}
 """The samples whose token no longer applies, each with the module whose correction is the reason."""
@@ -106,16 +112,69 @@ def test_nodes_recover_from_their_saved_state(name):
 )
 def test_an_entry_keeps_its_hashes(name):
     programs = programs_of(getattr(gs.algorithms, name))
-    assert [use for use, stored in STORED["hashes"][name].items() if not has_hash(programs[use], stored)] == []
+    hashes = STORED["hashes"][name]
+    assert [use for use in hashes if not has_hash(programs[use], hashes[use], [programs["role"]])] == []
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=() if name in ("PBFT", "LeaseRaft", "Maekawa") else pytest.mark.slow)
+        for name in SECOND["hashes"]
+    ],
+)
+def test_an_entry_keeps_the_hashes_of_the_second_release(name):
+    programs = second.programs_of(getattr(gs.algorithms, name))
+    pairs = zip(programs, SECOND["hashes"][name], strict=True)
+    assert [program.name for program, stored in pairs if not has_hash(program, stored, programs[-2:])] == []
+
+
+@pytest.mark.parametrize("name", SECOND["runs"])
+def test_a_token_and_a_recording_of_the_second_release_replay(name):
+    protocol = second.samples()[name].protocol
+    assert gs.replay(SECOND["runs"][name]["token"], protocol).reproduced
+    replay = gs.replay(second.FOLDER / f"{name}.gsrec", protocol)
+    assert (replay.reproduced, results_of(replay.cluster)) == (True, SECOND["runs"][name]["recorded"])
+
+
+@pytest.mark.parametrize("name", SECOND["runs"])
+def test_a_reworded_docstring_keeps_tokens_and_recordings(name):
+    token = Token.parse(SECOND["runs"][name]["token"])
+    node = token.names[0]
+    program, overrides, _ = gs.Specification(second.samples()[name].protocol).prepare(token.names, token.channels)
+    program = overrides.get(node, program)
+    reworded = program.with_source(replace(program.source, source=program.source.source.replace(' """', ' """So ', 1)))
+    assert hash_of(reworded) == hash_of(program)
+    assert has_hash(reworded, token.classes[node])
+    assert has_run(Recording.load(second.FOLDER / f"{name}.gsrec"), node, reworded)
+
+
+@pytest.mark.parametrize("constant", ["swim.UPDATES_MAX", "swim.SWIM.extra"])
+def test_an_assignment_to_the_library_changes_the_hash(constant, monkeypatch):
+    before = hash_of(Program.of(gs.algorithms.SWIM))
+    monkeypatch.setattr(f"gostore.algorithms.{constant}", 1, raising=False)
+    assert not has_hash(Program.of(gs.algorithms.SWIM), before)
+
+
+def test_a_token_is_excused_only_by_corrections_after_its_revision(monkeypatch):
+    token = Token.parse(token_of(SAMPLES["Raft"]))
+    broken = str(replace(token, steps=(("message", 0, [1, 999], 0),)))
+    with pytest.raises(BadRequest):
+        gs.replay(broken, gs.algorithms.Raft)
+    monkeypatch.setattr(library_releases, "CORRECTIONS", [*CORRECTIONS, Correction("raft", "9.0", "it waits")])
+    assert gs.replay(str(token), gs.algorithms.Raft).reproduced
+    assert "GoStore 9.0 (it waits)" in gs.replay(broken, gs.algorithms.Raft).reason
+    monkeypatch.setattr(library_releases, "CORRECTIONS", [])
+    assert "upgrade GoStore" in gs.replay(broken, gs.algorithms.Raft).reason
 
 
 def test_a_source_with_a_module_of_the_user_keeps_its_text():
     source = PolicySource("Own", append_bundle("import algorithms\n", [BundledModule("algorithms", "a.py", "", "x\n")]))
-    assert library_releases.released_text(source) == source.source
+    assert identity_of(source.source) == source.source
 
 
 def test_a_new_token_of_ghs_does_not_depend_on_the_installation():
-    assert "ghs.py" not in library_releases.released_text(programs_of(gs.algorithms.GHS)["alone"].source)
+    assert "ghs.py" not in identity_of(Program.of(gs.algorithms.GHS).source.source)
 
 
 @pytest.mark.parametrize(
@@ -136,6 +195,10 @@ def test_a_wheel_without_an_entry_lacks_its_released_text():
     names = zipfile.ZipFile(io.BytesIO(content)).namelist()
     assert "Raft" not in names
     assert "GHS" in names
+    content = replaced_files(omitted_modules(["Raft"]))["gostore/compat/released_modules.zip"]
+    names = zipfile.ZipFile(io.BytesIO(content)).namelist()
+    assert [name for name in names if "raft" in name] == []
+    assert "gostore.algorithms.ghs" in names
 
 
 class TestAfterACorrection:

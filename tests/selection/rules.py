@@ -44,7 +44,9 @@ RULES = {
     r"(?P<folder>tests/\w+/).*\.py": Rule(near="{folder}"),
     r"tests/front_end/": Rule(near="tests/browser/"),
     r"(?P<folder>tests/\w+/)": Rule(affected="{folder}", near="{folder}"),
-    r"gostore/algorithms/(?P<module>\w+)\.py": Rule(near="tests/algorithms/", own=r"(?i:tests/.*{words})"),
+    r"gostore/algorithms/(?P<module>\w+)\.py": Rule(
+        affected=r"tests/formats/test_corpus\.py", near="tests/algorithms/", own=r"(?i:tests/.*{words})"
+    ),
     r"gostore/(?P<package>services/\w+|\w+)/(.*/)?(?P<module>\w+)\.py$": Rule(
         near="tests/{package}/", own=r"tests/{package}/(.*/)?test_{module}\.py"
     ),

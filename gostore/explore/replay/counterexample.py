@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import html
 import math
 from collections.abc import Iterator
@@ -299,17 +300,18 @@ def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
         raise BadRequest("this token is from gs.explore and needs the class: gs.replay(token, Turn)")
     parsed = Token.parse(token)
     program, overrides, _ = given.prepare(parsed.names, parsed.channels)
+    fits = functools.partial(has_hash, beside=(program, *overrides.values()))
     overrides = as_in_earlier_run(
-        given, parsed.names, parsed.channels, overrides, lambda name, one: has_hash(one, parsed.classes.get(name, ""))
+        given, parsed.names, parsed.channels, overrides, lambda name, one: fits(one, parsed.classes.get(name, ""))
     )
     if unknown := [node for node in overrides if node not in parsed.names]:
         raise BadRequest(f"others: the token has no node {unknown[0]!r}; it has {', '.join(parsed.names)}")
     programs = tuple(overrides.get(name, program) for name in parsed.names)
     for name, node_program in zip(parsed.names, programs, strict=True):
-        if has_hash(node_program, parsed.classes[name]):
+        if fits(node_program, parsed.classes[name]):
             continue
         # If the main class fits other nodes of the token, the caller has probably left out this node's own class.
-        lacks_override = name not in overrides and any(has_hash(program, one) for one in {*parsed.classes.values()})
+        lacks_override = name not in overrides and any(fits(program, one) for one in {*parsed.classes.values()})
         if lacks_override:
             advice = f"Pass its class as others={{{name!r}: ...}} or byzantine="
         else:
@@ -319,7 +321,7 @@ def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
         )
     spec = parsed.specification(given)
     found = Setup(parsed.names, programs, parsed.asks, spec)
-    corrections = describe_corrections(programs, "token")
+    corrections = describe_corrections(programs, "token", revision=parsed.revision)
     return _perform_after_corrections(parsed, found, corrections) if corrections else perform(parsed, found)
 
 

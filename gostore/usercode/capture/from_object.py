@@ -10,6 +10,7 @@ from gostore.core.policy_slots import PolicySource
 from gostore.core.usage_hints import class_hint
 from gostore.usercode.capture.dependencies import Collector, NotSerializable, is_local
 from gostore.usercode.capture.module_collection import with_modules
+from gostore.usercode.protocol_code import LIBRARY, LIBRARY_MARK
 from gostore.usercode.runtime.loader import ROLE
 
 SOURCE_SIZE_BYTES_MAX: Final = 1024 * 1024
@@ -53,6 +54,8 @@ def capture(
     except RecursionError:
         raise PolicyError(f"{cls.__name__} uses a value that contains itself; make it inside the class") from None
     text = collector.text()
+    if cls.__module__.startswith(f"{LIBRARY}.") and not is_local(cls):
+        text = text.replace("\n", f"{LIBRARY_MARK}{cls.__module__}.{cls.__name__}\n", 1)
     body, *assigned = collector.definitions[-own:]
     source = with_modules(text, collector.modules)
     if len(source.encode()) > SOURCE_SIZE_BYTES_MAX:

@@ -1,0 +1,173 @@
+"""Programs for each release with a library give the results that their own release computed.
+
+The files in ``corpus`` are never edited. ``write_corpus.py`` adds those of a release.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+import pkgutil
+import warnings
+from typing import NamedTuple
+
+import pytest
+
+from tests.formats.write_corpus import CORPUS, LIBRARY, bases_of, own_members, programs_in
+
+
+class Change(NamedTuple):
+    """The present result of a program, and why it is not the stored one."""
+
+    result: str
+    reason: str
+    warning: str = ""
+    """A part of the warning that the program must get."""
+
+
+CORRECTED: dict[str, Change] = {}
+"""The programs whose stored result is wrong."""
+
+CONFLICTS: dict[str, Change] = {}
+"""The programs for post2572 that mean something else in post3022. They keep the later meaning, and are told so."""
+
+NOT_RESTORED: set[str] = {
+    "post2572/families/fifo_with_own_release",
+    "post2572/families/layer_with_own_attribute",
+    "post2572/families/causal_is_ready",
+    "post2572/families/bellman_ford_lengths",
+    "post2572/families/ghs_with_own_weight",
+    "post2572/families/snapshot_with_own_on_marker",
+    "post2572/families/inherited_example",
+    "post2572/families/lock_with_own_attribute",
+    "post2572/families/register_with_own_serve",
+    "post2572/families/kademlia_remember",
+    "post2572/families/kademlia_known_nodes",
+    "post2572/families/kademlia_with_own_store",
+    "post2572/families/kademlia_with_own_start",
+    "post2572/families/chord_with_own_loop",
+    "post2572/families/chord_assume_ring",
+    "post2572/families/cyclon_with_own_method",
+    "post2572/families/hyparview_with_own_flag",
+    "post2572/families/plumtree_with_own_neighbours",
+    "post2572/families/one_time_clients",
+    "post2572/logs/raft_append",
+    "post2572/logs/multi_paxos_learn",
+    "post2572/logs/chain_store",
+    "post2572/logs/pbft_decide",
+    "post2572/logs/streamlet_notarize",
+    "post2572/logs/raft_on_message",
+    "post2572/logs/own_release",
+    "post2572/logs/own_deliver",
+    "post2572/logs/own_attempts",
+    "post2572/logs/own_timers",
+    "post2572/logs/own_log_commits_alone",
+    "post2572/logs/raft_commits_alone",
+    "post2572/logs/owner_of_byzantine_logs",
+    "post2572/logs/byzantine_primary",
+    "post2572/logs/view_change_broadcast",
+}
+"""The programs that still differ. One that gives its stored result again must be removed from this list."""
+
+CHANGED_MEMBERS: dict[str, str] = {
+    "post2572/pbft.Prepare.__init__": "not restored",
+    "post2572/pbft.Prepare.assignment": "not restored",
+    "post2572/pbft.Commit.__init__": "not restored",
+    "post2572/pbft.Commit.assignment": "not restored",
+    "post2572/pbft.Checkpoint.__init__": "not restored",
+    "post2572/pbft.Checkpoint.commands": "not restored",
+    "post2572/pbft.ViewChange.__init__": "not restored",
+    "post2572/pbft.ViewChange.accepted": "not restored",
+    "post2572/pbft.ViewChange.low": "not restored",
+    "post2572/pbft.NewView.__init__": "not restored",
+    "post2572/pbft.NewView.replicas": "not restored",
+    "post2572/pbft.ViewChangeBroadcast": "not restored",
+    "post2572/pbft.PBFT.reliable": "not restored",
+    "post2572/streamlet.Vote.__init__": "not restored",
+    "post2572/streamlet.Vote.block": "not restored",
+    "post2572/streamlet.Echo.__init__": "not restored",
+    "post2572/streamlet.Streamlet.tally": "not restored",
+}
+"""The members that are gone or have other parameters, as "release/module.Class.member", each with the reason."""
+
+RELEASES = sorted((folder.name for folder in CORPUS.glob("post*")), key=lambda name: int(name.removeprefix("post")))
+
+STORED = {
+    f"{file.parent.name}/{file.stem}/{name}": result
+    for file in sorted(CORPUS.glob("*/*.py"))
+    for name, result in json.loads(file.with_suffix(".json").read_text("utf-8")).items()
+}
+
+
+@pytest.mark.parametrize(
+    "program", [pytest.param(name, marks=[pytest.mark.xfail] * (name in NOT_RESTORED)) for name in STORED]
+)
+def test_a_program_keeps_its_result(program):
+    file, _, name = program.rpartition("/")
+    expected = (CORRECTED | CONFLICTS).get(program, Change(STORED[program], ""))
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        result = programs_in(CORPUS / f"{file}.py")[name]()
+    assert repr(result) == expected.result
+    assert expected.warning in " ".join(str(warning.message) for warning in caught)
+
+
+def test_each_listed_change_is_one():
+    assert all(change.result != STORED[program] for program, change in (CORRECTED | CONFLICTS).items())
+    assert all(change.warning for change in CONFLICTS.values())
+
+
+@functools.cache
+def released_classes(release):
+    return json.loads((CORPUS / release / "members.json").read_text("utf-8"))
+
+
+def released_members(release, path):
+    """Return the class that defined each member of a released class, with the member's signature."""
+    classes = released_classes(release)
+    owners = reversed([path, *classes[path]["bases"]])
+    return {name: (owner, signature) for owner in owners for name, signature in classes[owner]["members"].items()}
+
+
+def present_members(path):
+    try:
+        cls = pkgutil.resolve_name(f"{LIBRARY}.{path}")
+    except AttributeError:
+        return {}
+    return {name: signature for base in reversed(bases_of(cls)) for name, signature in own_members(base).items()}
+
+
+def is_compatible(name, released, present):
+    """A constructor may gain optional parameters. A method may not, because its overrides lack them."""
+    if name != "__init__" or present is None:
+        return released == present
+    old = [part for part in released[1:-1].split(", ") if not part.startswith("**")]
+    new = present[1:-1].split(", ")
+    return new[: len(old)] == old and all("=" in part or part.startswith("*") for part in new[len(old) :])
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_members_signatures_and_fields_stay(release):
+    changed = set()
+    for path in released_classes(release):
+        present = present_members(path)
+        for name, (owner, signature) in released_members(release, path).items():
+            is_bridged = release == "post3022" and name not in present and has_private(path, name)
+            if not is_bridged and not is_compatible(name, signature, present.get(name)):
+                changed.add(f"{release}/{owner}.{name}" if present else f"{release}/{path}")
+    assert sorted(changed) == sorted(member for member in CHANGED_MEMBERS if member.startswith(f"{release}/"))
+
+
+def has_private(path, name):
+    """Return whether a class has the member ``_name``, to which the nodes connect a subclass's ``name``."""
+    return f"_{name}" in present_members(path)
+
+
+def test_a_new_member_of_a_released_class_is_private():
+    added = set()
+    for path in released_classes(RELEASES[-1]):
+        releases = [release for release in RELEASES if path in released_classes(release)]
+        known = {name for release in releases for name in released_members(release, path)}
+        if "me" in known:  # a message may gain an optional field
+            added |= {f"{path}.{name}" for name in present_members(path).keys() - known if not name.startswith("_")}
+    assert sorted(added) == []
