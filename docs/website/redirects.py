@@ -19,6 +19,9 @@ NOTEBOOKS_RELEASED_AS: Final = {
     "20_record_and_replay": "20_from_a_real_failure_to_its_cause",
 }
 
+MERGED_PAGES: Final = {"teaching/hub.html": "teaching/course-platforms.html"}
+"""The page that has taken over the text and the headings of each removed page."""
+
 PAGE: Final = """<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -49,6 +52,8 @@ def redirect_pages(addresses: Sequence[str]) -> dict[str, str]:
     present = moved(addresses)
     # The manual's pages were released side by side, without folders.
     present |= {posixpath.basename(address): address for address in addresses if not address.startswith("copies/")}
+    for released, address in MERGED_PAGES.items():
+        present[released] = present[posixpath.basename(released)] = address
     return {
         released: PAGE.format(target=posixpath.relpath(address, posixpath.dirname(released) or "."))
         for released, address in present.items()
