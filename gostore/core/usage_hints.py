@@ -63,7 +63,8 @@ def suggests_keywords(function: Callable[P, T]) -> Callable[P, T]:
         known = inspect.signature(function).parameters
         for keyword in keywords:
             if keyword not in known and (near := get_close_matches(keyword, known, 1)):
-                raise TypeError(f"{function.__name__}() has no argument {keyword!r}; did you mean {near[0]!r}?")
+                name = function.__qualname__.removesuffix(".__init__").rpartition(".")[2]
+                raise TypeError(f"{name}() has no argument {keyword!r}; did you mean {near[0]!r}?")
         return function(*args, **keywords)
 
     return call

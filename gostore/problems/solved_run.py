@@ -296,9 +296,9 @@ class Run(FinishedResult):
         """Return the film of the run. It plays in a notebook, and ``save`` writes it to a file.
 
         Args:
-            **options: What to show, as for ``cluster.view``.
+            **options: What to show, as for ``cluster.view``, and which part, as for ``view.film``.
         """
-        return self.view(**options).film()
+        return self.cluster.film(**options)
 
     def space_time(self, **options: Unpack[DiagramOptions]) -> Diagram:
         """Return the space-time diagram of the run, or of the events that led to its violation.

@@ -9,8 +9,8 @@ from __future__ import annotations
 import contextlib
 import heapq
 import statistics
-from collections.abc import Callable, Hashable, Iterator, Mapping
-from typing import Any, Final, NamedTuple, cast
+from collections.abc import Callable, Container, Hashable, Iterator, Mapping
+from typing import Any, Final, NamedTuple, TypeVar, cast
 
 from gostore.check.predicates import Invariant, Invariants, SkippedState, name_of
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported, Unavailable
@@ -24,6 +24,8 @@ from gostore.sim.invariant_log import InvariantOutcome
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_packets import SimProtocolMessage
 from gostore.sim.scheduler import Entry
+
+T = TypeVar("T")
 
 CALLBACKS_MAX: Final = 20_000
 """One advance ends after this many callbacks, so that a very busy simulation does not block the view."""
@@ -119,10 +121,22 @@ class ProtocolControl:
 
     # reading
 
-    def snapshot(self) -> dict[str, Any]:
-        """Return the cluster's snapshot."""
+    def snapshot(self, unchanged: Container[str] = ()) -> dict[str, Any]:
+        """Return the cluster's snapshot. The ``unchanged`` nodes keep their entries of the previous one."""
         with self.lock:
-            return self.cluster._snapshot_now()
+            return self.cluster._snapshot_now(unchanged)
+
+    def inspect(self, node: str, read: Callable[[], T]) -> tuple[T, bool]:
+        """Return the result of ``read``, and whether it has read a clock of this running node."""
+        wire = self.cluster._places[node].wire
+        assert wire is not None, "the node is running"
+        machine = wire._node
+        was_read = machine.is_clock_read
+        machine.is_clock_read = False
+        try:
+            return read(), machine.is_clock_read
+        finally:
+            machine.is_clock_read = was_read
 
     def outlines(self, fields_of: Callable[[str, Any], tuple[Field, ...]]) -> dict[str, Outline]:
         """Return the outline of each running node. ``fields_of`` converts a node's name and object."""
@@ -137,9 +151,13 @@ class ProtocolControl:
             found = [message for message, _ in self._datagrams()]
             if isinstance(carrier := self.cluster.mail.carrier, ReliableChannels):
                 for queue in carrier._queues:
+                    if not queue.messages:
+                        continue
                     ends = queue.source.name, queue.target.name
                     queued = (_message(*ends, data, arrives_s) for arrives_s, data in queue.messages)
-                    found += [message._replace(is_held=carrier._is_cut(queue)) for message in queued]
+                    found += (
+                        [message._replace(is_held=True) for message in queued] if carrier._is_cut(queue) else queued
+                    )
             if (rounds := self.cluster.mail.rounds) is not None:
                 found += [_message(a.name, b.name, data, rounds.ends_s) for a, b, data in rounds.waiting()]
             # A message on a link that has failed is lost, although it is discarded only when it arrives.

@@ -6,7 +6,7 @@ Users, invariants and the model checker read this state directly, without a mess
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -19,13 +19,13 @@ from gostore.protocol.driver import Driver, NodeCounters
 from gostore.protocol.node import Core, Reply, Send
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.state_graph import GraphNodes
-from gostore.sim.client_runner import _run_by_hand
 from gostore.sim.invariant_log import InvariantLog
 from gostore.sim.invariant_watchers import InvariantWatchers
 from gostore.sim.protocol_lives import SimNodeLives
 from gostore.sim.protocol_packets import Parts
 from gostore.sim.protocol_process import MessageRouting, NodeWire
 from gostore.sim.protocol_traffic import copies_under_way, network_statistics
+from gostore.testbed.protocol_status import protocol_snapshot
 from gostore.usercode.runtime.class_links import link_copies
 
 
@@ -45,18 +45,23 @@ class SimInspection(SimNodeLives):
 
     async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
         """Return the statistics of all nodes, or the status of those that can answer, without sending a message."""
-        replies: dict[str, dict[str, Any] | GoStoreError] = {}
-        for name, record in self._places.items():
-            if function == "statistics":
-                replies[name] = record.figures.statistics()
-            elif record.driver is not None and record.life.answers:
-                status = replies[name] = record.driver.status()
-                self._learn(name, status)
-        return replies
+        if function == "statistics":
+            return {name: record.figures.statistics() for name, record in self._places.items()}
+        return dict(self._read_statuses())
 
-    def _snapshot_now(self) -> dict[str, Any]:
+    def _read_statuses(self, unchanged: Container[str] = ()) -> dict[str, dict[str, Any]]:
+        """Return the status of each node that can answer. That of an ``unchanged`` node is its latest one."""
+        statuses = {}
+        for name, record in self._places.items():
+            if record.driver is not None and record.life.answers:
+                if name not in unchanged or name not in self._statuses:
+                    self._learn(name, record.driver.status())
+                statuses[name] = self._statuses[name]
+        return statuses
+
+    def _snapshot_now(self, unchanged: Container[str] = ()) -> dict[str, Any]:
         """Return the snapshot without running a task on the simulated client, which would take virtual time."""
-        return _run_by_hand(self._look()) if self._running else self.snapshot_sync()
+        return protocol_snapshot(self, self._read_statuses(unchanged)) if self._running else self.snapshot_sync()
 
     def instances(self) -> dict[Any, Any]:
         """Return the instances of the user's protocol class, by node name. Read them, but do not modify them.

@@ -20,6 +20,7 @@ HOMES: Final = {
     "Recording": "gostore.viz.live.film_player",
     "Steps": "gostore.viz.debugger.step_player",
     "attribute_changes": "gostore.testbed.attribute_history",
+    "film_cluster": "gostore.viz.live.widget",
     "graph_of": "gostore.viz.cluster.networkx_graph",
     "message_diagram": "gostore.viz.messages.diagram",
     "open_failure": "gostore.play.player",

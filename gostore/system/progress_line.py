@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
 import time
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 REDRAWN_S: Final = 0.2
 """The minimum interval between updates of the status line, in seconds. In a notebook, each is a browser message."""
+SILENT_S: Final = 2.0
+"""Work that usually ends sooner shows its progress only after this many seconds."""
 
 
 def is_notebook() -> bool:
@@ -67,3 +71,19 @@ class StatusLine:
             self._display = display(HTML(text), display_id=True)  # type: ignore[no-untyped-call]
         else:
             self._display.update(HTML(text))  # type: ignore[no-untyped-call]
+
+
+@contextlib.contextmanager
+def delayed_status() -> Iterator[Callable[[str], None]]:
+    """Yield a function that shows a status line, if a person watches and the block has lasted :data:`SILENT_S`."""
+    line = StatusLine()
+    shown_from_s = time.monotonic() + SILENT_S
+
+    def show(text: str) -> None:
+        if time.monotonic() >= shown_from_s and is_interactive():
+            line.show(text)
+
+    try:
+        yield show
+    finally:
+        line.clear()

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from gostore.protocol.layer_views import Hide
-    from gostore.public_types import ClusterView, Diagram, DiagramOptions, PlotOptions, Report, SpaceTime
+    from gostore.public_types import ClusterView, Diagram, DiagramOptions, FilmPlayer, PlotOptions, Report, SpaceTime
     from gostore.testbed.base import Cluster
 
 
@@ -173,6 +173,14 @@ class ClusterViews(ClusterQueries):
             BadRequest: An argument fits no node.
             NotSupported: The notebook packages are not installed.
         """
+        self._prepare_for_view()
+        view: ClusterView = load_view("ClusterView", "view")(
+            self, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout, show=show, hide=hide,
+            figure=figure, dock=dock, update_s=update_s,
+        )  # fmt: skip
+        return view
+
+    def _prepare_for_view(self) -> None:
         # watch() removes the filter of idle traffic, but a view needs one unless messages were collected before it.
         has_messages = "message" in categories_in(self._subscriptions)
         idle_filter = self.events.idle_filter if has_messages else IdleTrafficFilter()
@@ -181,11 +189,20 @@ class ClusterViews(ClusterQueries):
         if self.backend == "simulation" and not (self._running or self._stopped):
             # Unlike real processes, a simulation that nobody stops costs nothing.
             cast("Cluster", self).start_sync()
-        view: ClusterView = load_view("ClusterView", "view")(
-            self, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout, show=show, hide=hide,
-            figure=figure, dock=dock, update_s=update_s,
-        )  # fmt: skip
-        return view
+
+    def film(self, **options: Any) -> FilmPlayer:
+        """Return the film of the run so far. It plays in a notebook, and ``save`` writes it to a file.
+
+        Args:
+            **options: What to show, as for :meth:`view`, and which part: ``since_s``, ``until_s`` and ``every_step``.
+
+        Raises:
+            BadRequest: An argument is invalid.
+            NotSupported: The notebook packages are not installed.
+        """
+        self._prepare_for_view()
+        player: FilmPlayer = load_view("film_cluster", "film")(self, **options)
+        return player
 
     def graph(self, *, plain: bool = False) -> nx.DiGraph:
         """Return the cluster as a networkx graph.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.nodes import ProcessState
@@ -68,8 +69,14 @@ def attributes_in(statuses: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[s
 
 def messages_of(statuses: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """Return the message counts of each message type, summed over all nodes, most frequent type first."""
-    totals = sum_statistics(status.get("figures", {}) for status in statuses)["messages"]
-    rows = [{"type": label, **row} for label, row in totals.items()]
+    by_label: dict[str, list[Mapping[str, Any]]] = {}
+    for status in statuses:
+        for label, row in status.get("figures", {}).get("messages", {}).items():
+            by_label.setdefault(label, []).append(row)
+    rows: list[dict[str, Any]] = [
+        {"type": label, **{counter: sum(map(itemgetter(counter), of_nodes)) for counter in of_nodes[0]}}
+        for label, of_nodes in by_label.items()
+    ]
     return sorted(rows, key=lambda row: (-row["sent"], row["type"]))
 
 

@@ -1,8 +1,9 @@
 """The recording of a run: the pictures that a view has shown, with the messages between them.
 
 Theory of operation. A :class:`Film` is a list of frames in order of time. Each frame is complete, so any of them can be
-drawn or left out on its own. Successive frames share the objects of all parts that have not changed, which keeps a film
-small in memory. A film that is full drops every other frame, except those in which the cluster's condition changes.
+drawn or left out on its own; only the steps inside a wave get their pictures on demand (:meth:`Frame.drawn`).
+Successive frames share the objects of all parts that have not changed, which keeps a film small in memory.
+A film that is full drops every other frame, except those in which the cluster's condition changes.
 It therefore always covers the whole run, and remembers up to which time it is incomplete.
 
 The live view records a film, and sends it to a page that is opened late. A simulated protocol, a counterexample and a
@@ -12,7 +13,7 @@ journal are filmed afterwards. :mod:`gostore.viz.film.playback` times the frames
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -79,6 +80,12 @@ class Frame:
     """Whether :func:`frame_signature` differs from that of the previous frame."""
     step: FilmedStep | None = None
     """The only step since the previous frame, if the player may merge it with simultaneous ones."""
+    draw: Callable[[], Frame] | None = None
+    """Returns the complete frame, if ``picture`` still shows an earlier step, because no player has needed this one."""
+
+    def drawn(self) -> Frame:
+        """Return the frame with its own picture."""
+        return self if self.draw is None else self.draw()
 
 
 class Film:
@@ -106,9 +113,7 @@ class Film:
         is_same = ring == last.ring and _content(picture) == _content(last.picture)
         if is_same and not (self.is_stepwise or last.pulses):
             return
-        is_key = frame_signature(picture) != frame_signature(last.picture)
-        picture = _shared(last.picture, picture)
-        self._append(Frame(position, picture, share_parts(last.ring, ring), is_key=is_key, step=step))
+        self._append(next_frame(last, position, picture, ring, step))
 
     def add_pulses(self, position: Position, pulses: Sequence[Sequence[Any]]) -> None:
         """Append messages to the latest picture."""
@@ -139,6 +144,16 @@ class Film:
         earlier.thinned_until_s = min(self.thinned_until_s, position.time_s)
         earlier.captions = self.captions.until(position)
         return earlier
+
+
+def next_frame(
+    last: Frame | None, position: Position, picture: Picture, ring: dict[str, Any], step: FilmedStep | None
+) -> Frame:
+    """Return the frame that follows ``last``, with which it shares all parts that have not changed."""
+    if last is None:
+        return Frame(position, picture, ring, is_key=True)
+    is_key = frame_signature(picture) != frame_signature(last.picture)
+    return Frame(position, _shared(last.picture, picture), share_parts(last.ring, ring), is_key=is_key, step=step)
 
 
 def frames_max_for(nodes: int) -> int:

@@ -8,14 +8,16 @@ A fault, a caption and a change of an invariant's verdict each end a wave.
 The frame of a wave is that of its last step, with a headline for all steps. Nodes that do the same share a sentence.
 What a node does next follows after "Then", so that it does not seem to wait and to proceed at once. If the headline
 would be too long, it counts the sentences that differ from a shown one only in names and numbers. A sentence of a new
-kind is never left out: it begins the next frame.
+kind is never left out: it begins the next frame. Only in a crowd, where the nodes do all kinds of things at
+once, does a headline tell the most common ones and count the rest.
 """
 
 from __future__ import annotations
 
 import math
 import re
-from collections.abc import Container, Iterator, Sequence
+from collections import Counter
+from collections.abc import Collection, Container, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -27,6 +29,9 @@ from gostore.viz.spacetime.model import natural_sort_key
 
 LATENCY_SHARE: Final = 0.5
 """A wave lasts at most this part of the shortest latency in it. It must be below 1, or a message could be skipped."""
+CROWD_NODES: Final = 25
+CROWD_LATENCY_SHARE: Final = 0.95
+"""From this many nodes on, a viewer follows the pattern instead of single steps, so the waves are larger."""
 INSTANT_S: Final = 1e-6
 """The length of a wave without messages."""
 HEADLINE_CHARACTERS: Final = 160
@@ -45,8 +50,9 @@ class _Statement(NamedTuple):
 class _Sentences:
     """What the nodes of a wave do, with the nodes that do each thing, in the order of the steps."""
 
-    def __init__(self, names: Container[str]) -> None:
+    def __init__(self, names: Collection[str]) -> None:
         self._names = names
+        self._is_crowd = len(names) >= CROWD_NODES
         self._nodes: dict[_Statement, set[str]] = {}
         self._first_of_kind: dict[str, _Statement] = {}
         self._latest_of_node: dict[str, _Statement] = {}
@@ -70,25 +76,41 @@ class _Sentences:
         self._first_of_kind.setdefault(kind, statement)
 
     def has_room_for(self, node: str, predicate: str) -> bool:
-        if not self._nodes or self._kind_of(predicate) in self._first_of_kind:
+        if self._is_crowd or not self._nodes or self._kind_of(predicate) in self._first_of_kind:
             return True
         needed = len(self._joined(set(self._first_of_kind.values())))
         return needed + len(node) + len(predicate) + 1 < HEADLINE_CHARACTERS
 
     def text(self, *, counts_steps: bool = True) -> str:
         """Return one sentence of each kind, and as many others as fit. The rest is counted, or its nodes are named."""
-        shown = set(self._first_of_kind.values())
+        shown = self._most_common() if self._is_crowd else set(self._first_of_kind.values())
+        has_all_kinds = len(shown) == len(self._first_of_kind)
         for statement in [other for other in self._nodes if other not in shown]:
             if len(self._joined(shown | {statement})) > HEADLINE_CHARACTERS:
                 break
             shown.add(statement)
         text = self._joined(shown)
+        if not counts_steps and not has_all_kinds:
+            return text
         if not counts_steps:
             named = {node for statement in shown for node in self._nodes[statement]}
             others = sorted(self._latest_of_node.keys() - named, key=natural_sort_key)
             return f"{text} {subject_of(others)} follows the same rule." if others else text
         left_out = sum(len(nodes) for statement, nodes in self._nodes.items() if statement not in shown)
-        return f"{text} And {plural(left_out, 'similar step')}." if left_out else text
+        noun = "similar step" if has_all_kinds else "other step"
+        return f"{text} And {plural(left_out, noun)}." if left_out else text
+
+    def _most_common(self) -> set[_Statement]:
+        """Return a statement of each of the most common kinds, as far as they fit."""
+        counts: Counter[str] = Counter()
+        for statement, nodes in self._nodes.items():
+            counts[self._kind_of(statement.predicate)] += len(nodes)
+        shown: set[_Statement] = set()
+        for kind, _ in counts.most_common():
+            if shown and len(self._joined(shown | {self._first_of_kind[kind]})) > HEADLINE_CHARACTERS:
+                break
+            shown.add(self._first_of_kind[kind])
+        return shown
 
     def _joined(self, shown: Container[_Statement]) -> str:
         """Return the sentences of some statements. "Then" begins each later stage."""
@@ -124,7 +146,8 @@ class _Wave:
 
     def accepts(self, frame: Frame, step: FilmedStep, *, follows_caption: bool) -> bool:
         latency_s = min(self._latency_s, step.latency_s)
-        length_s = INSTANT_S if latency_s == math.inf else LATENCY_SHARE * latency_s
+        share = LATENCY_SHARE if len(self._names) < CROWD_NODES else CROWD_LATENCY_SHARE
+        length_s = INSTANT_S if latency_s == math.inf else share * latency_s
         is_simultaneous = frame.position.time_s - self._frames[0].position.time_s < length_s
         if step.is_save:  # a caption waits for it, unless the disk is slow enough to be the caption's subject
             return is_simultaneous or not follows_caption
@@ -146,12 +169,12 @@ class _Wave:
             self._effects.add(step.node, step.actions)
 
     def frame(self) -> Frame:
-        last = self._frames[-1]
+        last = self._frames[-1].drawn()
         if len(self._frames) == 1:
             return last
         actions = self._describe_actions()
         head, details = (self._reasons.text(), actions) if self._reasons else (actions, "")
-        setting = self._steps[-1].setting
+        setting = (last.step or self._steps[-1]).setting
         picture = last.picture | {
             "story": setting.story(head, details),
             "actors": list(dict.fromkeys(step.node for step in self._steps)),
@@ -184,6 +207,20 @@ class _Wave:
 
 def merge_waves(frames: Sequence[Frame], captioned: Container[int]) -> Iterator[tuple[int, Frame]]:
     """Yield a frame for each wave, with the index of its last step. A caption follows each index in ``captioned``."""
+    for index, wave in _waves(frames, captioned):
+        yield index, frames[index].drawn() if wave is None else wave.frame()
+
+
+def ends_of_waves(frames: Sequence[Frame], captioned: Container[int]) -> list[int]:
+    """Return the indexes of the frames that :func:`merge_waves` shows.
+
+    This reads only the ``invariants`` of each picture and the ``id`` of its ``nodes``, so the rest can be drawn later.
+    """
+    return [index for index, _ in _waves(frames, captioned)]
+
+
+def _waves(frames: Sequence[Frame], captioned: Container[int]) -> Iterator[tuple[int, _Wave | None]]:
+    """Yield each wave with the index of its last step. None stands for a frame that joins no other."""
     wave = None
     has_caption = False
     for index, frame in enumerate(frames):
@@ -194,10 +231,10 @@ def merge_waves(frames: Sequence[Frame], captioned: Container[int]) -> Iterator[
             wave.add(frame, step)
             continue
         if wave is not None:
-            yield index - 1, wave.frame()
+            yield index - 1, wave
         wave = None if step is None else _Wave(frame, step)
         has_caption = False
         if wave is None:
-            yield index, frame
+            yield index, None
     if wave is not None:
-        yield len(frames) - 1, wave.frame()
+        yield len(frames) - 1, wave

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import math
 import warnings
-from dataclasses import replace
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
@@ -18,7 +17,7 @@ from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
 from gostore.viz.film.playback import excerpt, rewind_data
 from gostore.viz.live.journal_film import film_before_view
 from gostore.viz.live.steering import Steering
-from gostore.viz.live.step_films import film_steps, position_of, steps_to_film
+from gostore.viz.live.step_films import film_steps, film_waves, position_of, steps_to_film
 
 REWIND_S: Final = 300.0
 REWIND_FRAMES_MAX: Final = 600
@@ -41,6 +40,7 @@ class Filming(Steering):
     _original_film: Film | None = None
     _drawings = 0
     _shows_past = False
+    _has_time_bar = True
     _had_steps = False
     """Whether the view has shown a simulated protocol, whose film is made by repeating its steps."""
 
@@ -108,7 +108,7 @@ class Filming(Steering):
         is_cheap = nodes < simulation.interventions.count_steps() <= PAST_STEPS_MAX and all(
             isinstance(program, Program) for program in simulation.programs().values()
         )
-        if not is_cheap:
+        if not (is_cheap and self._has_time_bar):
             return
         frames_max = max(FRAMES_MIN, min(PAST_FRAMES_MAX, PAST_DRAWN_NODES_MAX // nodes))
         # A run that does not repeat has no past here. The user is told on going back, or on saving its film.
@@ -168,13 +168,11 @@ class Filming(Steering):
         film = self._film
         if self._had_steps:
             try:
-                film = self._film_of_steps(since_s, until_s)
+                film = self._film_of_steps(since_s, until_s, every_step=every_step)
             except GoStoreError as error:
                 _warn(f"this film has only the moments that the view has drawn, and not every step: {error.message}")
         with self._drawing:
             film = excerpt(film, since_s, until_s)
-        if every_step:
-            film.frames = [replace(frame, step=None) for frame in film.frames]
         if since_s < (thinned_until_s := film.thinned_until_s):
             _warn(
                 f"this run is too long for a film of {frames_max_for(len(self.picture['nodes'])):,} frames, so the "
@@ -185,15 +183,16 @@ class Filming(Steering):
             _warn("this film has one frame, because nothing has happened yet; let time pass, as with view.step(1)")
         return film
 
-    def _film_of_steps(self, since_s: float, until_s: float) -> Film:
+    def _film_of_steps(self, since_s: float, until_s: float, *, every_step: bool) -> Film:
         if self._is_closed:
             raise NotSupported("the view is closed, so save the film before you close it")
         with self._exclusive():
             index = self._runs().index()
             steps = steps_to_film(index, frames_max_for(len(self.picture["nodes"])), since_s, until_s)
-            film, _ = film_steps(index, steps, self._watch())
+            waves = None if every_step else film_waves(index, steps, self._watch(), self._film.captions)
+            film = waves or film_steps(index, steps, self._watch())[0]
         film.captions = self._film.captions
-        if steps.stride > 1:
+        if waves is None and steps.stride > 1:
             _warn(
                 f"this run is too long for a film of every step, so the film shows one in {steps.stride:,} of its "
                 f"{steps.last - steps.first:,} steps. To show all of them, choose a part with since_s= and until_s="

@@ -26,12 +26,12 @@ from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.core.view_arguments import Show
 from gostore.faults.link_rules import LinkRule
-from gostore.protocol.byzantine import is_byzantine
+from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.presentation import presentation_of_run
 from gostore.protocol.reasons import ReasonLog
 from gostore.protocol.request_discovery import find_request_kinds
 from gostore.protocol.rounds import ROUND_TIMER
-from gostore.protocol.state_outline import Field, Outline, compact_text, without_layers
+from gostore.protocol.state_outline import Field, Outline, compact_text, outline_of, without_layers
 from gostore.protocol.topology import Topology
 from gostore.protocol.values import short, unpack
 from gostore.sim.invariant_log import InvariantOutcome
@@ -53,7 +53,7 @@ from gostore.viz.protocol_state.attribute_choice import matches
 from gostore.viz.protocol_state.encodings import LAYOUTS, SELECTORS_MAX, Encodings, property_names
 from gostore.viz.protocol_state.network_sides import partition_of
 from gostore.viz.protocol_state.state_picture import Change, StatePicture
-from gostore.viz.protocol_state.step_narrator import Expiry, Step, StepNarrator, is_routine, tell_step
+from gostore.viz.protocol_state.step_narrator import Expiry, StepNarrator, is_routine, tell_step
 from gostore.viz.protocol_state.time_series import Numbers, numbers_in
 from gostore.viz.spacetime.event_selection import PAUSE_S
 from gostore.viz.spacetime.labels import state_after
@@ -114,6 +114,8 @@ class ProtocolWatch:
         self._field_texts: dict[InFlight, str] = {}
         self._invariants: list[InvariantOutcome] = []
         self._running: list[str] = []
+        self._taken: Mapping[str, Outline] = {}
+        """The outlines of the last read."""
         self._progress: object = None
         self._time_s = 0.0
         if self.control is None:
@@ -125,8 +127,8 @@ class ProtocolWatch:
         self._due: dict[str, list[Expiry]] = {}
         """The timers that were pending at the last read."""
         self._is_finished = False
-        self.told: tuple[Step, str, Setting] | None = None
-        """The step in the headline of the latest picture, its reason, and the words around it."""
+        self.setting = Setting("", "", "")
+        """The words around the step in the headline of the latest picture."""
         self._observing = contextlib.ExitStack()
         is_protocol = isinstance(cluster, UserCodeCluster)  # see ServiceWatch
         self._programs = programs = cluster.original_programs() if is_protocol else {}
@@ -150,6 +152,7 @@ class ProtocolWatch:
             self._state.encode(encodings)
             self._progress = None
             self._errors.clear()
+            self._field_texts = {}
             self._observed.clear()
             self._samples.clear()
 
@@ -349,20 +352,37 @@ class ProtocolWatch:
                 self._state.series.add(*self._samples.popleft())
             self._callbacks_at_read = control.progress[1]
             self._callbacks_at_sample = 0
-            outlines = control.outlines(self._fields_of)
-            self._take_in(outlines, control.now_s)
-            # A step without events may be one of a hidden layer.
-            earlier = dict(self._callbacks)
-            expiries = self._expiries(control, outlines)
-            callbacks = {node: range(earlier.get(node, 0) + 1, self._callbacks[node] + 1) for node in expiries}
-            self._narrator.end_step(expiries, callbacks, tells_silent=not self.encodings.hidden.classes)
-            self.flights = [one for one in control.in_flight() if not self.encodings.hidden.has_label(one.label)]
-            self._contents = {message: control.content_of(message) for message in self.flights[:FLIGHTS_MAX]}
-            self._field_texts = {message: self._fields_in(message) for message in self._contents if message.sender}
-            self._invariants = control.invariants()
-            is_continued = isinstance(control, Rerun) and control.has_interventions
-            self._is_finished = not (self.flights or is_continued) and self._has_finished(control)
+            self._take_in(self._read_outlines(control), control.now_s)
+            self._end_step(control)
+            self._read_network(control)
+            self._describe_flights(control)
             return before != self._appearance()
+
+    def _read_outlines(self, control: ProtocolControl) -> dict[str, Outline]:
+        return control.outlines(self._fields_of)
+
+    def _end_step(self, control: ProtocolControl) -> None:
+        earlier = dict(self._callbacks)
+        expiries = self._expiries(control)
+        callbacks = {node: range(earlier.get(node, 0) + 1, self._callbacks[node] + 1) for node in expiries}
+        # A step without events may be one of a hidden layer.
+        self._narrator.end_step(expiries, callbacks, tells_silent=not self.encodings.hidden.classes)
+
+    def _read_network(self, control: ProtocolControl) -> None:
+        """Read the messages in flight, the verdicts of the invariants, and whether the run has finished."""
+        hidden = self.encodings.hidden
+        self.flights = [one for one in control.in_flight() if not hidden.has_label(one.label)]
+        self._invariants = control.invariants()
+        is_continued = isinstance(control, Rerun) and control.has_interventions
+        self._is_finished = not (self.flights or is_continued) and self._has_finished(control)
+
+    def _describe_flights(self, control: ProtocolControl) -> None:
+        """Format the messages that were not yet in flight at the last read."""
+        contents = self._contents
+        texts = self._field_texts
+        self._contents = {one: contents.get(one) or control.content_of(one) for one in self.flights[:FLIGHTS_MAX]}
+        messages = (one for one in self._contents if one.sender)
+        self._field_texts = {one: texts[one] if one in texts else self._fields_in(one) for one in messages}
 
     def _fields_in(self, message: InFlight) -> str:
         """Return the first declared field of a message, which is drawn after its type."""
@@ -378,16 +398,18 @@ class ProtocolWatch:
         return [self._state.appearance(), self._invariants, len(self._types), latest, self._is_finished]
 
     def _has_finished(self, control: ProtocolControl) -> bool:
-        return self._narrator.has_acted and bool(self._running) and is_quiet(control.cluster)
+        return self._narrator.has_acted and bool(control.cluster.running_instances()) and is_quiet(control.cluster)
 
-    def _expiries(self, control: ProtocolControl, outlines: Mapping[str, Outline]) -> dict[str, Expiry | None]:
+    def _expiries(self, control: ProtocolControl) -> dict[str, Expiry | None]:
         """Return the nodes that have run a callback since the last read, each with its latest timer that was due."""
         expiries = {}
+        drivers = control.cluster.drivers()
         for node, counters in control.cluster.interventions.counters.items():
             if counters.callbacks == self._callbacks.get(node, 0):
                 continue
             self._callbacks[node] = counters.callbacks
-            timers = [timer for timer in outlines.get(node, Outline(())).timers if timer[0] != _ROUND_TIMER_TEXT]
+            pending = outline_of(drivers[node], ()).timers if node in drivers else ()
+            timers = [timer for timer in pending if timer[0] != _ROUND_TIMER_TEXT]
             overdue = {name for name, left_s in timers if not left_s}
             due = [one for one in self._due.get(node, ()) if one.time_s <= control.now_s + PAUSE_S]
             expiries[node] = max((one for one in due if one.timer not in overdue), default=None)
@@ -401,10 +423,13 @@ class ProtocolWatch:
                 holders = self._state.lock_holders
                 (holders.add if status == "inside" else holders.discard)(event.node)
         for node, whole in outlines.items():
+            if whole is self._taken.get(node):
+                continue
             outline = without_layers(whole, self.encodings.hidden)
             timers = tuple(timer for timer in outline.timers if timer[0] != _ROUND_TIMER_TEXT)
             self._changes += self._state.observe(node, outline._replace(timers=timers), time_s)
         self._state.sample(outlines, time_s)
+        self._taken = outlines
         self._running = list(outlines)
         self._time_s = time_s
 
@@ -441,11 +466,11 @@ class ProtocolWatch:
 
     def _mark_byzantine_nodes(self, picture: Picture) -> None:
         """Write "Byzantine" into each such node, or beside it if the declaration has given it a role."""
+        byzantine = byzantine_nodes(self._programs)
         for node in picture["nodes"]:
-            program = self._programs.get(node["id"])
-            if program is None or not is_byzantine(program):
+            if node["id"] not in byzantine:
                 continue
-            if node["role"] in ("", program.name):
+            if node["role"] in ("", self._programs[node["id"]].name):
                 node["role"] = "Byzantine"
             else:
                 node["labels"] = [["is", "Byzantine"], *node["labels"]]
@@ -501,7 +526,7 @@ class ProtocolWatch:
                 self._mark_byzantine_nodes(picture)
             picture["menu"] = self._menu()
             picture["types"] = [[label, sent.get(label, 0)] for label in list(self._types)]
-            picture["invariants"] = [[one.name, _verdict_of(one), one.text] for one in self._invariants]
+            picture["invariants"] = self.verdicts()
         self._describe_cluster(picture)
         if snapshot["running"]:
             self._tell_step(picture)
@@ -509,6 +534,10 @@ class ProtocolWatch:
             picture["story"] = labelled_story(picture)
             for node in picture["nodes"]:
                 node["labels"] = [[name, with_labels(text, labels)] for name, text in node["labels"]]
+
+    def verdicts(self) -> list[list[str]]:
+        """Return the name, the outcome and the violation of each invariant."""
+        return [[one.name, _verdict_of(one), one.text] for one in self._invariants]
 
     def _tell_step(self, picture: Picture) -> None:
         """Make the latest step the headline. The cluster's condition, such as a node that is down, moves below it."""
@@ -534,7 +563,7 @@ class ProtocolWatch:
         is_healthy = all(node["state"] == "online" for node in picture["nodes"])
         setting = Setting(outcome, "" if is_healthy else f"{story['head']} ", story["more"])
         picture["story"] = setting.story(head, details)
-        self.told = None if self._is_finished and self._awaits_first_request else (step, reason, setting)
+        self.setting = setting
         picture["actor"] = step.node
         picture["reasons"] = [reason] if reason else []
         picture["is_routine"] = not (violated or self._is_finished) and is_routine(step, reason)

@@ -10,6 +10,7 @@ The image is rewritten when a node's state changes and when the cluster stops, s
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import time
 from collections.abc import Hashable
@@ -20,6 +21,7 @@ import traitlets
 
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.view_arguments import UPDATE_S, Layout
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import picture_alt_text
@@ -87,6 +89,7 @@ class ClusterView(PictureView, LiveViewController):
     """Whether the view asks for the dock (``wanted``), and since when it exists or asks (``since_s``)."""
     _debugger: Any = None
 
+    @suggests_keywords
     def __init__(
         self,
         source: ViewSource,
@@ -226,6 +229,25 @@ class ClusterView(PictureView, LiveViewController):
             self.send({"type": "closed"})
             self._keep()
         super().close()
+
+
+class _UnseenView(ClusterView):
+    """A view that is opened only for its film."""
+
+    _has_time_bar = False
+
+
+def film_cluster(
+    source: ViewSource,
+    *,
+    since_s: float | None = None,
+    until_s: float | None = None,
+    every_step: bool = False,
+    **options: Any,
+) -> FilmPlayer:
+    """Return the film of a cluster's run so far. The ``options`` are those of a view."""
+    with contextlib.closing(_UnseenView(source, **options)) as view:
+        return view.film(since_s=since_s, until_s=until_s, every_step=every_step)
 
 
 def film_of(view: ClusterView) -> Film:

@@ -54,6 +54,8 @@ class StatePicture:
         show = encodings.show
         self._chooser = AttributeChooser(None if callable(show) else show, show_all=callable(show))
         self._outlines: dict[str, Outline] = {}
+        self._paths: dict[str, tuple[str, ...]] = {}
+        """The paths of each node's fields. Most nodes have the same."""
         self._elements: dict[str, dict[str, tuple[Element, ...]]] = {}
         """For each node, the result of each selector of the channel ``figure``."""
         self._choices: dict[str, tuple[object, NodeChoice]] = {}
@@ -97,6 +99,7 @@ class StatePicture:
             self._timer_spans[name] = max(self._timer_spans.get(name, 0.0), left_s)
         if outline.fields == before.fields:
             return []
+        self._paths[node] = tuple(one.path for one in outline.fields)
         old_role = self._choose(node, before.fields).role
         changes = self._chooser.learn(before.fields, outline.fields)
         choice = self._choose(node, outline.fields)
@@ -107,7 +110,8 @@ class StatePicture:
 
     def paths(self) -> list[str]:
         """Return the paths of the attributes that any node has."""
-        return list(dict.fromkeys(one.path for outline in self._outlines.values() for one in outline.fields))
+        distinct = dict.fromkeys(self._paths.get(node, ()) for node in self._outlines)
+        return list(dict.fromkeys(path for paths in distinct for path in paths))
 
     def knows(self, name: str) -> bool:
         """Return whether an attribute or a selector of this name has had a value on any node."""
