@@ -65,8 +65,8 @@ def free_ports(count: int) -> list[int]:
         return [sock.getsockname()[1] for sock in sockets]
 
 
-def run_program(stack: ExitStack, directory: Path, command: Sequence[str]) -> None:
-    """Start a server that is killed when ``stack`` closes. Its output goes to the file ``log`` in ``directory``."""
+def run_program(stack: ExitStack, directory: Path, command: Sequence[str]) -> int:
+    """Start a server that is killed when ``stack`` closes, and return its PID. It logs to ``log`` in ``directory``."""
     directory.mkdir()
     log = stack.enter_context((directory / "log").open("wb"))
     process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -76,6 +76,7 @@ def run_program(stack: ExitStack, directory: Path, command: Sequence[str]) -> No
         process.wait()
 
     stack.callback(end)
+    return process.pid
 
 
 def wait_until(find: Callable[[], Any], otherwise: str) -> Any:

@@ -128,15 +128,17 @@ class Etcd(BenchStore):
         self._clients = ports[:MEMBERS]
         peers = ports[MEMBERS:]
         initial_cluster = ",".join(f"m{number}=http://127.0.0.1:{port}" for number, port in enumerate(peers))
+        self.pids: list[int] = []
         for number, (client, peer) in enumerate(zip(self._clients, peers, strict=True)):
             urls = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
-            run_program(
+            pid = run_program(
                 stack, directory / f"etcd{number}",
                 ["etcd", "--name", f"m{number}", "--data-dir", str(directory / f"etcd{number}" / "data"),
                  "--listen-client-urls", urls[0], "--advertise-client-urls", urls[0], "--listen-peer-urls", urls[1],
                  "--initial-advertise-peer-urls", urls[1], "--initial-cluster", initial_cluster,
                  "--initial-cluster-state", "new", "--logger", "zap", "--log-level", "error"],
             )  # fmt: skip
+            self.pids.append(pid)
         self._leader = wait_until(self._find_leader, "etcd has no leader")
 
     def _find_leader(self) -> int | None:

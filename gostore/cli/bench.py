@@ -10,13 +10,13 @@ from gostore.core.errors import BadRequest
 
 @click.command()
 @click.argument(
-    "what", type=click.Choice(["launch", "sim", "db", "rpc", "fs", "explore", "bugs", "debugger", "journal"])
+    "what", type=click.Choice(["launch", "sim", "db", "raft", "rpc", "fs", "explore", "bugs", "debugger", "journal"])
 )
 @click.option(
     "--vs",
     default="",
     help="Other systems to compare with, separated by commas (launch: dask; db: etcd, redis, pysyncobj; "
-    "rpc: aiorpcx, rpyc, pyzmq, grpc, raw; explore: spin; sim: simpy).",
+    "raft: etcd; rpc: aiorpcx, rpyc, pyzmq, grpc, raw; explore: spin; sim: simpy).",
 )
 @click.option(
     "--rounds",
@@ -76,9 +76,10 @@ def bench(what: str, vs: str, rounds: int, full: bool, bugs: tuple[str, ...]) ->
         from gostore.bench.db import bench_db
         from gostore.bench.fs import bench_fs
         from gostore.bench.launch import bench_launch
+        from gostore.bench.raft import bench_raft
         from gostore.bench.rpc import bench_rpc
 
-        benches = {"db": bench_db, "fs": bench_fs, "launch": bench_launch, "rpc": bench_rpc}
+        benches = {"db": bench_db, "fs": bench_fs, "launch": bench_launch, "raft": bench_raft, "rpc": bench_rpc}
         cases = benches[what](peers, rounds=rounds, progress=say)
     for case in cases:
         peer = f"   {case['peer_name']} {case['peer']} {case['unit']}, ratio {case['ratio']}" if case["peer"] else ""

@@ -75,17 +75,22 @@ class ClusterDirectory:
 
     Without a path, the directory is temporary. Call :meth:`boot` before any slow imports, so that the supervisor starts
     in parallel with them. If ``is_remote``, the nodes run on other machines: the directory is only a name then, so that
-    a killed owner leaves nothing behind, and it is not booted.
+    a killed owner leaves nothing behind, and it is not booted. ``parent`` replaces the system's temporary folder.
     """
 
     def __init__(
-        self, path: str | os.PathLike[str] | None, *, entry: str = NODE_ENTRY, is_remote: bool = False
+        self,
+        path: str | os.PathLike[str] | None,
+        *,
+        entry: str = NODE_ENTRY,
+        is_remote: bool = False,
+        parent: str | None = None,
     ) -> None:
         self.temporary = path is None
         if path is not None:
             self.root = Path(long_path(str(Path(path).absolute()), _PATH_LENGTH_BELOW))
         else:
-            self.root = Path(temporary_folder(), f"gostore-{os.urandom(8).hex()}")
+            self.root = Path(parent or temporary_folder(), f"gostore-{os.urandom(8).hex()}")
             if not is_remote:
                 _create_private(self.root)
         self.begun_s = machine_time_s()

@@ -8,7 +8,7 @@ import time
 import warnings
 import weakref
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -33,6 +33,7 @@ from gostore.core.errors import (
 )
 from gostore.core.events import Event
 from gostore.launch.cluster_dir import FILES, RECORD, ClusterDirectory
+from gostore.launch.emulated_network import EmulatedNetwork
 from gostore.launch.model_polling import ModelPolling
 from gostore.launch.process_cluster import Process, ProcessClusterBase
 from gostore.launch.protocol_files import erase_disk
@@ -40,7 +41,7 @@ from gostore.launch.rounds import run_rounds, wait_quiet
 from gostore.protocol import DATAGRAM_CHANNELS, auxiliary_programs, prepare_nodes
 from gostore.protocol.attribute_values import unpack_attributes
 from gostore.protocol.class_loading import Program, Runnable
-from gostore.protocol.graph_change import GraphChange
+from gostore.protocol.graph_change import Ends, GraphChange, GraphNode
 from gostore.protocol.neighbourhood import (
     peers_to_wire,
 )
@@ -55,6 +56,7 @@ from gostore.system.process.signals import SIGVTALRM
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, check_number
 from gostore.testbed.event_subscriptions import Subscription
 from gostore.testbed.graph_cluster import SET_GRAPH, Announcement
+from gostore.testbed.network.latency import NetworkModel
 from gostore.testbed.protocol_cluster import unwrap_reply
 from gostore.testbed.protocol_status import attributes_in
 from gostore.testbed.recording_builder import recording_of
@@ -87,8 +89,12 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         name: str,
         secret: str | None,
         timeout_s: float,
+        latency: Any = None,
+        regions: Any = None,
     ) -> None:
         check_number("timeout_s", timeout_s)
+        if latency is not None and channels == SYNCHRONOUS:
+            raise ConfigError("latency: with synchronous channels, every message takes one round; leave it out")
         topology = topology_in(nodes)
         self._program, overrides, self._roles = prepare_nodes(protocol, others, channels, topology)
         if services := auxiliary_programs(self._program):
@@ -119,6 +125,9 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         self.protocol = self._program.name
         self.channels = channels
         self.faults.plain_messages = True
+        role_names = tuple(self._roles.roles) if self._roles else ()
+        self._network = EmulatedNetwork(latency, regions, topology or tuple(self.nodes), role_names)
+        self.model_watch.note_latency(latency, self._network.latency)
         self._set_topology(topology)
         self._rounds: asyncio.Task[None] | None = None
         self._unbegun: set[str] = set()
@@ -200,12 +209,41 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
             copies[name] = unpack_attributes(reply, self.classes, cls or object)
         return copies
 
+    # latencies
+
+    @property
+    def regions(self) -> dict[str, str]:
+        """The region of each node, if ``latency`` is a table of regions."""
+        placed = self._network.placement.regions
+        return self.nodes.keyed({name: placed[name] for name in self.nodes if name in placed})
+
+    def _network_model(self) -> NetworkModel:
+        return self._network
+
+    def _site_of(self, name: str) -> dict[str, Any]:
+        return {"region": self._network.placement.regions.get(name)}
+
+    async def _tell_latencies(self, name: str) -> None:
+        """Tell a node how long the messages of its peers take, if the cluster has a ``latency``."""
+        peers = self._processes if self.topology is None else self.topology.predecessors[name]
+        if samples := self._network.samples_to(name, [peer for peer in peers if peer != name]):
+            await self._connected().call_node(
+                name, "protocol", "set_latencies", samples, self.channels, timeout_s=self._tell_timeout_s
+            )
+
     # the graph
+
+    async def _join_with(
+        self, name: str, node: GraphNode, links: Mapping[Ends, Any], settings: Mapping[str, Any]
+    ) -> None:
+        self._network.placement.override(name, settings.get("region"), None)
+        await super()._join_with(name, node, links, settings)
 
     def _set_topology(self, topology: Topology | None) -> None:
         known = self.topology.network_attributes() if self.topology else []
         given = topology.network_attributes() if topology else []
-        if ignored := [key for key in given if key not in known]:
+        honoured = ["region"] if self._network.placement.regions else []
+        if ignored := [key for key in given if key not in known + honoured]:
             warnings.warn(
                 f"real processes use the network of this machine, and do not honour the graph's {', '.join(ignored)}; "
                 "use gs.simulate, or cluster.faults.delay and cluster.faults.loss",
@@ -220,6 +258,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
             if name in before and self.process_state(name) is ProcessState.PAUSED:
                 raise BadRequest(f"{name} is paused, so its process cannot be told of its links; resume it first")
         await self._poll_further_models()
+        self._network.placement.move_nodes(change.nodes)
         joined = await self._add_processes(change.joined(before))
         for name in change.left:
             await self._retire(name)
@@ -228,12 +267,13 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         if announcement is not None:
             self._publish_fault(*announcement)
         # Every node knows all members. A paused one is told when it resumes.
-        affected = set(self.nodes if joined or change.left else change.affected(before))
+        has_moved = bool(change.nodes and self._network.placement.regions)
+        affected = set(self.nodes if joined or change.left or has_moved else change.affected(before))
         told = [name for name in self._begun_nodes() if name in affected and self.process_state(name).answers]
         try:
             await asyncio.gather(*(self._connected().call_node(name, "protocol", "hold") for name in told))
         finally:
-            await asyncio.gather(*(self._tell(name, "meet") for name in told))
+            await asyncio.gather(*(self._introduce_peers(name) for name in told))
         if self.channels == "lossy":
             await asyncio.gather(*(self._tell(name, "connect") for name in joined if self._has_running_peers(name)))
         await self._begin(joined)
@@ -260,6 +300,9 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         used = [*self._known, *self._retired_earlier]
         free = (f"n{number}" for number in itertools.count(len(self._processes) + 1) if f"n{number}" not in used)
         return self._new_name(name, settings, used) or next(free)
+
+    def _new_name(self, name: str | None, settings: Mapping[str, Any], used: Collection[str]) -> str | None:
+        return super()._new_name(name, {key: value for key, value in settings.items() if key != "region"}, used)
 
     def _begun_nodes(self) -> list[str]:
         """Return the running or paused nodes on which the protocol has started."""
@@ -383,6 +426,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         self._unbegun.update(names)
         for name in names:
             await super()._follow(name)
+            await self._tell_latencies(name)
         position = self.events.position
         calls = [self._tell(name, "begin", self.channels, *self._time_zero(name)) for name in names]
         results = await asyncio.gather(*calls)
@@ -421,9 +465,13 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         """Return the nodes that have an address, by name. A node that is being added has none at first."""
         return [(name, process) for name, process in self._processes.items() if process.ports]
 
+    async def _introduce_peers(self, name: str) -> None:
+        await self._tell_latencies(name)
+        await self._tell(name, "meet")
+
     async def _meet(self, *, but: str = "") -> None:
         names = [name for name, process in self._processes.items() if process.life.answers and name != but]
-        await asyncio.gather(*(self._tell(name, "meet") for name in names))
+        await asyncio.gather(*(self._introduce_peers(name) for name in names))
 
     async def _restart_node(self, name: str) -> None:
         self._unbegun.add(name)
@@ -438,7 +486,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
 
     async def _resume_node(self, name: str) -> None:
         await super()._resume_node(name)
-        await self._tell(name, "meet")  # It has missed the nodes that were added meanwhile.
+        await self._introduce_peers(name)  # It has missed the nodes that were added meanwhile.
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
         if self.topology is not None:
@@ -448,6 +496,9 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         if name in retired:
             raise ConfigError(f"the removed node {name} cannot return; leave the name out to get a new one")
         name = self._name_to_add(name, settings) if retired else self._new_name(name, settings, self._known)
+        if self._network.placement.regions or settings.get("region") is not None:
+            name = name or self._name_to_add(None, settings)
+            self._network.place(name, settings.get("region"), self._processes)
         added = await super()._add_node(name, {})
         self.model_watch.note_change(joined=[added])
         await self._meet(but=added)
@@ -470,7 +521,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
 
     # requests
 
-    async def _ask(self, request: ClientRequest, node: str, timeout_s: float) -> Any:
+    async def _ask(self, request: ClientRequest, node: str, timeout_s: float, region: str | None = None) -> Any:
         kind = request.kind
         if node not in self.nodes:  # between two attempts
             raise Unavailable(f"{node} has been removed")
@@ -481,8 +532,9 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         if not self.process_state(node).alive:
             raise Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
         try:
-            answer = await self._call_ask(request, node, data, timeout_s)
-        except Timeout:
+            call = self._call_ask if region is None else partial(self._call_ask_from, region)
+            answer = await call(request, node, data, timeout_s)
+        except (Timeout, TimeoutError):
             raise self._unanswered(node, kind, timeout_s) from None
         except (Forgotten, Unavailable, Unreachable) as error:
             cause = error.message if self.process_state(node).alive else f"{node} {self.why_ended(node)}"
@@ -490,6 +542,17 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
             raise Unavailable(f"no answer to {kind}: {why}", definite=error.definite) from None
         ok = answer.value
         return unwrap_reply(node, kind, ok, unpack(bytes(answer.data), self.classes))
+
+    async def _call_ask_from(
+        self, region: str, request: ClientRequest, node: str, data: bytes, timeout_s: float
+    ) -> Reply:
+        """Like :meth:`_call_ask`, with the latencies from and to a client's region. Raises ``TimeoutError``."""
+        target = self._network.placement.regions[node]
+        async with asyncio.timeout(timeout_s):
+            await asyncio.sleep(self._network.draw_s(region, target))
+            answer = await self._call_ask(request, node, data, timeout_s)
+            await asyncio.sleep(self._network.draw_s(target, region))
+        return answer
 
     async def _call_ask(self, request: ClientRequest, node: str, data: bytes, timeout_s: float) -> Reply:
         call = partial(self._connected().call_node, node, "protocol", data=data, timeout_s=timeout_s)

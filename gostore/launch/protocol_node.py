@@ -29,6 +29,7 @@ from gostore.core.hlc import NodeHybridClock
 from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
+from gostore.launch.delay_line import DelayLine
 from gostore.launch.machine_clock import CorrectedClock, Correction
 from gostore.launch.rounds import NodeRounds
 from gostore.node_process import StoppableNode, open_real_node, run_forked
@@ -179,6 +180,12 @@ class ProtocolService:
         return [machine_time_s(), self._node.env.clock.wall_s()]
 
     @remote
+    async def set_latencies(self, call: Call, samples: dict, channels: str) -> None:  # type: ignore[type-arg]
+        """Delay each message of these senders by one of their ``samples``, in seconds."""
+        self._node.delay_line.samples |= samples
+        self._node.delay_line.keeps_order = channels in ("fifo", LOSSY_FIFO)
+
+    @remote
     async def model_reports(self, call: Call) -> list:  # type: ignore[type-arg]
         """Return the models of the objects that the protocol has created, and its latest slow messages."""
         return self._node.reports.take()
@@ -210,8 +217,9 @@ class ProtocolService:
         counts = driver.figures.statistics()
         name = node.env.name
         in_round = [f"{name} has messages of the present round"] if node.rounds.has_messages else []
+        in_flight = [f"messages to {name} are in flight"] if node.delay_line.held else []
         return {
-            "activities": [*in_round, *activities_of(name, driver, timers=timers)],
+            "activities": [*in_round, *in_flight, *activities_of(name, driver, timers=timers)],
             "needs_round": node.rounds.has_messages or needs_round(driver.timers_left()),
             "receivers": node.ordered.receivers(),
             "sent": counts["sent"],
@@ -226,7 +234,7 @@ class ProtocolService:
         """
         # The endpoint's events must not appear as causes of the protocol's events.
         token = current_cause.set(None)
-        self._node.take((call.source, number, stamp, sent_s, label, bytes(call.data)))
+        self._node.delay_line.add((call.source, number, stamp, sent_s, label, bytes(call.data)))
         current_cause.reset(token)
 
     @remote
@@ -238,7 +246,7 @@ class ProtocolService:
         current_cause.set(None)
         new_messages = self._node.ordered.fresh(call.source, life, first, messages)
         for number, stamp, sent_s, label, data in new_messages:
-            self._node.take((call.source, number, stamp, sent_s, label, data))
+            self._node.delay_line.add((call.source, number, stamp, sent_s, label, data))
 
     @remote
     async def ask(self, call: Call, operation: int, kind: str) -> Reply:
@@ -297,6 +305,7 @@ class ProtocolNode(StoppableNode):
         self._latest_stamps: dict[str, int] = {}
         """The highest logical timestamp from each sender, by which ``lossy-fifo`` channels find late datagrams."""
         self.rounds = NodeRounds(self)
+        self.delay_line = DelayLine(self.take, self.call_later)
         self.held_since_s: float | None = None
         """The time since which arriving messages wait for the change of a link, or None."""
         self._works_since_s: dict[str, float] = {}

@@ -67,7 +67,8 @@ def _refuse_parallel_edges(graph: NetworkxGraph, links: Sequence[Any]) -> None:
         if count > 1:
             raise ConfigError(
                 f"the graph has {count} parallel edges between {source!r} and {target!r}, but two nodes have one link; "
-                f"nx.{'DiGraph' if graph.is_directed() else 'Graph'}(graph) merges them"
+                f"nx.{'DiGraph' if graph.is_directed() else 'Graph'}(graph) merges them, but keeps the attributes of "
+                "the last one. If weights matter, remove all but the lightest edge first"
             )
 
 

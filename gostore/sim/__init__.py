@@ -258,14 +258,10 @@ def simulate(
         slots = {**(policies or {}), **own, **({"placement": placement} if placement is not None else {})}
         return SimCluster(count, options, slots, settings)
     from gostore.protocol import refuse_store_options
-    from gostore.sim.latency import RegionLatencies
 
     refuse_store_options(placement=placement, policies=policies, services=services, **settings)
     cluster = _protocol_cluster(given, options, channels, protocol, others)
-    if isinstance(latency, int | float):
-        cluster.model_watch.latency_s = latency
-    elif isinstance(table := cluster.sim.net.latency, RegionLatencies):
-        cluster.model_watch.longest_latency_s = table.longest_s
+    cluster.model_watch.note_latency(latency, cluster.sim.net.latency)
     cluster.model_watch.begin()
     return cluster
 

@@ -24,14 +24,14 @@ from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.protocol.group_budgets import GroupBudget
 from gostore.sim.client_runner import SimRunner
 from gostore.sim.errors import NoFaultWarning, SimulationError, seed_time_suffix
-from gostore.sim.latency import latency_of, table_in
 from gostore.sim.loop import Processor
 from gostore.sim.net import NetConfig
 from gostore.sim.network_summary import describe_network
-from gostore.sim.placement import NodePlacement
 from gostore.sim.scheduler import EPOCH_S
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World, check_world
 from gostore.testbed.base import Cluster, check_number
+from gostore.testbed.network.latency import latency_of, table_in
+from gostore.testbed.network.placement import NodePlacement
 
 
 @dataclass(frozen=True, slots=True)

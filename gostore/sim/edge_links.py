@@ -12,10 +12,10 @@ from gostore.core.link_fault import check_probability
 from gostore.protocol.graph_attributes import Attributes
 from gostore.protocol.graph_change import Ends, GraphNode
 from gostore.protocol.topology import Edge, Topology
-from gostore.sim.latency import ARGUMENTS
 from gostore.sim.links import Link
 from gostore.sim.net import Network
-from gostore.sim.placement import checked_bandwidth
+from gostore.testbed.network.latency import ARGUMENTS
+from gostore.testbed.network.placement import checked_bandwidth
 
 _EXPECTED: Final = "expected seconds, a list of measured seconds, a distribution of scipy.stats, or a function"
 
@@ -42,13 +42,7 @@ def set_edge_links(net: Network, topology: Topology, changed: Iterable[Ends], li
 
 def move_nodes(net: Network, nodes: Mapping[str, GraphNode]) -> None:
     """Give nodes the region and the bandwidth of their attributes. Raises :class:`ConfigError`, and then moves none."""
-    net.placement.labels.update({name: node.label for name, node in nodes.items()})
-    sites = {
-        name: net.placement.find_site(name, node.attributes.get("region"), node.attributes.get("bandwidth"))
-        for name, node in nodes.items()
-    }
-    net.placement.move(sites)
-    for name, site in sites.items():
+    for name, site in net.placement.move_nodes(nodes).items():
         if name in net.hosts:
             net.hosts[name].bandwidth = site.bandwidth or net.config.bandwidth_bytes_per_s
 

@@ -28,11 +28,11 @@ from gostore.core.errors import BadRequest, ConfigError
 from gostore.sim.duration_log import DurationLog
 from gostore.sim.handles import SimHandle
 from gostore.sim.links import Link, Links
-from gostore.sim.placement import NodePlacement, checked_bandwidth
 from gostore.sim.scheduler import Scheduler
 from gostore.sim.sockets import SimSocket, SocketAddress
 from gostore.sim.tie_breaking import TieBreaker
 from gostore.sim.unused_generator import UnusedGenerator
+from gostore.testbed.network.placement import NodePlacement, checked_bandwidth
 
 if TYPE_CHECKING:
     from gostore.core.durations import Draw

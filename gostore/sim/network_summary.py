@@ -7,8 +7,8 @@ from numbers import Real
 from typing import TYPE_CHECKING, Any
 
 from gostore.core.plural import plural
-from gostore.sim.latency import table_in
 from gostore.sim.net import Network
+from gostore.testbed.network.latency import table_in
 
 if TYPE_CHECKING:
     from gostore.client.nodes import Nodes

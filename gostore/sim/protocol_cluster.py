@@ -19,7 +19,7 @@ the simulation, and ``protocol_traffic`` accounts for messages.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import partial
@@ -27,7 +27,7 @@ from typing import Any, Final, cast
 
 from gostore.client.nodes import ProcessState
 from gostore.compat.renames import renamed_members
-from gostore.core.errors import BadRequest, ConfigError, Timeout, Unavailable
+from gostore.core.errors import BadRequest, ConfigError, Unavailable
 from gostore.core.tab_completion import hidden_members
 from gostore.core.user_arguments import is_exact_int
 from gostore.faults.assumed_faults import (
@@ -62,7 +62,6 @@ from gostore.sim.idle_attributes import warn_of_idle_attributes
 from gostore.sim.intervention_log import InterventionLog
 from gostore.sim.invariant_log import InvariantLog
 from gostore.sim.invariant_watchers import InvariantWatchers
-from gostore.sim.latency import RegionLatencies
 from gostore.sim.link_history import LinkHistory
 from gostore.sim.protocol_machine import ProtocolWorld
 from gostore.sim.protocol_membership import NODES_MAX, SimMembership
@@ -76,6 +75,7 @@ from gostore.sim.running_instances import RunningInstances
 from gostore.sim.service_time import ServiceTimes, ServingWire
 from gostore.sim.unready_nodes import UnreadyNodes
 from gostore.sim.world import SimNode
+from gostore.testbed.network.latency import NetworkModel
 from gostore.testbed.protocol_cluster import unwrap_reply
 from gostore.testbed.run_records import ClientRequest
 from gostore.usercode.runtime.module_isolation import on_shared
@@ -261,25 +261,8 @@ class SimProtocolCluster(SimMembership):
 
     # requests
 
-    def _asker_in(self, region: str) -> Callable[..., Awaitable[Any]]:
-        return partial(self._ask, region=self._client_region(region))
-
-    def _client_region(self, region: str) -> str:
-        try:
-            return self.sim.net.placement.checked_region(region, "region")
-        except ConfigError as error:
-            raise BadRequest(error.message) from None
-
-    def _latency_from(self, region: str, node: str) -> float:
-        net = self.sim.net
-        return cast(RegionLatencies, net.latency).typical_s(self._client_region(region), net.placement.regions[node])
-
-    def _unanswered(self, node: str, kind: str, timeout_s: float) -> Timeout:
-        error = super()._unanswered(node, kind, timeout_s)
-        latency = self.sim.net.latency
-        if isinstance(latency, RegionLatencies) and latency.unit_hint:
-            return Timeout(f"{error.message}\n{latency.unit_hint}")
-        return error
+    def _network_model(self) -> NetworkModel:
+        return self.sim.net
 
     async def _ask(self, request: ClientRequest, node: str, timeout_s: float, region: str | None = None) -> Any:
         """Send a request to a node once, from a client in ``region``, and return the reply."""

@@ -7,12 +7,14 @@ so the nodes *pull* the membership instead: they look it up in one shared table 
 from __future__ import annotations
 
 import asyncio
+import warnings
 from collections.abc import Iterable, Mapping
 from contextvars import Context
 from dataclasses import replace
 from typing import Any, Final, cast
 
 from gostore.client.nodes import NodeHandle
+from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest
 from gostore.faults.injector import cover_new_nodes
 from gostore.protocol.class_loading import Program, Runnable
@@ -193,7 +195,10 @@ class SimMembership(SimRecording):
         # Only on a graph does a departed node return to its machine. Elsewhere, its name stays taken.
         returns_to_graph = self.topology is not None and name in self.topology.departed
         if name in self.sim.nodes and not returns_to_graph:
-            return self._table.free_name()
+            free = self._table.free_name()
+            text = f"add_node: the name {name} stays with an earlier node, so the new node is {free}; use that name"
+            warnings.warn(text, RuntimeWarning, stacklevel=user_stacklevel())
+            return free
         return name
 
     async def _join_with(

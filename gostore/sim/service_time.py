@@ -18,11 +18,11 @@ from gostore.protocol.layer_messages import payload_of
 from gostore.protocol.values import unpack
 from gostore.sim.handles import PlainHandle
 from gostore.sim.net import Network
-from gostore.sim.placement import NodeSetting
 from gostore.sim.protocol_packets import Parts
 from gostore.sim.protocol_process import NodeWire, ProtocolNodeRecord
 from gostore.sim.sockets import SocketAddress
 from gostore.sim.world import SimNode
+from gostore.testbed.network.placement import NodeSetting
 
 if TYPE_CHECKING:
     from gostore.sim.protocol_cluster import SimProtocolCluster

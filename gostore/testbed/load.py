@@ -72,6 +72,7 @@ class LoadOptions:
     timeout_s: float
     retry: bool | float = False
     nearest: bool = False
+    random_region: bool = False
     transactions: str | None = None
     steps_max: int = 4
 
@@ -90,10 +91,11 @@ class LoadOptions:
             raise ConfigError(f"keys = {self.keys:,}: with skew, there are at most {KEYS_MAX:,} keys")
         if isinstance(self.region, list | tuple) and not self.region:
             raise ConfigError("region = []: expected at least one region")
-        if not isinstance(self.nearest, bool):
-            raise ConfigError(f"nearest = {self.nearest!r:.60}: expected True or False")
-        if self.nearest and self.region is None:
-            raise ConfigError("nearest needs the places of the clients; pass region=")
+        for name, value in (("nearest", self.nearest), ("random_region", self.random_region)):
+            if not isinstance(value, bool):
+                raise ConfigError(f"{name} = {value!r:.60}: expected True or False")
+            if value and self.region is None:
+                raise ConfigError(f"{name} needs the places of the clients; pass region=")
         if self.transactions not in (None, *WRITE_STEPS):
             raise ConfigError(f"transactions = {self.transactions!r:.60}: expected 'append' or 'write'")
         if not is_exact_int(self.steps_max, at_least=1, at_most=STEPS_MAX):
@@ -221,12 +223,13 @@ class LoadGenerator:
         self._started += 1
         rng = self._content
         key = self._draw_key()
+        turn = rng.randrange(len(self._regions)) if self._options.random_region else index
         drawn: dict[str, Any] = {
             "rng": rng,
             "key": key,
             "number": self._started,
             "client": f"{self._prefix}{index + 1}",
-            "region": self._regions[index % len(self._regions)],
+            "region": self._regions[turn % len(self._regions)],
             "steps": self._draw_steps(key),
         }
         if self._choose_node is None:

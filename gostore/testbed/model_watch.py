@@ -27,6 +27,7 @@ from gostore.protocol.model_comparison import ScopedModel, declared_models
 from gostore.protocol.node_models import BrokenCondition, NodeModel, Notice, Report, SlowMessage
 from gostore.protocol.roles import Role, role_of
 from gostore.protocol.rounds import SYNCHRONOUS
+from gostore.testbed.network.latency import RegionLatencies
 from gostore.usercode.declarations import Declaration, declaration_of
 
 if TYPE_CHECKING:
@@ -103,6 +104,13 @@ class ModelWatch:
         self._is_disturbed_at_random = False
 
     # the models
+
+    def note_latency(self, given: object, model: object) -> None:
+        """Note the cluster's argument ``latency``, and the sampling function that was made of it."""
+        if isinstance(given, int | float):
+            self.latency_s = given
+        elif isinstance(model, RegionLatencies):
+            self.longest_latency_s = model.longest_s
 
     def begin(self) -> None:
         """Let a cluster that the user has just created from classes warn, at once if its arguments are a breach."""

@@ -46,6 +46,7 @@ from gostore.testbed.eventual_condition import POLL_SHARE, ConditionWait, callba
 from gostore.testbed.graph_cluster import GraphCluster
 from gostore.testbed.load import LoadGenerator, LoadOptions
 from gostore.testbed.model_watch import ModelWatch
+from gostore.testbed.network.latency import NetworkModel, RegionLatencies
 from gostore.testbed.retries import RETRY_POLICY, attempt_timeout_of
 from gostore.testbed.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414 - other modules import it from here
 from gostore.testbed.run_records import ClientRequest, RequestRecorder, copy_for_history, show_note
@@ -225,7 +226,7 @@ class ProtocolCluster(GraphCluster):
             timeout_s: How long to wait for the reply, 10 s by default.
             client: The client's name in the history. The default is the name of the node, and ``n1/2``, ``n1/3``, ...
                 for simultaneous requests to it.
-            region: The client's region, in a simulation whose ``latency`` is a table.
+            region: The client's region, in a cluster whose ``latency`` is a table.
             retry: If true, the request goes to the next running node of the same role whenever a node refuses it, is
                 down, or is silent for a second, until ``timeout_s`` is over. A number gives that wait in seconds
                 instead. All attempts have the same ``request.id``, and are one operation in the history. Several may
@@ -249,7 +250,9 @@ class ProtocolCluster(GraphCluster):
         check_number("timeout_s", timeout_s)
         attempt_s = attempt_timeout_of(retry)  # None without retries
         self._check_running()
-        send = self._ask if region is None else self._asker_in(region)
+        send: Callable[..., Awaitable[Any]] = self._ask
+        if region is not None:
+            send = partial(self._ask, region=self._client_region(region))
         operation = self._recorder.invoke(self.history, node, kind, args, client)
         request = ClientRequest(operation.id, self._recorder.ids.next_of(operation.process), kind, args)
         request = self._note_request(node, request, {"timeout_s": timeout_s, "region": region, "retry": retry})
@@ -318,6 +321,7 @@ class ProtocolCluster(GraphCluster):
         timeout_s: float = ASK_TIMEOUT_S,
         retry: bool | float = False,
         nearest: bool = False,
+        random_region: bool = False,
         transactions: Literal["append", "write"] | None = None,
         steps_max: int = 4,
     ) -> pd.DataFrame:
@@ -350,6 +354,8 @@ class ProtocolCluster(GraphCluster):
             timeout_s: How long each request waits for its reply.
             retry: As for :meth:`ask`. A row's latency covers all attempts, and its node is the first.
             nearest: Whether each client asks the running node of ``to`` that has the least latency from its ``region``.
+            random_region: Whether each request draws its region from that list at random. Each region then has Poisson
+                arrivals of its own, whereas taking turns spaces them evenly.
             transactions: Whether each request gets the ``steps`` of a transaction as its last argument, which read and
                 ``"append"`` to lists, or read and ``"write"`` registers. All written values differ.
             steps_max: The most steps of a transaction. Each has its own random key, and is a read half of the time.
@@ -377,6 +383,7 @@ class ProtocolCluster(GraphCluster):
             timeout_s=timeout_s,
             retry=retry,
             nearest=nearest,
+            random_region=random_region,
             transactions=transactions,
             steps_max=steps_max,
         )
@@ -406,13 +413,28 @@ class ProtocolCluster(GraphCluster):
         groups += [nodes for nodes, _ in self.model_watch.layer_groups()]
         return list(dict.fromkeys(groups))
 
+    def _network_model(self) -> NetworkModel | None:
+        """Return the regions and latencies, if this kind of cluster can have any."""
+        return None
+
+    def _client_region(self, region: str) -> str:
+        """Return the table's name for a client's region. Raises :class:`BadRequest` or :class:`NotSupported`."""
+        network = self._network_model()
+        if network is None or (self.backend != "simulation" and not network.placement.regions):
+            raise NotSupported(
+                f"region = {region!r:.80}: this cluster has no regions; leave it out, or give gs.launch or gs.simulate "
+                "a table as latency="
+            )
+        try:
+            return network.placement.checked_region(region, "region")
+        except ConfigError as error:
+            raise BadRequest(error.message) from None
+
     def _latency_from(self, region: str, node: str) -> float:
         """Return the typical seconds that a request takes from a client in ``region`` to ``node``."""
-        raise NotSupported("nearest: real processes have no regions; leave it out, or use gs.simulate")
-
-    def _asker_in(self, region: str) -> Callable[..., Awaitable[Any]]:
-        """Return the variant of :meth:`_ask` for a client in ``region``."""
-        raise NotSupported(f"region = {region!r:.80}: real processes have no regions; leave it out, or use gs.simulate")
+        source = self._client_region(region)
+        network = cast(NetworkModel, self._network_model())
+        return cast(RegionLatencies, network.latency).typical_s(source, network.placement.regions[node])
 
     def _expects_errors(self) -> bool:
         """Return whether requests may fail without a bug, so that a caller who catches their errors learns nothing."""
@@ -438,11 +460,13 @@ class ProtocolCluster(GraphCluster):
         )
         if not cause and is_healthy and not self.events.of_kind("send", node=node):
             cause = "`return None` in on_request does not send a reply; call request.reply() to reply with None"
-        return Timeout(f"{message}\n{cause}" if cause else message)
+        network = self._network_model()
+        hint = network.latency.unit_hint if network and isinstance(network.latency, RegionLatencies) else ""
+        return Timeout("\n".join(filter(None, (message, cause, hint))))
 
     @abstractmethod
-    async def _ask(self, request: ClientRequest, node: str, timeout_s: float) -> Any:
-        """Send a request to a node once, and return the reply."""
+    async def _ask(self, request: ClientRequest, node: str, timeout_s: float, region: str | None = None) -> Any:
+        """Send a request to a node once, from a client in ``region``, and return the reply."""
 
     # the model of the run
 

@@ -70,7 +70,7 @@ def client():
 def leaves_nothing(tmp_path, monkeypatch):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     yield
-    assert list(tmp_path.glob("gostore-*")) == []
+    assert list(tmp_path.rglob("gostore-*")) == []
 
 
 def names_of_workers(client, cluster) -> dict[str, int]:
@@ -304,7 +304,7 @@ class TestRunningNodes:
 
         def is_collected() -> bool:
             gc.collect()
-            return not list(tmp_path.glob("gostore-*"))
+            return not list(tmp_path.rglob("gostore-*"))
 
         wait_for(is_collected)
 

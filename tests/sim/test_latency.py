@@ -95,7 +95,7 @@ def test_the_store_runs_in_regions_but_its_packets_have_no_message():
         pass
 
 
-@pytest.mark.parametrize("options", [{}, {"protocol": Ping}])
+@pytest.mark.parametrize("options", [{}, {"protocol": Ping, "bandwidth": 1e6}])
 def test_real_processes_say_what_they_have_instead(options):
     with pytest.raises(ConfigError, match=r"cluster\.faults\.delay"):
         gs.launch(3, latency=0.1, **options)

@@ -47,13 +47,14 @@ class AgentReply(NamedTuple):
     events: list[tuple[int, dict[str, Any]]]
 
 
-async def serve(key: str, confirmed: int, method: str, *args: Any) -> AgentReply:
+async def serve(key: str, confirmed: int, method: str, *args: Any, dask_worker: Any = None) -> AgentReply:
     """Call a method of the agent ``key``. ``confirmed`` is the number of the last event that the owner has received.
 
     No exception is raised, because dask would log the arguments, which may contain the cluster's secret.
+    dask itself supplies ``dask_worker``.
     """
     if method == "listen":
-        _agents[key] = Agent(key)
+        _agents[key] = Agent(key, None if dask_worker is None else dask_worker.local_directory)
     agent = _agents.get(key)
     result = error = None
     try:
@@ -76,8 +77,9 @@ class Agent:
     _place: ClusterDirectory
     _control: SupervisorClient
 
-    def __init__(self, key: str) -> None:
+    def __init__(self, key: str, scratch: str | None = None) -> None:
         self._key = key
+        self._scratch = scratch
         self.events: list[tuple[int, dict[str, Any]]] = []
         self._last_event = 0
         self._news = asyncio.Event()
@@ -112,12 +114,12 @@ class Agent:
             ) from None
 
     async def _boot(self, timeout_s: float) -> None:
-        """Accept the lifeline, and hand it to a new supervisor in a temporary directory."""
+        """Accept the lifeline, and hand it to a new supervisor in a temporary directory on the worker's disk."""
         self._expiry.cancel()
         try:
             with await asyncio.wait_for(lifeline.accept(self._listener, self._key), BOOT_TIMEOUT_S) as line:
                 self._listener.close()
-                self._place = ClusterDirectory(None, entry=PROTOCOL_ENTRY)
+                self._place = ClusterDirectory(None, entry=PROTOCOL_ENTRY, parent=self._scratch)
                 self._place.boot(lifeline=line.fileno())
         except BaseException:
             self._close()

@@ -1,4 +1,4 @@
-"""The region and the bandwidth of each simulated node: the arguments ``regions`` and ``bandwidth`` of ``gs.simulate``.
+"""The region and the bandwidth of each node: the arguments ``regions`` and ``bandwidth`` of a cluster.
 
 The most specific statement about a node wins: an argument's entry for the node, that for its role, the node's attribute
 in the graph, and then the default. By default, a node lies in the region that has its label, its name or its role,
@@ -15,9 +15,10 @@ from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar, is_number
+from gostore.protocol.graph_change import GraphNode
 from gostore.protocol.roles import role_of
 from gostore.protocol.topology import topology_in
-from gostore.sim.region_names import RegionNames
+from gostore.testbed.network.region_names import RegionNames
 
 _NUMBERED: Final = re.compile(r"n(\d+)")
 """Matches the default names of nodes: n1, n2 and so on."""
@@ -142,7 +143,7 @@ class NodePlacement:
         if not self._table:
             raise ConfigError(
                 f"{where} = {region!r:.80} needs the times between regions, as in "
-                "gs.simulate(..., latency={'eu': {'eu': 0.001, 'us': 0.045}, 'us': {'us': 0.001}})"
+                "latency={'eu': {'eu': 0.001, 'us': 0.045}, 'us': {'us': 0.001}} for gs.simulate or gs.launch"
             )
         found = self._names.find(region_name(region))
         if found is None:
@@ -176,6 +177,16 @@ class NodePlacement:
                 self.bandwidths.pop(node, None)
             else:
                 self.bandwidths[node] = site.bandwidth
+
+    def move_nodes(self, nodes: Mapping[str, GraphNode]) -> dict[str, Site]:
+        """Give nodes the sites of their attributes, and return these. After a :class:`ConfigError`, none has moved."""
+        self.labels.update({name: node.label for name, node in nodes.items()})
+        sites = {
+            name: self.find_site(name, node.attributes.get("region"), node.attributes.get("bandwidth"))
+            for name, node in nodes.items()
+        }
+        self.move(sites)
+        return sites
 
     def override(self, node: str, region: Any, bandwidth: Any) -> None:
         """Let the arguments of ``add_node``, unless None, take precedence over those of the cluster."""

@@ -1,4 +1,4 @@
-"""User-defined latency models for messages between nodes: the argument ``latency`` of ``gs.simulate``.
+"""User-defined latency models for messages between nodes: the argument ``latency`` of a cluster.
 
 Every accepted form of the argument is converted to one sampling function, a :data:`Draw`. Without ``latency``, a
 message takes the latency of its :class:`~gostore.sim.links.Link`.
@@ -13,14 +13,13 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import cached_property
 from itertools import product
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
-from gostore.core.durations import Draw, LabelOf, sampler_of
+from gostore.core.durations import Draw, LabelOf, SampleLog, sampler_of
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar, is_number
-from gostore.sim.duration_log import DurationLog
-from gostore.sim.placement import NodePlacement, region_name
+from gostore.testbed.network.placement import NodePlacement, region_name
 
 ARGUMENTS: Final = ("rng", "sender", "receiver", "message")
 
@@ -34,6 +33,13 @@ PLAUSIBLE_S_MAX: Final = 1.0
 
 Table = dict[str, dict[str, Any]]
 """The latencies from each region to others, in any form that a single latency may have."""
+
+
+class NetworkModel(Protocol):
+    """The places of a cluster's nodes, and the result of :func:`latency_of` if the user has given a latency."""
+
+    placement: NodePlacement
+    latency: Draw | None
 
 
 def table_in(given: Any) -> Table | None:
@@ -57,7 +63,7 @@ def table_in(given: Any) -> Table | None:
 def _table_of_frame(frame: Any) -> Table:
     sources = _distinct_names(frame.index)
     targets = _distinct_names(frame.columns)
-    if not sources or set(sources) != set(targets):
+    if set(sources).isdisjoint(targets):
         raise ConfigError(
             f"latency: the DataFrame has the rows {', '.join(sources):.100} and the columns {', '.join(targets):.100}, "
             "but both must name the same regions; read a file with pd.read_csv(..., index_col=0)"
@@ -65,8 +71,20 @@ def _table_of_frame(frame: Any) -> Table:
     table: Table = {}
     for source, cells in zip(sources, frame.to_numpy(dtype=object, copy=True, na_value=math.nan), strict=True):
         # An empty cell is a missing entry, so a triangular matrix gives both directions.
-        table[source] = {target: cell for target, cell in zip(targets, cells, strict=True) if not _is_nan(cell)}
-    return table
+        row = {target: cell for target, cell in zip(targets, cells, strict=True) if not _is_nan(cell)}
+        if row or source in targets:
+            table[source] = row
+    # Lines that end in a comma give an empty column, which is no region.
+    only_columns = [name for name in targets if name not in table and any(name in row for row in table.values())]
+    only_rows = [name for name in table if name not in targets]
+    if len(only_columns) + len(only_rows) > 1:  # Nothing gives the time between two of them, or one is misspelled.
+        flaws = [f"the column {name!r} has no row" for name in only_columns[:3]]
+        flaws += [f"the row {name!r} has no column" for name in only_rows[:3]]
+        raise ConfigError(
+            f"latency: {', '.join(flaws)}, but both must name the same regions; rename or drop these, and read a file "
+            "with pd.read_csv(..., index_col=0)"
+        )
+    return table | {name: {} for name in only_columns}
 
 
 def _is_nan(cell: object) -> bool:
@@ -81,7 +99,7 @@ def _distinct_names(regions: Iterable[Any]) -> list[str]:
     return names
 
 
-def latency_of(given: Any, placement: NodePlacement, log: DurationLog | None = None) -> Draw:
+def latency_of(given: Any, placement: NodePlacement, log: SampleLog | None = None) -> Draw:
     """Convert a latency, or the result of :func:`table_in`, to a function that samples the delay of a message.
 
     Raises :class:`ConfigError` if ``given`` has none of the forms that :data:`EXPECTED` lists.
@@ -95,7 +113,7 @@ class RegionLatencies:
     """The :data:`Draw` for a table of latencies between the regions in which ``placement`` puts the nodes."""
 
     def __init__(
-        self, table: Mapping[str, Mapping[str, Any]], placement: NodePlacement, log: DurationLog | None = None
+        self, table: Mapping[str, Mapping[str, Any]], placement: NodePlacement, log: SampleLog | None = None
     ) -> None:
         self._between = _samplers_of_table(table, placement.label_of, placement.own_regions, log)
         self._regions = placement.regions
@@ -151,7 +169,7 @@ class RegionLatencies:
 
 
 def _samplers_of_table(
-    table: Mapping[str, Mapping[str, Any]], label_of: LabelOf, own_regions: set[str], log: DurationLog | None
+    table: Mapping[str, Mapping[str, Any]], label_of: LabelOf, own_regions: set[str], log: SampleLog | None
 ) -> dict[tuple[str, str], Draw]:
     """Return a sampling function for each ordered pair of regions that has a latency.
 

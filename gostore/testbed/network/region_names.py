@@ -42,6 +42,12 @@ def _are_similar(words: tuple[str, ...], others: tuple[str, ...]) -> bool:
     return SequenceMatcher(None, "".join(words), "".join(others)).ratio() >= SIMILARITY_MIN
 
 
+def _similarity(name: str, region: str) -> tuple[bool, float]:
+    """Rank a region for a name. One that contains the whole name, such as a place with its code, comes first."""
+    part, whole = (" ".join(re.findall("[a-z]+|[0-9]+", _plain(text))) for text in (name, region))
+    return f" {part} " in f" {whole} ", SequenceMatcher(None, _key(name), _key(region)).ratio()
+
+
 class RegionNames:
     """The regions of a latency table, by their names and by other spellings of them."""
 
@@ -76,7 +82,7 @@ class RegionNames:
         similar = self._similar_to(name)
         if not similar or similar == [region]:
             return None
-        similarities = {other: SequenceMatcher(None, _key(name), _key(other)).ratio() for other in similar}
+        similarities = {other: _similarity(name, other) for other in similar}
         best = max(similar, key=similarities.__getitem__)
         return None if similarities.get(region) == similarities[best] else best
 
