@@ -9,6 +9,7 @@ import warnings
 import weakref
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -45,6 +46,7 @@ from gostore.protocol.graph_change import Ends, GraphChange, GraphNode
 from gostore.protocol.neighbourhood import (
     peers_to_wire,
 )
+from gostore.protocol.request_identity import PooledId
 from gostore.protocol.roles import role_of
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import Topology, peers_for, topology_in
@@ -116,7 +118,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         self._left: Recording | None = None
         """The recording that was saved when the cluster stopped, or None before that."""
         settings = {"rest": {"port": -1}}
-        is_restarted = (place.root / RECORD).exists()
+        self._is_relaunched = is_restarted = (place.root / RECORD).exists()
         super().__init__(place, node_count, name=name, secret=secret, timeout_s=timeout_s, settings=settings)
         if is_restarted:
             # The nodes may remember the requests of earlier runs, and would take a new one for a retry. No client sends
@@ -227,9 +229,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         """Tell a node how long the messages of its peers take, if the cluster has a ``latency``."""
         peers = self._processes if self.topology is None else self.topology.predecessors[name]
         if samples := self._network.samples_to(name, [peer for peer in peers if peer != name]):
-            await self._connected().call_node(
-                name, "protocol", "set_latencies", samples, self.channels, timeout_s=self._tell_timeout_s
-            )
+            await self._call_protocol(name, "set_latencies", samples, self.channels)
 
     # the graph
 
@@ -427,6 +427,8 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         for name in names:
             await super()._follow(name)
             await self._tell_latencies(name)
+            if self._is_relaunched:
+                await self._call_protocol(name, "set_epoch", self._begun_ms / 1000)
         position = self.events.position
         calls = [self._tell(name, "begin", self.channels, *self._time_zero(name)) for name in names]
         results = await asyncio.gather(*calls)
@@ -456,9 +458,12 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         if self.topology is not None or self.channels == SYNCHRONOUS or departed or self.model_watch.tells_first_nodes:
             given = peers_for(name, tuple(peers), self.topology, self.channels, departed)
             args = (*args, peers_to_wire(self.model_watch.with_first_nodes(given)))
+        return await self._call_protocol(name, function, peers, *args)
+
+    async def _call_protocol(self, name: str, function: str, *args: Any) -> Any:
         connection = self._connection
         assert connection is not None
-        answer = await connection.call_node(name, "protocol", function, peers, *args, timeout_s=self._tell_timeout_s)
+        answer = await connection.call_node(name, "protocol", function, *args, timeout_s=self._tell_timeout_s)
         return answer.value
 
     def _bound_processes(self) -> list[tuple[str, Process]]:
@@ -556,6 +561,9 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
 
     async def _call_ask(self, request: ClientRequest, node: str, data: bytes, timeout_s: float) -> Reply:
         call = partial(self._connected().call_node, node, "protocol", data=data, timeout_s=timeout_s)
+        if isinstance(request.id, PooledId):
+            with suppress(UnknownFunction):  # a student's node of an earlier release
+                return await call("ask_once", *request.id, request.operation, request.kind, list(request.id.session))
         try:
             return await call("ask_as", *request.id, request.operation, request.kind)
         except UnknownFunction:  # a student's node of an earlier release, whose requests have no identity

@@ -45,7 +45,7 @@ from gostore.protocol.neighbourhood import (
 )
 from gostore.protocol.node_models import HeldReports
 from gostore.protocol.punctual_timer import PunctualTimer
-from gostore.protocol.request_identity import RequestId, RequestNumber
+from gostore.protocol.request_identity import RequestId, RequestNumber, with_session
 from gostore.protocol.rounds import SYNCHRONOUS, needs_round
 from gostore.protocol.saved_value import begin_incarnation
 from gostore.protocol.state_outline import fields_in, outline_of
@@ -180,6 +180,11 @@ class ProtocolService:
         return [machine_time_s(), self._node.env.clock.wall_s()]
 
     @remote
+    async def set_epoch(self, call: Call, epoch_s: float) -> None:
+        """Set ``me.epoch_s``, before ``begin``. Only the nodes of a cluster that is launched again get this call."""
+        self._node.epoch_s = epoch_s
+
+    @remote
     async def set_latencies(self, call: Call, samples: dict, channels: str) -> None:  # type: ignore[type-arg]
         """Delay each message of these senders by one of their ``samples``, in seconds."""
         self._node.delay_line.samples |= samples
@@ -261,10 +266,18 @@ class ProtocolService:
         The reply is True if the protocol answered and False if it rejected the request. The reply's data is the
         serialized value.
         """
+        return await self._answer(call, (client, count), operation, kind)
+
+    @remote
+    async def ask_once(self, call: Call, client: str, count: int, operation: int, kind: str, session: Any) -> Reply:
+        """Like :meth:`ask_as`, for a one-time client, whose request has a ``session``."""
+        return await self._answer(call, with_session((client, count), tuple(session)), operation, kind)
+
+    async def _answer(self, call: Call, identity: RequestId, operation: int, kind: str) -> Reply:
         current_cause.set(None)
         try:
             async with asyncio.timeout_at(call.deadline_s):
-                return Reply(*await self._node.ask((client, count), operation, kind, bytes(call.data)))
+                return Reply(*await self._node.ask(identity, operation, kind, bytes(call.data)))
         except TimeoutError:
             raise Timeout(f"the protocol has not answered {kind} in time") from None
 
@@ -296,6 +309,7 @@ class ProtocolNode(StoppableNode):
         self._asked: dict[int, asyncio.Future[tuple[bool, bytes]]] = {}
         """The future of each open client request, by its number. Its result is that of :meth:`ask`."""
         self._last_request = 0
+        self.epoch_s = 0.0
         self._begun_s = 0.0
         """The machine's monotonic time at the cluster's time 0."""
         self._corrected: CorrectedClock | None = None
@@ -379,7 +393,7 @@ class ProtocolNode(StoppableNode):
         self._noted = RecordingProtocol(self._program, input_log, self.env.events.time_s)
         self.driver = Driver(
             self.env, self._noted, self, peers=peers, life=self.life,
-            clock=Clock(lambda: clock.wall_s() - wall_s),
+            clock=Clock(lambda: clock.wall_s() - wall_s, epoch_s=self.epoch_s),
         )  # fmt: skip
         self._noted.driver = self.driver
         self.driver.on_report = self.reports.add

@@ -62,7 +62,12 @@ _WRAPPERS: Final = {"twins": (Twins, _TWINS), "tampering": (Tampering, _TAMPERIN
 def is_byzantine(program: Any) -> bool:
     """Return whether ``program`` is the prepared class of a Byzantine node."""
     source = getattr(program, "source", None)
-    return isinstance(source, PolicySource) and f"\n{_MARK}\n" in source.source
+    return isinstance(source, PolicySource) and is_byzantine_source(source)
+
+
+def is_byzantine_source(source: PolicySource) -> bool:
+    """Return whether a class was captured for a Byzantine node."""
+    return f"\n{_MARK}\n" in source.source
 
 
 def byzantine_nodes(programs: Mapping[str, Runnable]) -> tuple[str, ...]:

@@ -213,6 +213,7 @@ class Program:
         # A suspended frame cannot be copied, so a node that may have one records its inputs and clock readings.
         history = InputHistory() if self._may_suspend else None
         clock = Clock.of(start["clock"])
+        epoch_s = clock.epoch_s
         if history is not None:
             clock = history.clock(clock)
         outside = ProtocolEnvironment(rng, start["note"], clock)
@@ -225,6 +226,8 @@ class Program:
             core_class = OutsiderCore
         peers = peers_seen_by(cls, name, peers)
         core = core_class(cls, outside.steps, name, peers, life=life, rng=rng, clock=outside.clock.wall_s, saved=saved)
+        if epoch_s:
+            core.epoch_s = epoch_s
         core.check_layer = self._check_layer
         if history is not None and core_class is SuspendingCore:
             cast(SuspendingCore, core).history = history

@@ -35,7 +35,7 @@ from gostore.protocol.node_models import BrokenCondition
 from gostore.protocol.object_attributes import Handle
 from gostore.protocol.peer_names import NodeTable
 from gostore.protocol.reasons import announce_reason
-from gostore.protocol.request_identity import RequestId, identity_of
+from gostore.protocol.request_identity import RequestId, Session, identity_of
 from gostore.protocol.roles import Role, is_in_group, nodes_of
 from gostore.protocol.signatures import CLIENT, digest_of, signature_of
 from gostore.protocol.storage import Storage
@@ -258,6 +258,14 @@ class Me(Handle):
     def now(self) -> float:
         """Return the seconds since the cluster's start, by this node's clock. Other nodes' clocks may differ."""
         return self._core.clock()
+
+    @property
+    def epoch_s(self) -> float:
+        """What to add to :meth:`now` for a time that is saved, because :meth:`now` begins at 0 in every launch.
+
+        It is equal on all nodes: 0 in a new cluster, and the Unix time of the start in one that is launched again.
+        """
+        return self._core.epoch_s
 
     def send(self, to: Any, message: Any) -> None:
         """Send a copy of a serializable value to the node ``to``, whose ``on_message`` receives it.
@@ -814,7 +822,7 @@ class Request:
     value that ``on_request`` returns is the reply, unless it is None. Annotate it as ``request: gs.Request``.
     """
 
-    __slots__ = ("_core", "_sent", "answered", "args", "id", "kind", "number")
+    __slots__ = ("_core", "_sent", "answered", "args", "id", "kind", "number", "session")
 
     def __init__(self, core: Core, number: int, kind: str, args: tuple[Any, ...]) -> None:
         self.kind: str = kind
@@ -827,6 +835,10 @@ class Request:
         self.id: RequestId = identity_of(number)
         """The client's name and the count of its requests, such as ``("ann", 3)``. No other request has this
         identity, but a client that retries the request uses it again, at any node.
+        """
+        self.session: Session | None = getattr(number, "session", None)
+        """For a one-time client of ``cluster.load``, its connection and the count of that connection's requests, and
+        otherwise None. A connection serves one client after another, so state that is kept for each stays bounded.
         """
         self.answered: bool = False
         """Whether :meth:`reply` or :meth:`fail` has been called."""

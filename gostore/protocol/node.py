@@ -144,6 +144,9 @@ class Core:
     saves_repeat: bool = True
     """Whether a replay of the run saves the same bytes. This is false for external programs."""
 
+    epoch_s: float = 0.0
+    """The value of ``me.epoch_s``."""
+
     is_byzantine: bool = False
     """Whether the node is Byzantine. No property covers its deliveries, so they are discarded."""
 

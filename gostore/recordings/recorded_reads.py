@@ -26,7 +26,9 @@ class RecordedReads:
         def read() -> float:
             return float(self._next(float, self._now_s))
 
-        return Clock(read, read if facts["virtual"] else None, facts["begun_s"], self._through)
+        return Clock(
+            read, read if facts["virtual"] else None, facts["begun_s"], self._through, facts.get("epoch_s", 0.0)
+        )
 
     def _next(self, kind: type, otherwise: Callable[[], Any]) -> Any:
         """Return the next value of type ``kind`` that the callback read from a clock or entropy source when recorded.

@@ -132,6 +132,8 @@ class RecordingProtocol:
             "python": sys.version.split()[0],
             "virtual": clocks.steady_s is not None, "begun_s": clocks.begun_s, TYPED: True,
         }  # fmt: skip
+        if clocks.epoch_s:
+            self._facts["epoch_s"] = clocks.epoch_s
         notes.add((BEGUN, self._now(), life, peers_to_log(peers), saved, packed_state(rng), self._facts))
         reads: list[Any] = []
         core = begin(clock=_read_through(clocks, reads, notes))
@@ -328,5 +330,5 @@ def _read_through(clocks: Clock, reads: list[Any], notes: FileInputLog | MemoryI
     wall_s = clocks.wall_s
     steady_s = clocks.steady_s
     return Clock(
-        lambda: read(wall_s), None if steady_s is None else lambda: read(steady_s), clocks.begun_s, read
+        lambda: read(wall_s), None if steady_s is None else lambda: read(steady_s), clocks.begun_s, read, clocks.epoch_s
     )  # fmt: skip

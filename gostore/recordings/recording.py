@@ -137,6 +137,8 @@ class Recording:
     """The indexes in ``asked`` of the requests whose client chose a name that looks like an automatic one."""
     ids_base: int = 0
     """The count in ``request.id`` before a client's first request. It is 0 unless the cluster was restarted."""
+    connections: dict[str, int] = field(default_factory=dict)
+    """The connection of each one-time client, from which ``request.session`` follows."""
 
     def steps(self) -> list[RecordedStep]:
         """Return the inputs of all nodes, merged in an order that respects causality."""
@@ -172,6 +174,7 @@ class Recording:
     def request_ids(self) -> dict[int, RequestId]:
         """Return the ``request.id`` of each request, by its index in :attr:`asked`."""
         ids = RequestIds(base=self.ids_base)
+        ids.connections = self.connections
         return {index: ids.next_of(request.process) for index, request in enumerate(self.asked)}
 
     def save(self, path: str | os.PathLike[str]) -> Path:
@@ -187,8 +190,9 @@ class Recording:
         try:
             with open_output(path, FileKind("a recording", MAGIC)) as file:
                 facts = {name: value for name, value in vars(self).items() if name != "notes"}
-                if not self.ids_base:
-                    del facts["ids_base"]
+                for name in ("ids_base", "connections"):
+                    if not facts[name]:
+                        del facts[name]
                 if isinstance(self.nodes, Topology):
                     facts["graph"] = self.nodes.to_wire()
                 RecordingWriter(cast(BinaryIO, file), facts).write(self.notes)
@@ -220,7 +224,7 @@ class Recording:
                 float(facts["until_s"]), tuple(RecordedRequest(*one) for one in facts["asked"]),
                 tuple(ExternalEvent(*one) for one in facts["happened"]), dict(facts["ended"]), dict(facts["missing"]),
                 dict(facts["attributes"]), dict(facts["made_with"]), notes, tuple(map(int, facts.get("named", ()))),
-                int(facts.get("ids_base", 0)),
+                int(facts.get("ids_base", 0)), dict(facts.get("connections", {})),
             )  # fmt: skip
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise Corrupt(f"{name} is not a complete recording: its header is incomplete ({error!r})") from None

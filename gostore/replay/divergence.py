@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from gostore.core.policy_slots import PolicySource
 from gostore.explore.library_releases import describe_corrections, is_same_program
+from gostore.protocol.byzantine import is_byzantine, is_byzantine_source
 from gostore.protocol.class_loading import Runnable
 from gostore.recordings.recording import Recording
 from gostore.system import interpreter
@@ -31,6 +32,9 @@ def explain_divergence(recording: Recording, programs: Mapping[str, Runnable], f
 
     ``facts`` describes the process in which the nodes ran.
     """
+    byzantine = [node for node, source in recording.sources.items() if is_byzantine_source(PolicySource(*source))]
+    if missing := [node for node in byzantine if node in programs and not is_byzantine(programs[node])]:
+        return f"In the recorded run, {missing[0]} was Byzantine; give gs.replay the same byzantine= as the cluster."
     if not all(has_run(recording, node, program) for node, program in programs.items()):
         return ""
     if corrections := describe_corrections(programs.values(), "recording", str(recording.made_with.get("gostore", ""))):

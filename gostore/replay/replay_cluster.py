@@ -260,6 +260,7 @@ class RecordedCluster(SimProtocolCluster):
     def _adopt_settings(self, recording: Recording) -> None:
         self.channels = recording.channels
         self.request_ids.base = recording.ids_base
+        self.request_ids.connections = dict(recording.connections)
         # A recording does not say who chose its faults. Only a breach that holds in either case is named.
         self.model_watch.has_random_faults = True
 

@@ -10,7 +10,7 @@ for example, the event loop opens sockets in the network, and the network posts 
 
 The network
 -----------
-``Network.transit`` computes the arrival time on every kind of channel, from the nodes' placement (``sim/placement.py``)
+``Network.transit`` computes the arrival time on every kind of channel, from the nodes' placement (``testbed/network/``)
 and the link. Nothing is stored per pair of nodes: faults are rules (``faults/link_rules.py``), and membership is one
 append-only table (``protocol/peer_names.py``). Small datagrams take a fast path that gives the same run
 (``sim/direct_driver.py``), and so do saves (``sim/direct_save.py``) and the messages of a round

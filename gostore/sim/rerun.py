@@ -55,6 +55,7 @@ class Rerun(ProtocolControl):
         cluster.printed = PRINTED_MAX
         if first_run is not None:
             cluster.model_watch.may_warn = False  # the first run has done so
+            cluster.request_ids.connections = dict(first_run.request_ids.connections)
         self.listen_to_reasons()  # a run is repeated only for a viewer
         with self._repeating():
             cluster.start_sync()

@@ -193,10 +193,15 @@ class LoadGenerator:
         due_s = self._timing.expovariate(rate)
         while await self._wait_until(due_s):
             if self._options.clients is None:  # each arrival is a new client, so the count so far is its index
-                group.create_task(self._send_all(self._draw(self._started), due_s))
+                group.create_task(self._send_once(self._draw(self._started), due_s))
             else:
                 group.create_task(self._send_in_pool(self._draw(self._started % self._options.clients), due_s))
             due_s += self._timing.expovariate(rate)
+
+    async def _send_once(self, drawn: dict[str, Any], due_s: float) -> None:
+        """Send the requests of a client that never returns."""
+        with self._cluster.request_ids.connected(drawn["client"]):
+            await self._send_all(drawn, due_s)
 
     async def _send_in_pool(self, drawn: dict[str, Any], due_s: float) -> None:
         """Send an arrival's requests once its client is free. It times out unsent if that takes ``timeout_s``."""

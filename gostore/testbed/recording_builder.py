@@ -53,6 +53,7 @@ def recording_of(
     return Recording(
         cluster.protocol, cluster.channels, names, source_texts, until_s, requests, external_events, ended,
         missing_logs, final_attributes, versions, notes, named_requests, cluster.request_ids.base,
+        dict(cluster.request_ids.connections),
     )  # fmt: skip
 
 

@@ -6,6 +6,8 @@ import pytest
 import gostore as gs
 from gostore.core.errors import ConfigError, Timeout
 
+pytestmark = pytest.mark.processes
+
 TABLE = {"eu": {"eu": 0.001, "us": 0.1}, "us": {"us": 0.001}}
 ENGINES = pytest.mark.parametrize("engine", [gs.simulate, gs.launch], ids=["simulate", "launch"])
 
@@ -24,7 +26,7 @@ class Stopwatch:
 def delay_s(cluster, sender, receiver):
     before = len(cluster.delivered(receiver))
     cluster.ask_sync(sender, "send", receiver)
-    cluster._sync()
+    cluster.wait_settled_sync()
     [(_, seconds)] = cluster.delivered(receiver)[before:]
     return seconds
 
@@ -60,7 +62,7 @@ def test_a_graph_places_real_processes():
 def test_random_latencies_reorder_messages_unless_the_channels_are_fifo(channels):
     with gs.launch(Stopwatch, 2, latency=[0.0, 0.3], channels=channels) as cluster:
         cluster.ask_sync("n1", "send", *["n2"] * 50)
-        cluster._sync()
+        cluster.wait_settled_sync()
         numbers = [number for number, _ in cluster.delivered("n2")]
     assert sorted(numbers) == list(range(50))
     assert (numbers == sorted(numbers)) == (channels == "fifo")

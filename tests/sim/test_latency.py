@@ -1,9 +1,11 @@
 """``gs.simulate(latency=...)``, and the page that lists the default delays."""
 
+import io
 from pathlib import Path
 from statistics import NormalDist
 
 import numpy as np
+import pandas as pd
 import pytest
 
 import gostore as gs
@@ -114,3 +116,40 @@ def test_the_page_lists_the_defaults():
         f"| {net.retransmit_s * 1000:g} ms; on TCP doubling up to {net.retransmit_s_max:g} s |",
     ):
         assert told in page
+
+
+def frame_of(text):
+    return pd.read_csv(io.StringIO(text), index_col=0)
+
+
+@pytest.mark.parametrize(
+    "text", [",a,b,\na,1,2,\nb,2,1,\n", ",a,b\na,1,2\nb,2,1\n,,\n", ",a,b\na,1,2\n", ",a\na,1\nb,2\n"]
+)
+def test_a_frame_may_have_empty_lines_or_a_region_on_one_axis(text):
+    assert gs.simulate(Ping, 2, latency=frame_of(text)).sim.net.placement.regions == {"n1": "a", "n2": "b"}
+
+
+def test_a_frame_with_a_misspelled_region_names_it():
+    with pytest.raises(ConfigError, match="the column 'bb' has no row, the row 'b' has no column"):
+        gs.simulate(Ping, 2, latency=frame_of(",a,bb\na,1,2\nb,2,1\n"))
+
+
+def test_the_warning_recommends_the_region_that_contains_a_nodes_name():
+    names = ["Cape Town af-south-1", "North Virginia us-east-1", "Ohio us-east-2", "X us-east-11"]
+    with pytest.warns(RuntimeWarning, match="resembles 'North Virginia us-east-1'"):
+        gs.simulate(Ping, ["us-east-1"], latency=pd.DataFrame(0.01, index=names, columns=names))
+
+
+def test_a_load_draws_its_regions_at_random_only_on_request():
+    table = {"eu": {"eu": 0.001, "us": 0.01}, "us": {"us": 0.001}}
+    with gs.simulate(gs.algorithms.ABD, 3, latency=table) as cluster:
+        for is_random, repeats in [(False, [0]), (True, range(30, 70))]:
+            load = cluster.load_sync("n1", "read", rate=100, count=100, region=list(table), random_region=is_random)
+            assert (load.region == load.region.shift()).sum() in repeats
+
+
+def test_a_new_node_that_cannot_have_its_name_warns():
+    with gs.simulate(Ping, 3) as cluster:
+        cluster.remove_node_sync("n3")
+        with pytest.warns(RuntimeWarning, match="the new node is n4"):
+            cluster.add_node_sync("n3")

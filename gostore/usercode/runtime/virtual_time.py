@@ -48,6 +48,8 @@ class Clock:
     """The Unix time at which the cluster started."""
     through: Callable[[Callable[[], Any]], Any] | None = None
     """A recording hook for a node that uses the machine's clocks: it calls a clock function and records the result."""
+    epoch_s: float = 0.0
+    """The value of ``me.epoch_s``."""
 
     def __call__(self) -> float:
         return self.wall_s()
