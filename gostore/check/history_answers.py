@@ -8,16 +8,18 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.consistency.checker import check_consistency, is_defined_for, resolve_model
 from gostore.check.consistency.hierarchy import (
+    CAUSAL,
     ISOLATION_LEVELS,
     LINEARIZABLE,
     OBJECT_MODELS,
+    SEQUENTIAL,
     SERIALIZABLE,
     STRICT_SERIALIZABLE,
     STRONGEST,
     implies,
     weakest_of,
 )
-from gostore.check.consistency.result import Consistency
+from gostore.check.consistency.result import UNTESTED_ORDER, Consistency, has_session
 from gostore.check.custom_model import CustomModel, is_custom_model
 from gostore.check.history import History
 from gostore.check.history_verdict import answer_for
@@ -172,10 +174,11 @@ def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> Ch
         weaker = (other for other in models.values() if other.outcome == VIOLATED and implies(name, other.consistency))
         if answer.outcome == INCONCLUSIVE and (violated := next(weaker, None)) is not None:
             models[name] = replace(violated, consistency=name, properties=(consistency_term(name),))
-    return _summary(models, best)
+    is_untested = best in ([SEQUENTIAL], [CAUSAL]) and not has_session(history.operations)
+    return _summary(models, best, is_untested=is_untested)
 
 
-def _summary(models: Mapping[str, CheckResult], best: list[str]) -> CheckResult:
+def _summary(models: Mapping[str, CheckResult], best: list[str], *, is_untested: bool) -> CheckResult:
     """Combine the results for all models. ``best`` names those that hold and are not implied by another that does."""
     violated = [name for name, answer in models.items() if answer.outcome == VIOLATED]
     undecided = [name for name, answer in models.items() if answer.outcome == INCONCLUSIVE]
@@ -197,5 +200,6 @@ def _summary(models: Mapping[str, CheckResult], best: list[str]) -> CheckResult:
     parts = ["the strongest models that hold" if len(best) > 1 else "the strongest model that holds"]
     for label, names in (("violated", weakest_of(violated)), ("undecided", undecided)):
         parts += [f"{label}: {', '.join(map(consistency_term, names))}"] if names else []
+    parts += [UNTESTED_ORDER] if is_untested else []
     terms = tuple(map(consistency_term, best))
     return replace(summary, verdict=name, finding=f"({'; '.join(parts)})", properties=terms)

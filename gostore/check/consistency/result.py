@@ -16,6 +16,8 @@ from gostore.core.verdict import HOLDS, VIOLATED, CheckOutcome
 LISTED_MAX: Final = 8
 """The most operations that the one-sentence summary of a violation lists."""
 
+UNTESTED_ORDER: Final = "no client completed two operations, so no client's order was tested"
+
 _BROKEN_RULES: Final[Mapping[str, str]] = {
     SEQUENTIAL: "no order of these operations both keeps each client's own order and explains their results",
     CAUSAL: "the results contradict the causal order of the updates",
@@ -126,10 +128,8 @@ class Consistency:
         """Return a clause that says so if the model holds only because no client has two operations, or ""."""
         if not self.fine or self.is_linearizable or has_session(self.operations):
             return ""
-        return (
-            "no client completed two operations, so no client's order was tested; send several requests from one "
-            "client, with ask(..., client=) or a load without rate="
-        )
+        remedy = "send several requests from one client, with ask(..., client=) or a load without rate="
+        return f"{UNTESTED_ORDER}; {remedy}"
 
 
 def has_session(operations: Sequence[Operation]) -> bool:
