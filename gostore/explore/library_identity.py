@@ -18,7 +18,7 @@ from gostore.usercode import module_bundle
 from gostore.usercode.capture.source_match import assignments_in
 from gostore.usercode.declarations import ASSUMPTIONS
 from gostore.usercode.module_bundle import BundledModule
-from gostore.usercode.protocol_code import LIBRARY, LIBRARY_MARK
+from gostore.usercode.protocol_code import LIBRARY, library_class_in
 from gostore.usercode.syntax_trees import parse
 
 _ASSIGNED_ASSUMPTIONS: Final = re.compile(rf"^\w+\.{ASSUMPTIONS} = \(.*\n", re.MULTILINE)
@@ -52,8 +52,7 @@ class CapturedText(NamedTuple):
     @property
     def library_class(self) -> tuple[str, str]:
         """The module and the name of the captured class if it is the library's, and otherwise two empty strings."""
-        module, _, name = self.first_line.partition(LIBRARY_MARK)[2].strip().rpartition(".")
-        return module, name
+        return library_class_in(self.first_line)
 
     def split_at_class(self) -> tuple[str, str]:
         """Return the definitions up to the end of the library's class, if there is one, and those that follow."""

@@ -21,6 +21,7 @@ from gostore.protocol.breaches import SUFFICIENT_CHANNELS
 from gostore.protocol.groups import groups_of
 from gostore.protocol.roles import NODES_MAX, Role, node_names, roles_in
 from gostore.protocol.rounds import SYNCHRONOUS
+from gostore.protocol.substitutes import accept_substitutes
 from gostore.protocol.topology_shapes import SHAPES, SPARSE_SHAPES, with_shape
 from gostore.usercode.declarations import ASSUMPTIONS, Declaration, declaration_of
 
@@ -363,6 +364,7 @@ def assumes(
         elif claimed := declared.get("only_for_progress"):  # The base has made no claim about the new values.
             declared["only_for_progress"] = tuple(one for one in claimed if given.get(one) is None)
         setattr(cls, ASSUMPTIONS, tuple(declared.items()))
+        accept_substitutes(cls)
         return cls
 
     return declare

@@ -27,6 +27,7 @@ from gostore.protocol.callback_names import (
 )
 from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.fixed_membership import is_outsider, peers_seen_by
+from gostore.protocol.later_names import LaterNames
 from gostore.protocol.layer_network import LayerNetwork
 from gostore.protocol.neighbourhood import on_graph
 from gostore.protocol.node import Core
@@ -38,7 +39,7 @@ from gostore.protocol.values import pack, unpack
 from gostore.usercode import module_bundle
 from gostore.usercode.imported_code import imported_code
 from gostore.usercode.module_origin import is_own
-from gostore.usercode.protocol_code import CALLBACKS, LIBRARY
+from gostore.usercode.protocol_code import CALLBACKS, LIBRARY, library_class_in
 from gostore.usercode.runtime.class_contract import check_callback, check_constructor, has_constructor
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import describe_failure
@@ -263,12 +264,28 @@ class Program:
                     outside.modules.find(module, fromlist=["*"])
         finally:
             outside.is_loading = False
+        if self._libraries:
+            self._later_names.adapt(self._users_definitions(outside.modules))
         # The node has its own copy of these classes, whose instances must still compare equal to the user's.
         for name, original in self._copied.items():
             loaded = self._code.latest.get(name)
             if isinstance(loaded, type):
                 compare_across_copies(loaded, original)
         return cls
+
+    @cached_property
+    def _later_names(self) -> LaterNames:
+        own_modules = [text for name, text in self._imported.items() if name not in self._libraries]
+        return LaterNames([module_bundle.without_bundle(self.source.source), *own_modules])
+
+    def _users_definitions(self, modules: IsolatedModules) -> list[Any]:
+        """Return the values of the global names in the latest copy of the user's code."""
+        _, of_library = library_class_in(self.source.source)
+        values = [value for name, value in self._code.latest.items() if name != of_library]
+        for name, module in modules.loaded.items():
+            if name not in self._libraries:
+                values += vars(module).values()
+        return values
 
     def check(self, clock: Callable[[], float] = float) -> None:
         """Load the user's protocol class once and validate the names and signatures of its callbacks.
@@ -284,6 +301,8 @@ class Program:
             raise PolicyError(describe_failure(error, self.source)) from None
         if not isinstance(cls, type):
             raise PolicyError(f"{self.name} is not a class")
+        if self._libraries and self.user_class is not None:
+            self._later_names.warn_once(self.user_class)
         parameters = self._loaded_parameters()
         self._checked_class = cls
         self._check_callbacks(self.name, cls, checked_callbacks(self._texts))

@@ -29,6 +29,12 @@ LIBRARY_MARK: Final = "  # the library's class "
 _TELLING_CALLBACKS: Final = {**CALLBACKS, "on_round": 1, "on_link": 2}
 
 
+def library_class_in(source: str) -> tuple[str, str]:
+    """Return the module and the name of a source's class if it is the library's, and otherwise two empty strings."""
+    module, _, name = source[: source.find("\n")].partition(LIBRARY_MARK)[2].rpartition(".")
+    return module, name
+
+
 def is_protocol_code(name: object) -> bool:
     """Return whether ``name`` is an imported module of which each node gets its own copy."""
     return isinstance(name, str) and (is_protocol_library(name) or is_own(name))

@@ -1,0 +1,122 @@
+"""A subclass's member with a name that its entry has gained since the first release."""
+
+import warnings
+from types import SimpleNamespace
+
+import pytest
+
+import gostore as gs
+from gostore.algorithms import FifoBroadcast, Raymond
+from gostore.algorithms.chord import Chord
+
+
+def broadcast_with(protocol):
+    """Return whether a broadcast is delivered, and the number of calls that a node has counted."""
+    with gs.simulate(protocol, 2, seed=1) as cluster:
+        cluster.ask_sync("n1", "broadcast", "a")
+        cluster.sleep_sync(1)
+        return bool(cluster.delivered("n2")), cluster.instances()["n2"].calls
+
+
+class Counting(FifoBroadcast):
+    calls = 0
+
+
+class Extends(Counting):
+    def release(self, origin, source):
+        self.calls += 1
+        super().release(origin, source)
+
+
+class OtherParameters(Counting):
+    def release(self):
+        self.calls += 1
+
+
+class InheritsOwn(OtherParameters):
+    def on_start(self):
+        self.release()
+
+    def release(self):
+        super().release()
+        OtherParameters.release(self)
+
+
+class Unsettled(Counting):
+    def release(self, origin, source):
+        self.calls += 1
+
+
+class CallsIt(Unsettled):
+    def on_start(self):
+        self.release(1, 2)
+
+
+def override(method):
+    method.__override__ = True
+    return method
+
+
+class Marked(Counting):
+    @override
+    def release(self, origin, source):
+        self.calls += 1
+
+
+@pytest.mark.parametrize(
+    ("protocol", "result", "warning"),
+    [
+        (Extends, (True, 1), ""),
+        (Marked, (False, 1), ""),
+        (OtherParameters, (True, 0), ""),
+        (InheritsOwn, (True, 2), ""),
+        (Unsettled, (False, 1), "Unsettled.release replaces"),
+        (CallsIt, (True, 1), "CallsIt.release is kept apart"),
+    ],
+)
+def test_the_use_of_a_name_settles_its_meaning_or_there_is_one_warning(protocol, result, warning):
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        assert broadcast_with(protocol) == broadcast_with(protocol) == result
+    assert [warning in str(one.message) for one in caught] == [True] * bool(warning)
+
+
+class Advising(Raymond):
+    def advice(self):
+        return "wait"
+
+    def on_request(self, request):
+        return self.advice() if request.kind == "advice" else super().on_request(request)
+
+
+def test_a_search_keeps_the_members_apart():
+    own, entry = (gs.explore(cls.example()) for cls in (Advising, Raymond))
+    assert (own.outcome, own.states) == ("holds", entry.states)
+
+
+@pytest.mark.processes
+def test_real_nodes_keep_the_members_apart():
+    with gs.launch(Advising, 2) as cluster:
+        cluster.ask_sync("n2", "enter")
+        assert cluster.ask_sync("n2", "advice") == "wait"
+
+
+class OwnPrivateName(Chord):
+    _counts_rounds = "mine"
+
+    def on_request(self, request):
+        return self._counts_rounds
+
+
+def test_a_private_name_of_the_entry_is_free_for_a_subclass():
+    with gs.simulate(OwnPrivateName, 1) as cluster:
+        assert cluster.ask_sync("n1", "show") == "mine"
+
+
+def test_a_substitute_for_me_needs_no_later_members():
+    sent = []
+    me = SimpleNamespace(name="n2", peers=("n1",), send=lambda to, message: sent.append(to))
+    lock = gs.algorithms.RicartAgrawala(me)
+    lock.enter()
+    assert (sent, lock.me is me) == (["n1"], True)
+    assert Chord(me, is_joined=True).predecessor == "n1"
