@@ -7,7 +7,10 @@ from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
 
 import gostore as gs
+from gostore.algorithms.edge_weights import EdgeWeight, weight_of
 from gostore.algorithms.rooted import is_root
+
+AGREED_LENGTHS = "lengths that a subclass changes at both ends of an edge"
 
 
 @dataclass(frozen=True)
@@ -26,7 +29,14 @@ class Distance:
     has_directed_weights=True,
     cost="messages <= 2 * m * (n - 1)",
 )
-@gs.assumes(channels="reliable", topology="connected", faults="none", membership="fixed", links="fixed")
+@gs.assumes(
+    channels="reliable",
+    topology="connected",
+    faults="none",
+    membership="fixed",
+    links="fixed",
+    conditions=[AGREED_LENGTHS],
+)
 @gs.shows("gostore.algorithms.demos.bellman_ford")
 class BellmanFord:
     """Computes the shortest paths from a root in a weighted graph.
@@ -47,13 +57,15 @@ class BellmanFord:
 
     Args:
         root: The name or label of the source. The default is the first node.
-        weight: The edge attribute that holds the length. An edge without it has the length 1.
+        weight: The edge attribute that holds the length. An edge without it has the length 1. As in networkx,
+            it may also be a function ``weight(source, target, attributes)``.
     """
 
-    def __init__(self, me: gs.Me, root: Hashable = None, weight: str = "weight") -> None:
+    def __init__(self, me: gs.Me, root: Hashable = None, weight: EdgeWeight = "weight") -> None:
         self.me = me
         self.is_root = is_root(me, root)
-        self.lengths: dict[str, float] = {peer: me.edge(peer).get(weight, 1) for peer in me.peers}
+        self._weight = weight
+        self.lengths = {peer: weight_of(me, weight, me.name, peer) for peer in me.peers}
         if not all(length >= 0 for length in self.lengths.values()):
             raise ValueError(f"an edge has a negative or NaN {weight}, so no path is the shortest; use 0 or more")
         self.parent: str | None = None
@@ -65,6 +77,7 @@ class BellmanFord:
 
     def on_message(self, sender: str, message: Distance) -> None:
         edge = self.lengths[sender] if message.edge is None else message.edge
+        self._report_unused_length(sender, edge)
         distance = message.length + edge
         if self.is_improvement(distance):
             self.me.explain("finds a shorter path, of length {} through {}", distance, sender)
@@ -82,6 +95,16 @@ class BellmanFord:
         for peer in self.me.peers:
             if peer != parent:
                 self.me.send(peer, Distance(distance, self.lengths[peer]))
+
+    def _report_unused_length(self, sender: str, edge: float) -> None:
+        """Warn a subclass that has changed the length of an edge only at its receiving end."""
+        own = self.lengths.get(sender, edge)
+        if own != edge and own != weight_of(self.me, self._weight, self.me.name, sender):
+            cause = (
+                f"{self.me.name} has changed its lengths, which count for the edges that leave it, and no longer "
+                "for those that reach it"
+            )
+            self.me.report_breach(AGREED_LENGTHS, cause, "pass a function as weight= instead")
 
     @classmethod
     def example(cls) -> gs.Specification:

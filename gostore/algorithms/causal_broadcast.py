@@ -75,6 +75,8 @@ class CausalBroadcast(Broadcast):
             self.deliver_ready()
         else:
             self.me.explain("holds {} back: its vector names a value that is missing", delivery[1].value)
+            if type(self).is_ready is not CausalBroadcast.is_ready:  # another rule may now release an earlier value
+                self.deliver_ready()
 
     def deliver_ready(self) -> None:
         is_burst = len(self.held_back) > RESCANNED_MAX

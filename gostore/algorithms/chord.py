@@ -111,6 +111,9 @@ class Chord:
         is_joined: Whether the nodes begin with a correct ring and fingers, instead of joining.
     """
 
+    _counts_rounds = False
+    """Whether the node finds out when it has joined. A subclass with a loop of its own does not, and never waits."""
+
     def __init__(
         self,
         me: gs.Me,
@@ -145,6 +148,9 @@ class Chord:
 
     def nodes_to_know(self) -> list[str]:
         """Return this node with its predecessor, successors and fingers in the correct ring."""
+        cls = type(self)
+        if cls.assume_ring is not Chord.assume_ring or cls.distance_to is not Chord.distance_to:
+            return list(self.me.nodes())  # a subclass may choose other pointers
         ring = self.me.nodes_by_hash()
         own = bisect_left(ring, (self.identifier,))
         places = list(range(own - 1, own + 1 + min(self.successors_max, len(ring))))
@@ -239,6 +245,8 @@ class Chord:
 
     async def wait_joined(self) -> bool:
         """Return whether this node joins in time. While the ring forms, a lookup would pass over most nodes."""
+        if not self._counts_rounds and type(self).has_joined is Chord.has_joined:
+            return True
         if not self.has_joined():
             with suppress(TimeoutError):
                 await self.me.until(self.has_joined, JOINING_S_MAX)
@@ -259,6 +267,7 @@ class Chord:
     # Joining and stabilization (figure 6)
 
     async def on_start(self) -> None:
+        self._counts_rounds = True
         is_first_round = True
         while True:
             if not self.successors:
@@ -286,6 +295,7 @@ class Chord:
 
         Nodes that join together form interleaved chains, which stabilization alone merges by one node in each period.
         """
+        self._counts_rounds = True
         found = await self.find_successor(self.identifier, self.contact) if self.successors else None
         if found is not None and self.distance_to(found) < self.distance_to(self.successors[0]):
             self.successors = [found, *self.successors][: self.successors_max]

@@ -9,6 +9,7 @@ from itertools import filterfalse
 from typing import Final
 
 import gostore as gs
+from gostore.algorithms.edge_weights import EdgeWeight, weight_of
 
 Weight = tuple[float, str, str]
 """The length of an edge and the names of its ends, which make all weights distinct."""
@@ -92,14 +93,14 @@ class GHS:
 
     Args:
         weight: The edge attribute that holds the weight. An edge without it has the weight 1.
+            As in networkx, it may also be a function ``weight(source, target, attributes)``.
     """
 
-    def __init__(self, me: gs.Me, weight: str = "weight") -> None:
+    def __init__(self, me: gs.Me, weight: EdgeWeight = "weight") -> None:
         self.me = me
-        self.weight = weight
-        self.weights: dict[str, Weight] = {
-            peer: (me.edge(peer).get(weight, 1), min(me.name, peer), max(me.name, peer)) for peer in me.peers
-        }
+        self.weight = None if callable(weight) else weight
+        ends = {peer: (min(me.name, peer), max(me.name, peer)) for peer in me.peers}
+        self.weights: dict[str, Weight] = {peer: (weight_of(me, weight, *edge), *edge) for peer, edge in ends.items()}
         if not all(length < math.inf for length, _, _ in self.weights.values()):
             raise ValueError(f"an edge has an infinite or NaN {weight}; use a finite number, or remove the edge")
         self.branches: set[str] = set()
@@ -124,7 +125,9 @@ class GHS:
 
     def on_message(self, sender: str, message: Message) -> None:
         self.deferred.append((sender, message))
-        position = len(self.deferred) - 1  # the messages before this position must wait
+        # Under a subclass's own rules, any message may release any other.
+        has_own_rules = type(self).must_wait is not GHS.must_wait or type(self).handle is not GHS.handle
+        position = 0 if has_own_rules else len(self.deferred) - 1  # the messages before this position must wait
         while position < len(self.deferred):
             if self.must_wait(*self.deferred[position]):
                 position += 1
@@ -134,7 +137,7 @@ class GHS:
             self.handle(sender, message)
             # A hub defers a Connect or a Test of each neighbour, so it cannot scan them all again after each one.
             # These two release another message only by ending the search.
-            if not isinstance(message, Connect | Test) or self.is_searching != was_searching:
+            if has_own_rules or not isinstance(message, Connect | Test) or self.is_searching != was_searching:
                 position = 0
 
     def must_wait(self, sender: str, message: Message) -> bool:

@@ -123,6 +123,9 @@ class Kademlia:
         is_joined: Whether the nodes begin with full buckets, instead of joining.
     """
 
+    _is_joining = False
+    """Whether the timer "joined" is running. A subclass with a start of its own holds no request back."""
+
     def __init__(
         self,
         me: gs.Me,
@@ -154,6 +157,10 @@ class Kademlia:
 
     def fill_buckets(self) -> None:
         """Give each bucket up to k nodes, evenly spread over its range. Different nodes choose different ones."""
+        if self._overrides("remember", "bucket_of"):  # the subclass decides which nodes it keeps, and where
+            for node in self.me.peers:
+                self.remember(node)
+            return
         nodes = self.me.nodes_by_hash()
         start = 0
         end = len(nodes)  # The nodes from start to end share their bits above the index with this node.
@@ -186,6 +193,8 @@ class Kademlia:
 
     def nodes_near(self, target: int) -> list[str]:
         """Return the nodes of the fewest buckets that contain the k closest to ``target``."""
+        if self._overrides("known_nodes", "closest", "bucket_of"):
+            return self.known_nodes()
         nodes: list[str] = []
         # A bucket's nodes share their bits from its index upwards, so the buckets have an order by distance too.
         for index in sorted(self.buckets, key=lambda index: self.identifier ^ 2**index ^ target):
@@ -193,6 +202,10 @@ class Kademlia:
                 break
             nodes += self.buckets[index]
         return nodes
+
+    def _overrides(self, *rules: str) -> bool:
+        """Return whether a subclass has replaced one of these methods, so that no shortcut may rely on them."""
+        return any(getattr(type(self), rule) is not getattr(Kademlia, rule) for rule in rules)
 
     # Lookups (section 2.3)
 
@@ -289,7 +302,7 @@ class Kademlia:
 
     def on_request(self, request: gs.Request) -> None:
         match request.kind, *request.args:
-            case ("lookup" | "get", _) | ("put", _, _) if self.held is not None:
+            case ("lookup" | "get", _) | ("put", _, _) if self._is_joining and self.held is not None:
                 self.held.append(request)
             case ("lookup" | "get", key) | ("put", key, _):
                 self.begin_lookup(identifier_of(key), request)
@@ -303,22 +316,29 @@ class Kademlia:
         if self.held is not None:
             self.me.timer("joined", self.timeout_s)
             self.refresh()
+            self._is_joining = True
 
     def on_timer(self, name: Hashable) -> None:
         match name:
             case (int(number), str(node)):
                 self.on_silence(number, node)
             case "joined":
-                held = self.held or []
-                self.held = None
-                for request in held:
-                    self.begin_lookup(identifier_of(request.args[0]), request)
+                self._finish_joining()
             case "refresh":
                 self.me.timer("refresh", self.period_s)
                 self.refresh()
 
+    def _finish_joining(self) -> None:
+        held = self.held or []
+        self.held = None
+        self._is_joining = False
+        for request in held:
+            self.begin_lookup(identifier_of(request.args[0]), request)
+
     def refresh(self) -> None:
         """Look up this node's own identifier, and in the following periods one in each bucket that can have nodes."""
+        if self._is_joining and self._overrides("on_timer"):  # which may not know the timer "joined"
+            self._finish_joining()
         if not self.known_nodes():
             self.remember(self.contact)
         if self.next_bucket < min(self.buckets, default=IDENTIFIER_BITS):

@@ -74,6 +74,9 @@ class Plumtree(Broadcast):
         timeout_s: How long a node waits for an announced value. It should exceed the delay through the tree.
     """
 
+    _peers: frozenset[str] | None = None
+    """Without an overlay, the peers at the time when the neighbours were set."""
+
     def __init__(self, me: gs.Me, overlay: Any = None, timeout_s: float = 0.5) -> None:
         super().__init__(me)
         self.timeout_s = check_seconds("timeout_s", timeout_s)
@@ -84,9 +87,9 @@ class Plumtree(Broadcast):
         self.overlay = None
         if overlay is not None:
             check_layer("overlay", overlay, "overlay", is_symmetric=True)
-            self.set_neighbours(())
+            self.eager = set()
             self.overlay = me.use(overlay, on_deliver=self.set_neighbours)
-        elif len(me.peers) <= FIRST_PEERS_MAX:
+        elif len(me.peers) <= FIRST_PEERS_MAX or type(self).set_neighbours is not Plumtree.set_neighbours:
             self.set_neighbours(me.peers)
 
     @cached_property
@@ -99,6 +102,8 @@ class Plumtree(Broadcast):
         present = set(neighbours)
         self.lazy &= present
         self.eager = present - self.lazy
+        if self.overlay is None:
+            self._peers = frozenset(self.me.peers)
 
     def on_link(self, peer: str, is_up: bool) -> None:
         if self.overlay is None:
@@ -121,7 +126,9 @@ class Plumtree(Broadcast):
 
     def spread(self, gossip: Gossip, sender: str) -> None:
         self.received[gossip.id] = gossip.value
-        if self.overlay is None:  # Without a graph, no callback announces a node that has joined.
+        # Without a graph, no callback announces a node that has joined.
+        if self.overlay is None and self._peers != (peers := frozenset(self.me.peers)):
+            self._peers = peers
             self.set_neighbours(self.me.peers)
         for node in sorted(self.eager - {sender}):
             self.me.send(node, gossip)

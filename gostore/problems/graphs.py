@@ -94,21 +94,24 @@ class OnWeightedGraph(OnGraph):
     has_default_weight: bool = False
     """Whether the class accepts an edge without a weight. Some random instances then have such edges."""
 
-    def _weight(self, view: RunView) -> str | None:
-        weight: str | None = view.parameters.get("weight", self.weight)
-        return weight
+    def _weight(self, view: RunView) -> Any:
+        return view.parameters.get("weight", self.weight)
 
     def _weight_of(self, view: RunView, source: str, target: str) -> Any:
         weight = self._weight(view)
+        if callable(weight):
+            return weight(view.label(source), view.label(target), view.edge(source, target))
         return 1 if weight is None else view.edge(source, target).get(weight, 1)
 
     def refuse_input(self, view: RunView) -> None:
         weight = self._weight(view)
         edges = view.graph.edges(data=True)
-        if weight not in (None, self.weight) and edges and not any(weight in data for _, _, data in edges):
+        is_named = weight not in (None, self.weight) and not callable(weight)
+        if is_named and edges and not any(weight in data for _, _, data in edges):
             raise ConfigError(f"weight = {weight!r:.60}: no edge has this attribute; with weight=None, all weigh 1")
         for source, target, data in edges:
-            if not isinstance(value := data.get(weight, 1), int if self.needs_integer_weights else int | float):
+            value = self._weight_of(view, source, target) if callable(weight) else data.get(weight, 1)
+            if not isinstance(value, int if self.needs_integer_weights else int | float):
                 expected = "an int" if self.needs_integer_weights else "an int or a float"
                 raise ConfigError(
                     f"the edge from {view.label(source)} to {view.label(target)} has the {weight} {value!r:.60}; "
