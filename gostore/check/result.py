@@ -82,6 +82,8 @@ class CheckResult(Verdict):
     """The statistics of the check of a history, which ``gostore check --json`` prints."""
     properties: tuple[str, ...] = ()
     """The properties that ``summary`` names. Unlike those of ``checked``, they may not have been evaluated."""
+    _hint: str = ""
+    """A sentence about a likely mistake in the violated property."""
 
     @property
     def outcome(self) -> CheckOutcome:
@@ -104,7 +106,7 @@ class CheckResult(Verdict):
         detail = self.reason or self.finding.removeprefix(f"not {self.consistency}: ")
         line = verdict_line(self.outcome, self.properties, detail)
         bounds = self.checked.bounds
-        caveats = () if self.outcome == VIOLATED else bounds.get(CAVEATS, ())
+        caveats = filter(None, [self._hint]) if self.outcome == VIOLATED else bounds.get(CAVEATS, ())
         return " ".join([line, *caveats, describe_broken(bounds.get(OVERRIDDEN, ()))]).rstrip()
 
     @property

@@ -28,6 +28,19 @@ PACKAGE: Final = "gostore.algorithms.mistakes"
 TOKENS: Final = PACKAGE_ROOT / "algorithms" / "mistakes" / "counterexamples.json"
 """Maps the key of each mistake to the replay token of its counterexample."""
 
+FURTHER_RULE_METHODS: Final = {
+    "Replica": ("execute", "apply", "deliver"),
+    "LeaderReplica": ("election_timeout_s", "is_in_touch"),
+    "Raft": ("is_majority", "is_quorum"),
+    "MultiPaxos": ("is_phase1_quorum",),
+    "Paxos": ("is_quorum",),
+    "ABD": ("quorum_size",),
+    "Dynamo": ("reconcile",),
+    "Nakamoto": ("is_better", "next_block", "publish"),
+    "Kademlia": ("remember",),
+}
+"""The rule methods that no classic mistake overrides, by the class that has them."""
+
 LINE_WIDTH: Final = 100
 
 
@@ -74,6 +87,19 @@ class Rules:
     """The rules, of which the first has the number 1."""
     mistakes: Mapping[str, ClassicMistake]
     """The classic mistakes by name, in the order of the rules that they break."""
+
+    @property
+    def methods(self) -> tuple[str, ...]:
+        """The *rule methods*, which a subclass may override. The classic mistakes override most of them.
+
+        An entry also has the rule methods of the entries from which it inherits.
+        """
+        entries = filter(None, map(_own_rules, self.entry.__mro__))
+        variants = [base for one in entries for mistake in one.mistakes.values() for base in mistake.cls.__mro__]
+        overridden = [name for base in variants if base not in self.entry.__mro__ for name in vars(base)]
+        further = [name for base in self.entry.__mro__ for name in FURTHER_RULE_METHODS.get(base.__name__, ())]
+        names = dict.fromkeys([*overridden, *further])
+        return tuple(name for name in names if name[0] != "_" and inspect.isfunction(getattr(self.entry, name, None)))
 
     def breaking(self, rule: int) -> list[ClassicMistake]:
         """Return the mistakes that break one rule.

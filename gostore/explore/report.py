@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from gostore.check.predicates import name_of, subject_of
+from gostore import problems
+from gostore.check.predicates import functions_in, name_of, subject_of
 from gostore.check.property_names import (
     DEADLOCK_FREEDOM,
     NO_EXCEPTIONS,
@@ -26,6 +27,7 @@ from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.remedies import RANDOM_MODE, SearchOptions, valid_remedies
 from gostore.explore.result import Exploration
 from gostore.explore.search_config import Setup
+from gostore.problems.declaration import describe_inheritance
 from gostore.protocol import LOSSY_FIFO
 from gostore.protocol.assumptions import OVERRIDDEN, assumptions_of, describe_broken
 from gostore.protocol.model_comparison import broken_by_scenario
@@ -151,7 +153,8 @@ class _Report:
         """
         if (violation := self._parts[-1].violation) is not None:
             line = self._violated(violation)
-            return line if violation.hint in line else f"{line} {violation.hint}"
+            hint = violation.hint or self._inheritance(violation)
+            return line if hint in line else f"{line} {hint}"
         sentences = [self._verdict(reason, f" ({self._scope()})")]
         if reason:
             sentences.append(f"Bounds: {self._scope()}.")
@@ -201,6 +204,14 @@ class _Report:
             f"{remedy.purpose.capitalize()}, try {remedy.arguments}." for remedy in remedies if "mode" in remedy.changes
         ]
         return [*sentences, SMALLER_ADVICE] if _is_too_large(self._parts) else sentences
+
+    def _inheritance(self, violation: Violation) -> str:
+        """Return the advice for a variant that violates a property of the problem which it inherits, or ""."""
+        spec = self._spec
+        functions = [*spec.invariants, *spec.goals, *functions_in(spec.sometimes)]
+        modules = {getattr(one, "__module__", "") for one in functions if name_of(one) == violation.name}
+        is_of_problem = any(str(module).startswith(f"{problems.__name__}.") for module in modules)
+        return describe_inheritance(spec.protocol) if is_of_problem else ""
 
     def _violated(self, violation: Violation) -> str:
         """Return the first line of a verdict with a violation."""

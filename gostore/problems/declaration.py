@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from gostore import problems
 from gostore.core.errors import ConfigError
 from gostore.core.usage_hints import class_hint
+from gostore.protocol.groups import is_from_library
 from gostore.protocol.object_attributes import PROBLEM_ATTRIBUTE
 from gostore.protocol.roles import Role
 from gostore.protocol.solving_layers import solver_of
@@ -171,3 +172,18 @@ def formulas_of(protocol: Any) -> tuple[str, ...]:
     """Return the formulas that a class or a role declares for its cost. Those of a layer omit its stack's messages."""
     declaration = _declaration_of(protocol)
     return () if declaration is None or solver_of(protocol).path else declaration[2]
+
+
+def describe_inheritance(protocol: Any) -> str:
+    """Return the advice for a user's variant that fails the problem of its entry of the library, or ""."""
+    solver = solver_of(protocol).protocol
+    cls = solver.protocol if isinstance(solver, Role) else solver
+    if not isinstance(cls, type) or is_from_library(cls):
+        return ""
+    entry = next((base for base in cls.__mro__ if vars(base).get(PROBLEM_ATTRIBUTE)), cls)
+    if not is_from_library(entry):
+        return ""
+    return (
+        f"{cls.__name__} inherits this requirement from {entry.__name__}; if it is meant to solve another problem, "
+        "declare that with @gs.solves."
+    )

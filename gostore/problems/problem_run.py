@@ -19,6 +19,7 @@ from gostore.check.specification import Specification
 from gostore.check.witnesses import witness_of
 from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
+from gostore.problems.declaration import describe_inheritance
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
 from gostore.protocol.assumptions import overridden_bounds
 from gostore.protocol.notices import caveat_bounds
@@ -186,6 +187,8 @@ class ProblemRun(SpecifiedRun):
         subject = (self.problem.name,)
         if (violation := self.violation) is not None:
             time_s = self.violated_at_s
+            if violation.kind in ("always", "eventually"):
+                common["_hint"] = describe_inheritance(self.spec.protocol)
             return CheckResult(
                 "not", self._describe(), time_s=time_s, about=violation.about, properties=subject, **common
             )

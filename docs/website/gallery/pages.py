@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import html
+import inspect
 import os
 import re
 import textwrap
 from collections.abc import Iterable
 from pathlib import Path
-from types import ModuleType
+from types import FunctionType, ModuleType
 from typing import Final
 
 from sphinx.ext.napoleon import Config, GoogleDocstring
@@ -85,6 +86,10 @@ _RULES: Final = """\
 
 The film's switch **Break a rule** plays the same counterexamples. Each [classic mistake](/protocols/mistakes.md) is a
 class that you can run yourself, as in `from {module} import {name}`.
+
+A [subclass](/protocols/algorithms.md#subclasses-and-later-releases) may override the callbacks and these rule methods:
+
+{methods}
 
 ## About the class
 """
@@ -163,7 +168,14 @@ def _rules_of(card: Card) -> str:
         items.append(f"<li>{html.escape(text)}{''.join(mistakes)}</li>")
     variant = next(iter(rules.mistakes.values())).cls
     listing = "\n".join(['<ol class="rules">', *items, "</ol>"])
-    return _RULES.format(items=listing, module=variant.__module__, name=variant.__name__)
+    methods = "\n".join(f"- `{_call_of(getattr(rules.entry, name))}`" for name in rules.methods)
+    return _RULES.format(items=listing, module=variant.__module__, name=variant.__name__, methods=methods)
+
+
+def _call_of(method: FunctionType) -> str:
+    """Return the first line of a method's definition, without annotations."""
+    keyword = "async def" if inspect.iscoroutinefunction(method) else "def"
+    return f"{keyword} {method.__name__}({', '.join(inspect.signature(method).parameters)})"
 
 
 def _description_of(subject: Subject) -> str:
