@@ -14,6 +14,7 @@ from gostore.core.notebook_markup import html_output
 from gostore.core.tab_completion import hidden_members
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict
 from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.step_listing import table_of
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint, turning_point
 from gostore.explore.diagnosis.untried import Tried
@@ -38,7 +39,7 @@ class Exploration(Verdict):
     """The result of :func:`gostore.explore`. It is true only if ``outcome`` is ``"holds"``.
 
     A printed result shows the outcome, the assumptions and the remedy in three lines, and in a fourth what was not
-    tried; or else the counterexample.
+    tried; or else the counterexample, with the effects of each step.
     ``summary`` is the verdict in one line. ``violation`` describes the violation, and ``reason`` says why the outcome
     is ``"inconclusive"``. ``checked`` lists the evaluated properties, the bounds, the counts, and the approximations:
     whatever the search has left out within its bounds. ``spec`` is what was searched.
@@ -83,7 +84,6 @@ class Exploration(Verdict):
     untried: tuple[str, ...] = ()
     """What no execution has tried, such as a declared fault or a method that never ran; empty for a violation."""
     _tried: Tried | None = None
-    _shows_replies: bool = False
     _display: str
     _setup: Setup | None
     _budget: Budget
@@ -224,7 +224,7 @@ class Exploration(Verdict):
 
     def __str__(self) -> str:
         shown = self.witness.trace if self.witness and not self.violation else self.trace
-        steps = shown.lines(shows_replies=self._shows_replies) if shown else []
+        steps = shown.lines() if shown else []
         return "\n".join([self._display, *self.violation.splitlines()[1:], *steps])
 
     __repr__ = __str__
@@ -239,6 +239,7 @@ class Exploration(Verdict):
             return text
         if self.trace.first_draws:
             text += f"<p>{html.escape(self.trace.first_draws)}</p>"
+        text += f'<div style="max-height: 32em; overflow-y: auto" tabindex="0">{table_of(self.trace.rows)}</div>'
         if self.kind is not FailureKind.LIVENESS and self.continued is None:
             text += f"<p>{html.escape(self.turning_point().sentence)}.</p>"
         return text + self.space_time()._repr_html_()

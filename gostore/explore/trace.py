@@ -8,9 +8,10 @@ from typing import Any
 
 from gostore.core.errors import BadRequest
 from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.step_listing import StepRow, lines_of, rows_of
 from gostore.explore.diagnosis.step_text import StepLine
 from gostore.explore.diagnosis.trace_events import JournalContinuation
-from gostore.explore.replay.counterexample import CounterexampleReplay, perform
+from gostore.explore.replay.counterexample import CounterexampleReplay, perform, step_log_of
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search_config import Setup
 from gostore.system.lazy_views import load_view
@@ -62,9 +63,17 @@ class Trace:
         """Draw the steps as a space-time diagram."""
         return (self.continued or self.replayed).space_time(**options)
 
-    def lines(self, *, shows_replies: bool = False) -> list[str]:
-        """Return the numbered steps as lines of text, with the replies in each if it ``shows_replies``."""
-        numbered = ["; ".join([str(line), *(line.replies if shows_replies else ())]) for line in self.step_lines]
+    @cached_property
+    def rows(self) -> list[StepRow]:
+        """The steps with their effects."""
+        log = step_log_of(self.replayed) if self.continued is None else self.continued.log
+        # A replay ends at its first violation, which may precede the last step.
+        later = [StepRow(str(line.first), line.text) for line in self.step_lines if line.first > log.step]
+        return [*rows_of(log.reports), *later]
+
+    def lines(self) -> list[str]:
+        """Return the numbered steps and their effects as lines of text."""
+        numbered = lines_of(self.rows)
         return [self.first_draws, *numbered] if self.first_draws else numbered
 
     def _require_token(self) -> None:

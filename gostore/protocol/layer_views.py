@@ -156,6 +156,27 @@ class LayerFlattener:
         return not is_owner and type(layer).__name__ not in self._hidden.classes
 
 
+def unreferenced_layers(core: Any) -> dict[str, Any]:
+    """Return those layers of a node that their owners keep in no attribute, by names such as ``Paxos[7]``."""
+    if core.layers is None:
+        return {}
+    listed: set[int] = set()
+
+    def read(holder: Any) -> Mapping[str, Any]:
+        listed.add(id(holder))
+        return own_attributes(holder)
+
+    LayerFlattener(read).attributes(core.app)
+    found = {}
+    for path in sorted(core.layers.layers, key=len):  # an owner comes before its layers
+        layer = core.layers.layers[path]
+        if id(layer) not in listed:
+            steps = (step.decode() if isinstance(step, bytes) else f"{type(layer).__name__}[{step}]" for step in path)
+            found["/".join(steps)] = layer
+            LayerFlattener(read).attributes(layer)
+    return found
+
+
 def _layers_in(value: Any) -> Mapping[Hashable, Any]:
     """Return the items of a dictionary, list or tuple that holds only layers, by key or index; otherwise none."""
     if isinstance(value, dict) and all(map(is_layer, value.values())):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import re
+import sys
 from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import islice
@@ -11,6 +12,7 @@ from typing import Any, Final
 
 import msgpack
 
+from gostore.protocol.abridged_values import abridge, simplify
 from gostore.protocol.call_messages import call_label, call_text, is_call_message
 from gostore.protocol.layer_messages import is_layer_message, label_prefix, sender_text
 from gostore.protocol.layer_views import NOTHING_HIDDEN, HiddenLayers, LayerFlattener
@@ -100,21 +102,39 @@ def text_of(message: Any, *, large: bool = False) -> str:
         return short(call_text(message, partial(text_of, large=large)), CHARACTERS)
     if is_layer_message(message):
         return short(f"{sender_text(message)}: {text_of(message[-1], large=large)}", CHARACTERS)
-    has_type = isinstance(message, dict) and "type" in message
-    if has_type and next(iter(message)) != "type":
-        message = {"type": message["type"], **message}
+    message = _with_type_first(message)
     if large:
         message = _Beginning().of(message)
     # More characters are formatted than will be shown, because removing quotes and brackets shortens the text.
-    text = _without_quotes(stable_repr(message, 4 * CHARACTERS))
-    # The outer brackets go, and so does the comma after the word that names the message.
-    if has_type:
-        text = text[len("{type: ") : -1].replace(", ", " ", 1)
-    elif type(message) in (list, tuple) and message and isinstance(message[0], str):
-        text = text[1:-1].replace(", ", " ", 1)
-    elif isinstance(message, dict):
-        text = text[1:-1]
+    text = _without_brackets(_without_quotes(stable_repr(message, 4 * CHARACTERS)), message)
     return text if len(text) <= CHARACTERS else text[: CHARACTERS - 1] + "…"
+
+
+def text_with_all_fields(message: Any) -> str:
+    """Describe a message like :func:`text_of`, but shorten only within its long fields."""
+    if isinstance(message, str):
+        return abridge(message)
+    if is_call_message(message):
+        return call_text(message, text_with_all_fields)
+    if is_layer_message(message):
+        return f"{sender_text(message)}: {text_with_all_fields(message[-1])}"
+    message = _with_type_first(message)
+    return _without_brackets(_without_quotes(simplify(abridge(stable_repr(message, sys.maxsize)))), message)
+
+
+def _with_type_first(message: Any) -> Any:
+    if isinstance(message, dict) and "type" in message and next(iter(message)) != "type":
+        return {"type": message["type"], **message}
+    return message
+
+
+def _without_brackets(text: str, message: Any) -> str:
+    """Remove the outer brackets from the text of a message, and the comma after the word that names it."""
+    if isinstance(message, dict) and "type" in message:
+        return text[len("{type: ") : -1].replace(", ", " ", 1)
+    if type(message) in (list, tuple) and message and isinstance(message[0], str):
+        return text[1:-1].replace(", ", " ", 1)
+    return text[1:-1] if isinstance(message, dict) else text
 
 
 def _without_quotes(text: str) -> str:

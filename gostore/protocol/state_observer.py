@@ -14,20 +14,22 @@ import enum
 import re
 import sys
 from collections import deque
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import partial
 from operator import is_
 from types import FrameType, ModuleType
 from typing import Any, Final, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
+from gostore.protocol.call_tracer import CallTracer, LocalChange
 from gostore.protocol.durable_state import has_entries, readable_form
+from gostore.protocol.layer_views import unreferenced_layers
 from gostore.protocol.layers import LayerMe
 from gostore.protocol.node import Action, CancelTimer, Core, Me, SetTimer, Write
 from gostore.protocol.object_attributes import class_attributes, is_opaque, own_attributes
 from gostore.protocol.reasons import collecting_reasons, join_reasons, layer_of_reasons
 from gostore.protocol.stand_ins import StandIn
-from gostore.protocol.value_changes import changes_between, summarize_changes
+from gostore.protocol.value_changes import BRIEF, ChangeDetail, ValueChange, changes_between, summarize_changes
 from gostore.protocol.value_classes import fields_of
 from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import short
@@ -66,7 +68,7 @@ class Observation(NamedTuple):
     that became shorter to the number of entries that it lost. ``lines`` are the executed lines of the source that was
     sent to the node, and ``timer`` is the name of the timer that expired, the value or the change whose save has
     completed, or "". ``reason`` is what the callback has said with ``me.explain``, and ``reason_layer`` the layer
-    that has said it.
+    that has said it. Only a detailed observation has the ``functions`` and ``variables`` of a :class:`CallTracer`.
     """
 
     changed: dict[str, str | None]
@@ -75,6 +77,22 @@ class Observation(NamedTuple):
     timer: str = ""
     reason: str = ""
     reason_layer: str = ""
+    functions: Sequence[str] = ()
+    variables: Sequence[LocalChange] = ()
+
+
+def updated_texts(texts: Mapping[str, str], observation: Observation) -> dict[str, str]:
+    """Return the text of each attribute after a callback, given the ``texts`` before it."""
+    return {name: text for name, text in {**texts, **observation.changed}.items() if text is not None}
+
+
+def attribute_changes(
+    before: Mapping[str, str], after: Mapping[str, str], detail: ChangeDetail = BRIEF
+) -> Iterator[ValueChange]:
+    """Yield the differences between two observed states, without those of the disk, the timers and the waits."""
+    for name in {**before, **after}:
+        if name not in (SAVED, TIMERS, AWAITING):
+            yield from changes_between(name, before.get(name, ""), after.get(name, ""), detail)
 
 
 class StateTracker:
@@ -88,13 +106,20 @@ class StateTracker:
         """The first value of each immutable class attribute, by which a later change is noticed."""
 
     def observe(
-        self, app: Any, saved: bytes | None, timers: list[str], suspended: Mapping[str, Any] | None = None
+        self,
+        app: Any,
+        saved: bytes | None,
+        timers: list[str],
+        suspended: Mapping[str, Any] | None = None,
+        layers: Mapping[str, Any] | None = None,
     ) -> Observation:
         """Return the changes since the previous call. The first call reports every attribute.
 
-        ``suspended`` maps a description of each ``async`` callback that waits to its local variables.
+        ``suspended`` maps a description of each ``async`` callback that waits to its local variables. ``layers`` are
+        listed like further attributes.
         """
         values = self._values_of(app, saved, timers, suspended)
+        values.update(layers or {})
         changed: dict[str, str | None] = {name: None for name in self._attributes if name not in values}
         for name in changed:
             del self._attributes[name]
@@ -143,10 +168,12 @@ class StateTracker:
 class CallbackObserver:
     """Wraps the callbacks of a core that has not started yet, and keeps the :class:`Observation` of the latest one.
 
-    ``filename`` identifies the user's source in stack frames.
+    ``filename`` identifies the user's source in stack frames. An observer that ``is_detailed``, as that of a
+    counterexample, also traces calls, and reads the layers that are in no attribute.
     """
 
-    def __init__(self, core: Core, filename: str) -> None:
+    def __init__(self, core: Core, filename: str, *, is_detailed: bool = False) -> None:
+        self._is_detailed = is_detailed
         self._latest = Observation({}, {}, [])
         self._core = core
         self._filename = filename
@@ -172,8 +199,9 @@ class CallbackObserver:
         if name == "written":
             written = _describe_write(self._writing, self._written)
             self._written = self._writing
+        calls = CallTracer(text_of_value)
         with collecting_reasons(self._core) as reasons:
-            actions, lines = trace_lines(partial(callback, *args), self._filename)
+            actions, lines = trace_lines(partial(callback, *args), self._filename, calls if self._is_detailed else None)
         for action in actions:
             if type(action) is SetTimer:
                 self._timers[action.name] = _repr(action.name)
@@ -182,10 +210,11 @@ class CallbackObserver:
             elif type(action) is Write:
                 self._writing = action.data
         core = self._core
-        observed = self._tracker.observe(core.app, core.saved, sorted(self._timers.values()), _suspended(core))
+        layers = unreferenced_layers(core) if self._is_detailed else None
+        observed = self._tracker.observe(core.app, core.saved, sorted(self._timers.values()), _suspended(core), layers)
         self._latest = Observation(
             observed.changed, observed.removed, lines, expired or written, join_reasons(reasons),
-            layer_of_reasons(reasons),
+            layer_of_reasons(reasons), tuple(calls.functions), tuple(calls.variables),
         )  # fmt: skip
         return actions
 
@@ -222,8 +251,11 @@ def _suspended(core: Core) -> dict[str, Any]:
     return waiting
 
 
-def trace_lines(function: Callable[[], T], filename: str) -> tuple[T, list[int]]:
-    """Call ``function``, and return its result and the sorted numbers of the lines of ``filename`` that it executed."""
+def trace_lines(function: Callable[[], T], filename: str, calls: CallTracer | None = None) -> tuple[T, list[int]]:
+    """Call ``function``, and return its result and the sorted numbers of the lines of ``filename`` that it executed.
+
+    ``calls`` is told about the frames of all files.
+    """
     lines: list[int] = []
 
     def on_line(frame: FrameType, event: str, _: Any) -> Any:
@@ -231,11 +263,20 @@ def trace_lines(function: Callable[[], T], filename: str) -> tuple[T, list[int]]
             sys.settrace(None)
         elif event == "line":
             lines.append(frame.f_lineno)
+        elif event == "return" and calls is not None:
+            calls.leave(frame)
         return on_line
 
+    def on_call(frame: FrameType, *_: Any) -> Any:
+        """Return the tracer for the further events of a new frame, or None if they are not needed."""
+        is_in_source = frame.f_code.co_filename == filename
+        if calls is not None and calls.enter(frame):
+            frame.f_trace_lines = is_in_source
+            return on_line
+        return on_line if is_in_source else None
+
     previous = sys.gettrace()
-    # Python calls this function for each new frame, and traces the frame's lines only if it returns a tracer.
-    sys.settrace(lambda frame, *_: on_line if frame.f_code.co_filename == filename else None)
+    sys.settrace(on_call)
     try:
         result = function()
     finally:

@@ -7,7 +7,7 @@ have the syntax of ``repr``. They may come from a sandbox, so they are only spli
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from difflib import SequenceMatcher
 from typing import Final, NamedTuple
 
@@ -29,6 +29,23 @@ class ValueChange(NamedTuple):
 
     text: str
     is_loss: bool = False
+    action: str = ""
+    """The change in the infinitive, such as "set term to 2"."""
+    path: str = ""
+    result: str = ""
+    """The complete text of the new value at ``path``, or of the removed keys."""
+
+
+class ChangeDetail(NamedTuple):
+    """How much a description says: how it shortens a value, how deep it looks, and how many items it lists."""
+
+    shorten: Callable[[str], str]
+    depth_max: int
+    items_max: int
+
+
+BRIEF: Final = ChangeDetail(lambda text: short(text, ITEM_CHARACTERS_MAX), DEPTH_MAX, items_max=2)
+"""The detail for which the row of a diagram has room."""
 
 
 class _Collection(NamedTuple):
@@ -49,23 +66,36 @@ def summarize_changes(changes: Sequence[ValueChange], characters: int) -> str:
     return "; ".join(shown)
 
 
-def changes_between(path: str, old: str, new: str, depth: int = 0) -> Iterator[ValueChange]:
-    """Yield the differences between the texts ``old`` and ``new`` of the value that ``path`` names."""
+def changes_between(path: str, old: str, new: str, detail: ChangeDetail = BRIEF) -> Iterator[ValueChange]:
+    """Yield the differences between two texts of the value that ``path`` names. A missing value has the text ""."""
     if old == new:
         return
-    is_split = depth < DEPTH_MAX and max(len(old), len(new)) > WHOLE_MAX
+    is_split = detail.depth_max > 0 and max(len(old), len(new)) > WHOLE_MAX
     before = _split(old) if is_split else None
     after = _split(new) if is_split else None
+    inner = detail._replace(depth_max=detail.depth_max - 1)
     if before is None or after is None or before.opening != after.opening:
-        has_fallen = old.isdecimal() and new.isdecimal() and (len(new), new) < (len(old), old)
-        yield ValueChange(f"{path} {_brief(old)} → {_brief(new)}", is_loss=has_fallen)
+        yield _replacement(path, old, new, detail)
     elif before.members is not None and after.members is not None:
-        yield from _member_changes(path, before.members, after.members, before.opening == "{", depth)
+        yield from _member_changes(path, before.members, after.members, before.opening == "{", inner)
     elif before.opening != "{" and _is_record(before.items, after.items):
-        for index, texts in enumerate(zip(before.items, after.items, strict=True)):
-            yield from changes_between(f"{path}[{index}]", *texts, depth + 1)
+        for index, (old_item, new_item) in enumerate(zip(before.items, after.items, strict=True)):
+            yield from changes_between(f"{path}[{index}]", old_item, new_item, inner)
     else:
-        yield _item_changes(path, before, after)
+        yield _item_changes(path, before, after, detail)
+
+
+def _replacement(path: str, old: str, new: str, detail: ChangeDetail) -> ValueChange:
+    if not new:
+        return ValueChange(f"{path} is deleted", False, f"delete {path}", path)
+    has_fallen = old.isdecimal() and new.isdecimal() and (len(new), new) < (len(old), old)
+    before = detail.shorten(old)
+    after = detail.shorten(new)
+    if before == after:  # Shortening has hidden the difference, so show its surroundings.
+        start = max(_common_length(old, new) - ITEM_CHARACTERS_MAX // 2, 0)
+        before, after = ("…" * bool(start) + BRIEF.shorten(text[start:]) for text in (old, new))
+    text = f"{path} {before} → {after}" if old else f"{path} = {after}"
+    return ValueChange(text, has_fallen, f"set {path} to {after}", path, new)
 
 
 def _is_record(old: list[str], new: list[str]) -> bool:
@@ -74,29 +104,38 @@ def _is_record(old: list[str], new: list[str]) -> bool:
 
 
 def _member_changes(
-    path: str, old: dict[str, str], new: dict[str, str], is_mapping: bool, depth: int
+    path: str, old: dict[str, str], new: dict[str, str], is_mapping: bool, detail: ChangeDetail
 ) -> Iterator[ValueChange]:
     if lost := [key for key in old if key not in new]:
-        yield ValueChange(f"{path} loses {_listed(lost)}")
+        keys = _listed(lost, detail)
+        yield ValueChange(f"{path} loses {keys}", False, f"remove {keys} from {path}", path, str(lost))
     for key, text in new.items():
-        member = f"{path}[{_brief(key)}]" if is_mapping else f"{path}.{_brief(key)}"
-        if key in old:
-            yield from changes_between(member, old[key], text, depth + 1)
-        else:
-            yield ValueChange(f"{member} = {_brief(text)}")
+        if text != old.get(key):
+            member = f"{path}[{detail.shorten(key)}]" if is_mapping else f"{path}.{detail.shorten(key)}"
+            yield from changes_between(member, old.get(key, ""), text, detail)
 
 
-def _item_changes(path: str, before: _Collection, after: _Collection) -> ValueChange:
+def _item_changes(path: str, before: _Collection, after: _Collection, detail: ChangeDetail) -> ValueChange:
     lost, gained = _without_common_items(before.items, after.items)
-    parts = [f"{verb} {_listed(items)}" for verb, items in (("loses", lost), ("gains", gained)) if items]
+    old = _listed(lost, detail)
+    new = _listed(gained, detail)
+    parts = [f"{verb} {items}" for verb, items in (("loses", old), ("gains", new)) if items]
+    if lost and gained:
+        action = f"replace {old} by {new} in {path}"
+    else:
+        action = f"remove {old} from {path}" if lost else f"add {new} to {path}"
     # A set of votes, or a list of objects such as <request ...>, shrinks in every normal run.
     is_loss = before.opening != "{" and any(not item.startswith("<") for item in lost)
-    return ValueChange(f"{path} {', '.join(parts) or 'is reordered'}", is_loss)
+    return ValueChange(f"{path} {', '.join(parts) or 'is reordered'}", is_loss, action, path, str(after.items))
+
+
+def _common_length(old: Sequence[str], new: Sequence[str]) -> int:
+    pairs = enumerate(zip(old, new, strict=False))
+    return next((index for index, (one, other) in pairs if one != other), min(len(old), len(new)))
 
 
 def _without_common_items(old: list[str], new: list[str]) -> tuple[list[str], list[str]]:
-    pairs = enumerate(zip(old, new, strict=False))
-    common = next((index for index, (one, other) in pairs if one != other), min(len(old), len(new)))
+    common = _common_length(old, new)
     old = old[common:]
     new = new[common:]
     if max(len(old), len(new)) > ALIGNED_MAX:
@@ -110,14 +149,18 @@ def _without_common_items(old: list[str], new: list[str]) -> tuple[list[str], li
     return lost, gained
 
 
-def _listed(items: list[str]) -> str:
-    if len(items) > 2:
-        return f"{len(items)} items, {_brief(items[0])} to {_brief(items[-1])}"
-    return " and ".join(map(_brief, items))
+def _listed(items: list[str], detail: ChangeDetail) -> str:
+    if len(items) > detail.items_max:
+        return f"{len(items)} items, {detail.shorten(items[0])} to {detail.shorten(items[-1])}"
+    return " and ".join(map(detail.shorten, items))
 
 
-def _brief(text: str) -> str:
-    return short(text, ITEM_CHARACTERS_MAX)
+def entries_of(text: str) -> dict[str, str]:
+    """Return the texts of the entries of a dictionary, a record or a tuple by key. Any other value has the key ""."""
+    collection = _split(text)
+    if collection is not None and collection.opening == "(":
+        return {f"value[{index}]": item for index, item in enumerate(collection.items)}
+    return {"": text} if collection is None or collection.members is None else collection.members
 
 
 def _split(text: str) -> _Collection | None:

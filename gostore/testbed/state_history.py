@@ -168,7 +168,7 @@ class StateHistory:
         # The journal cannot hold a large message, so the history keeps it.
         large = [action.data for action in actions if type(action) is Send and len(action.data) > LARGE_BYTES]
         self._characters += sum(map(len, large)) + len(observation.reason)
-        _, removed, lines, timer, reason, layer = observation
+        _, removed, lines, timer, reason, layer, *_ = observation
         self.changes.append(StateChange(node, time_s, index, splices, removed, lines, timer, large, reason, layer))
 
     def with_inputs(self, logged: Callable[[], StateHistory]) -> StateHistory:
@@ -293,15 +293,15 @@ class _NodeReplay:
         return actions
 
 
-def observe(core: Core, program: Runnable) -> Callable[[], Observation]:
+def observe(core: Core, program: Runnable, *, is_detailed: bool = False) -> Callable[[], Observation]:
     """Observe a core that has not started yet, and return a function that reports what its latest callback did.
 
     The proxy of a core in a sandbox process has its own method for this.
     """
-    remote: Callable[[], Callable[[], Observation]] | None = getattr(core, "observe", None)
+    remote: Callable[[bool], Callable[[], Observation]] | None = getattr(core, "observe", None)
     if remote is not None:
-        return remote()
-    return CallbackObserver(core, program.source.filename).latest
+        return remote(is_detailed)
+    return CallbackObserver(core, program.source.filename, is_detailed=is_detailed).latest
 
 
 def history_of_logs(logs: Sequence[InputLog], until_s: float = math.inf, reason: str = "") -> StateHistory:

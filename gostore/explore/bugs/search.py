@@ -11,7 +11,6 @@ from functools import partial
 from itertools import islice, takewhile
 from typing import Any, Final
 
-from gostore.check.deliveries import is_delivery_check
 from gostore.check.specification import Specification
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, ConfigError
@@ -26,7 +25,7 @@ from gostore.explore.bugs.instances import Instances, clock_error_of
 from gostore.explore.bugs.parallel import ForkedBatches
 from gostore.explore.bugs.spawned import SpawnedBatches, pack_subject
 from gostore.explore.diagnosis.step_text import RETRY_MARK
-from gostore.explore.findings import FailureKind, Findings, Violation
+from gostore.explore.findings import Findings, Violation
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.model.approximations import Cause
@@ -101,7 +100,7 @@ class BugSearch:
     def _search(self) -> Exploration:
         exhaustive = self._search_exhaustively()
         if exhaustive.violation or exhaustive.stopped == INTERRUPTED:
-            return _with_replies(exhaustive)
+            return exhaustive
         reports: list[Report] = []
         deadlines = DeadlineStage(self._sampler)
         try:
@@ -117,7 +116,7 @@ class BugSearch:
         sampled = [report.parts[-1] for report in reports]
         if _is_violated(reports):
             spec = self._sampler.spec_of(reports[-1])
-            return _with_replies(self._violated(spec, reports[-1].parts, sampled, wall_s))
+            return self._violated(spec, reports[-1].parts, sampled, wall_s)
         if deadlines.violation:
             assert deadlines.spec is not None
             return self._violated(deadlines.spec, deadlines.parts[-1:], [*sampled, *deadlines.parts], wall_s)
@@ -212,12 +211,6 @@ class BugSearch:
 
 def _is_violated(reports: list[Report]) -> bool:
     return bool(reports and reports[-1].parts[-1].violation)
-
-
-def _with_replies(result: Exploration) -> Exploration:
-    """Let the printed steps show the replies, if the violation is about them. The user has not chosen the requests."""
-    check = result.spec.check
-    return replace(result, _shows_replies=result.kind is FailureKind.CHECK and not is_delivery_check(check))
 
 
 def _with_retry_hint(violation: Violation) -> Violation:

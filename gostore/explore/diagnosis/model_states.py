@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from gostore.explore.diagnosis.step_log import StepLog
 from gostore.explore.model.global_state import GlobalState, Rules, Step
 from gostore.explore.model.step import StepKind
-from gostore.protocol.state_observer import Observation, StateTracker
+from gostore.explore.walk import Walk
+from gostore.protocol.actions import Action, Deliver, Reply, Send
+from gostore.protocol.call_tracer import CallTracer
+from gostore.protocol.state_observer import Observation, StateTracker, text_of_value
 from gostore.testbed.state_history import StateHistory
 
 CALLBACK_STEPS = ("message", "double", "timer", "round", "request")
@@ -37,18 +43,59 @@ class ModelStates:
 
     def _observe(self, node: int, number: int, time_s: float, lines: list[int]) -> None:
         nodes = self._rules.nodes
-        state = nodes.states[number]
         is_start = node not in self._trackers
-        if not state.is_up:
-            return
-        tracker = self._trackers.setdefault(node, StateTracker())
-        observation = tracker.observe(nodes.view(number), state.disk, sorted(repr(name) for name, _ in state.timers))
-        if nodes.view(number) is None:  # the object is in a sandbox process
-            observation.changed.update(nodes.remote_state(number))
-        self._observed.append((nodes.names[node], time_s, observation._replace(lines=lines), is_start))
+        if nodes.states[number].is_up:
+            observation = _observe_state(self._rules, number, self._trackers.setdefault(node, StateTracker()))
+            self._observed.append((nodes.names[node], time_s, observation._replace(lines=lines), is_start))
 
     def append_to(self, history: StateHistory) -> StateHistory:
         """Append the observed changes to ``history``, and return it."""
         for node, time_s, observation, is_start in self._observed:
             history.add(node, time_s, observation, is_start=is_start)
         return history
+
+
+def _observe_state(rules: Rules, number: int, tracker: StateTracker) -> Observation:
+    nodes = rules.nodes
+    state = nodes.states[number]
+    if not state.is_up:
+        return Observation({}, {}, [])
+    observation = tracker.observe(nodes.view(number), state.disk, sorted(repr(name) for name, _ in state.timers))
+    if nodes.view(number) is None:  # the object is in a sandbox process
+        observation.changed.update(nodes.remote_state(number))
+    return observation
+
+
+def log_steps(rules: Rules, steps: Sequence[Step], byzantine: Sequence[str]) -> StepLog:
+    """Return the log of steps that no simulation can replay, because they begin in the middle of a run."""
+    nodes = rules.nodes
+    log = StepLog(nodes.names, byzantine)
+    if not steps:
+        return log
+    walk = Walk(rules)
+    requests: dict[int, str] = {}
+    trackers = [StateTracker() for _ in nodes.names]
+    for name, number, tracker in zip(nodes.names, walk.state.nodes, trackers, strict=True):
+        log.add(name, "start", _observe_state(rules, number, tracker), [], requests)
+    for step in walk.along(steps):
+        state = walk.state
+        name = nodes.names[step.node]
+        log.begin(walk, step, walk.encode(step)[2])
+        if step.kind == StepKind.REQUEST:
+            request = rules.clients.request(state.clients, step.what)
+            requests[request] = log.describe_request(*nodes.requests[request][1:])
+        outcomes = list(rules.effects(state, step)) if step.kind in (*CALLBACK_STEPS, StepKind.RESTART) else []
+        for index, outcome in enumerate(outcomes):
+            calls = CallTracer(text_of_value)
+            is_restart = index > 0 or step.kind == StepKind.RESTART
+            if not is_restart:
+                nodes.lines(state.nodes[step.node], rules.event(state, step), calls)
+            observation = _observe_state(rules, outcome.state, trackers[step.node])
+            observation = observation._replace(functions=tuple(calls.functions), variables=calls.variables)
+            actions: list[Action] = [Deliver(data) for data in outcome.visible.delivered]
+            actions += [Reply(*reply) for reply in outcome.visible.replies]
+            for message in map(nodes.messages.__getitem__, outcome.sent):
+                actions.append(Send(nodes.names[message.to], message.label, message.data))
+            log.add(name, step.kind, observation, [], requests)
+            log.add(name, "written", observation, actions, requests)
+    return log

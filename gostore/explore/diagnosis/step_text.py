@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
 from gostore.explore.walk import Walk
-from gostore.protocol.message_labels import describe_call, describe_request
+from gostore.protocol.message_labels import describe_request
 from gostore.protocol.message_labels import text_of as content_of
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.runtime.error_reports import failure_facts
@@ -26,15 +26,11 @@ RETRY_MARK: Final = " (a retry)"
 
 
 class StepLine(NamedTuple):
-    """One line of a counterexample: a step, or the steps ``first`` to ``last`` of a synchronous round, from 1.
-
-    ``replies`` describes the replies that clients get in these steps.
-    """
+    """One line of a counterexample: a step, or the steps ``first`` to ``last`` of a synchronous round, from 1."""
 
     first: int
     last: int
     text: str
-    replies: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         numbers = str(self.first) if self.first == self.last else f"{self.first}-{self.last}"
@@ -49,39 +45,19 @@ def describe_steps(rules: Rules, steps: Sequence[Step]) -> Iterator[StepLine]:
     walk = Walk(rules)
     rounds = 0
     of_round: list[tuple[GlobalState, Step]] = []
-    requests: dict[int, str] = {}
-    replies: list[str] = []
     for number, step in enumerate(walk.along(steps), 1):
-        if step.kind == StepKind.REQUEST:
-            ask = rules.clients.next_request(walk.state.clients, step.what)
-            call = describe_call(ask.kind, unpack(pack(list(ask.args))))
-            requests.setdefault(rules.clients.request(walk.state.clients, step.what), f"the {call} of step {number}")
-        replies += _describe_replies(rules, walk.state, step, requests)
         if rules.is_round_step(walk.state, step):
             of_round.append((walk.state, step))
             if number == len(steps) or not rules.is_transient(rules.after(walk.state, step).nodes):
                 rounds += 1
                 text = f"round {rounds}: {_round_text(rules, of_round)}"
-                yield StepLine(number + 1 - len(of_round), number, text, tuple(replies))
+                yield StepLine(number + 1 - len(of_round), number, text)
                 of_round.clear()
-                replies.clear()
             continue
         arrives_again = any(
             later.kind in (StepKind.MESSAGE, StepKind.DOUBLE) and later.what == step.what for later in steps[number:]
         )
-        yield StepLine(number, number, text_of(rules, walk.state, step, shows_copy=not arrives_again), tuple(replies))
-        replies.clear()
-
-
-def _describe_replies(rules: Rules, state: GlobalState, step: Step, requests: Mapping[int, str]) -> Iterator[str]:
-    """Yield a clause for each reply of ``step`` to one of the ``requests``, which are described by their numbers."""
-    name = rules.nodes.names[step.node]
-    for outcome in rules.effects(state, step):
-        for request, is_ok, data in outcome.visible.replies:
-            if request in requests and is_ok:
-                yield f"{name} answers {requests[request]} with {short(unpack(data), SAID_CHARACTERS)}"
-            elif request in requests:
-                yield f"{name} refuses {requests[request]}"
+        yield StepLine(number, number, text_of(rules, walk.state, step, shows_copy=not arrives_again))
 
 
 def _round_text(rules: Rules, taken: Sequence[tuple[GlobalState, Step]]) -> str:
@@ -108,25 +84,33 @@ def _round_text(rules: Rules, taken: Sequence[tuple[GlobalState, Step]]) -> str:
     return "; ".join(turns) or "no message arrives"
 
 
-def text_of(rules: Rules, state: GlobalState, step: Step, *, shows_copy: bool = False) -> str:
+def text_of(
+    rules: Rules,
+    state: GlobalState,
+    step: Step,
+    *,
+    shows_copy: bool = False,
+    names: Sequence[str] = (),
+    quote: Callable[[Any], str] = content_of,
+) -> str:
     """Return a one-line description of ``step``, which is taken in the global ``state``.
 
-    With ``shows_copy``, a delivery that duplicates its message says so.
+    With ``shows_copy``, a delivery that duplicates its message says so. ``names`` replaces those of the nodes, and
+    ``quote`` describes a message.
     """
-    names = rules.nodes.names
+    names = names or rules.nodes.names
     name = names[step.node]
     match step.kind:
         case StepKind.MESSAGE | StepKind.DOUBLE | StepKind.LOSE:
             message = rules.nodes.messages[step.what]
             verb = "never receives" if step.kind == StepKind.LOSE else "receives"
-            text = f'{name} {verb} "{content_of(unpack(message.data))}" from {names[message.sender]}'
+            text = f'{name} {verb} "{quote(unpack(message.data))}" from {names[message.sender]}'
         case StepKind.TIMER:
             text = f"{name}: the timer {step.what!r} expires"
         case StepKind.REQUEST:
             ask = rules.clients.next_request(state.clients, step.what)
-            text = describe_request(
-                ask.client if ask.client != name else "", ask.kind, unpack(pack(list(ask.args))), name
-            )
+            client = ask.client if ask.client != rules.nodes.names[step.node] else ""
+            text = describe_request(client, ask.kind, unpack(pack(list(ask.args))), name)
             text += RETRY_MARK if rules.clients.is_waiting(state.clients, step.what) else ""
         case StepKind.ROUND:
             text = f"{name} ends the round"

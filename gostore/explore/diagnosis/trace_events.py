@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.predicates import Invariants
 from gostore.core.events import Event
-from gostore.explore.diagnosis.model_states import ModelStates
+from gostore.explore.diagnosis.model_states import ModelStates, log_steps
 from gostore.explore.diagnosis.step_events import StepEvents
 from gostore.explore.inherited_history import inherited_requests
 from gostore.explore.model.global_state import GlobalState, Rules
@@ -18,6 +18,7 @@ from gostore.explore.model.step import StepKind
 from gostore.explore.search.state_checker import guilty_nodes
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.walk import Walk
+from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.message_labels import content_of
 from gostore.protocol.node import Deliver, Reply, Send
 from gostore.protocol.rounds import ROUND_TIMER
@@ -52,6 +53,7 @@ class JournalContinuation(StepEvents):
         self._states = ModelStates(rules)
         self._timers: list[RecordedStep] = []
         self._step_starts: list[float] = []
+        self.log = log_steps(rules, failure.steps, byzantine_nodes(start.original_programs()))
         walk = Walk(rules)
         self._release(start)
         self._find_sends(walk)

@@ -48,6 +48,7 @@ from gostore.explore.model.record_monitor import RECORDS, Detail, PackedRecord, 
 from gostore.explore.model.source_lines import TracedEffect
 from gostore.explore.model.timer_order import TimerBounds, after_expiry, may_expire, with_timer, without_timer
 from gostore.explore.model.work_meter import STEP_WORK, WorkMeter
+from gostore.protocol.call_tracer import CallTracer
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.durable_state import state_after
@@ -744,7 +745,7 @@ class NodeTransitions:
             return None
         return shapes, *((one.timers, one.bounds, one.disk, one.clock_s, one.life, one.record) for one in states)
 
-    def lines(self, state: int, event: Event) -> list[int]:
+    def lines(self, state: int, event: Event, calls: CallTracer | None = None) -> list[int]:
         """Return the source lines that ``event`` executes in ``state``; empty if the protocol runs remotely."""
         before = self.states[state]
         effects = _EffectCollector.continuing(before)
@@ -754,6 +755,7 @@ class NodeTransitions:
         _, line_numbers = trace_lines(
             lambda: runner.run(draws, before.object_id, before.disk, before.life, effects.clock_s, *args),
             self.source_of(before.node).filename,
+            calls,
         )
         return line_numbers
 

@@ -20,6 +20,7 @@ from gostore.core.plural import plural
 from gostore.core.user_arguments import is_exact_int
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import Token, budget_of, has_hash
+from gostore.explore.diagnosis.step_log import StepLog
 from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint, turning_point
 from gostore.explore.library_releases import count_valid_steps, describe_corrections
 from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
@@ -269,6 +270,11 @@ class CounterexampleReplay(ReplayResult):
         if self.reason or self._deviations():
             remark = f"<p>{html.escape(repr(self))}</p>"
         return remark + self.space_time()._repr_html_()
+
+
+def step_log_of(replayed: CounterexampleReplay) -> StepLog:
+    """Return the record of what each step of a replay has done."""
+    return replayed._director.log
 
 
 def perform(token: Token, found: Setup) -> CounterexampleReplay:

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from gostore.explore.counterexample_token import Token
+from gostore.explore.diagnosis.entry_comparison import NodeInput, NodeLife
+from gostore.explore.diagnosis.step_log import StepLog
 from gostore.explore.model.fixed_random import FixedRandom, first_unique_id
 from gostore.explore.model.transitions import Outcome
+from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.class_loading import Runnable, StartArguments
 from gostore.protocol.node import Action, Core, Write
 from gostore.protocol.state_observer import Observation
@@ -24,6 +28,7 @@ class Incarnation:
     """The node's source of random numbers, which repeats the draws of the search."""
     latest: Callable[[], Observation]
     """Returns the observation of the node after its latest callback."""
+    life: NodeLife
     events: int = 0
     """The number of events that the node has handled."""
     writes: int = 0
@@ -55,9 +60,15 @@ class DirectedNodes(SteeredNodes):
         self.incarnations: dict[str, Incarnation] = {}
         # The input logs lack the clocks and random numbers of the search, so the states are observed as the run goes.
         self.states = StateHistory(programs=dict(programs))
+        self.log = StepLog(list(programs), byzantine_nodes(programs))
         self._names = list(programs)
         self._token = token
         self._draws = draws
+
+    def state_history(self, logged: Callable[[], StateHistory]) -> StateHistory:
+        """Return the states that the nodes have observed, with the inputs of ``logged()``."""
+        self.log.correct_reasons(self.states)
+        return self.states.with_inputs(logged)
 
     def read_clock(self, node: str) -> float:
         return self.clocks.get(node, 0.0)
@@ -72,10 +83,12 @@ class DirectedNodes(SteeredNodes):
         index = self._names.index(node)
         life = start["life"]
         script = self._draws.get((index, life), ())
-        answers = FixedRandom(self._token.answers, index, first_unique_id(index, life), script)
+        new_rng = partial(FixedRandom, self._token.answers, index, first_unique_id(index, life), script)
+        answers = new_rng()
         start["rng"] = answers
         core = super().create_core(program, node, peers, start)
-        self.incarnations[node] = Incarnation(answers, latest=observe(core, program))
+        self.log.lives.append(NodeLife(core, program, peers, start, new_rng))
+        self.incarnations[node] = Incarnation(answers, observe(core, program, is_detailed=True), self.log.lives[-1])
         return core
 
     def handle(self, node: str, event: str, handler: Callable[..., list[Action]], *args: Any) -> list[Action]:
@@ -83,7 +96,15 @@ class DirectedNodes(SteeredNodes):
         incarnation = self.incarnations[node]
         incarnation.answers.begin()
         actions = self._until_halt(node, event, handler(*args))
-        self.states.add(node, self.cluster.sim.now, incarnation.latest(), is_start=event == "start", actions=actions)
+        observation = incarnation.latest()
+        self.states.add(node, self.cluster.sim.now, observation, is_start=event == "start", actions=actions)
+        if self.log.is_recording:
+            life = incarnation.life
+            self.log.add(node, event, observation, actions, life.requests)
+            if event != "written":
+                life.inputs.append(NodeInput(self.log.step, event, args, self.read_clock(node)))
+            if event == "request":
+                life.requests[args[0]] = self.log.describe_request(*args[1:])
 
         incarnation.events += 1
         if event == "written":  # A save has reached the disk.

@@ -57,6 +57,7 @@ class Director:
 
         self._walk = Walk(self._new_rules())
         self._nodes, self.cluster = self._create_nodes(draws)
+        self.log = self._nodes.log
         self.run = CounterexampleRun(token, found, self._walk, self.cluster, stalled)
         self._performer = StepPerformer(found, self._nodes, self._walk, self.run)
 
@@ -81,7 +82,7 @@ class Director:
         # The debugger shows the states that the nodes have observed, numbered by the steps of the counterexample.
         nodes.states.step_starts = self.began
         logged_states = cast(Callable[[], StateHistory], cluster.events.states)
-        cluster.events.states = partial(nodes.states.with_inputs, logged_states)
+        cluster.events.states = partial(nodes.state_history, logged_states)
         cluster.events.cluster = type(None)  # Calling this returns None, as for a journal without a cluster.
         return nodes, cluster
 
@@ -144,6 +145,7 @@ class Director:
         run = self.run
         run.start_clients()
         await self._performer.settle()
+        self.log.is_recording = False
         self._set_clocks(None)
         await run.check_step(None, is_last=not self.token.steps)
         yield 0
@@ -164,7 +166,9 @@ class Director:
             if not self._performer.is_possible(step, sent):
                 break
             self.began.append(self.cluster.sim.now)
+            self.log.begin(walk, step, sent)
             await self._performer.perform(step, sent)
+            self.log.is_recording = False
             self._set_clocks(step)
             is_last = number == len(self.token.steps) or run.violates_peek(step)
             await run.check_step(step, is_last=is_last)

@@ -420,10 +420,10 @@ class RemoteCore:
     def refuse(self, why: str) -> None:
         """Ignore a request to terminate the node for flooding its cluster; graded runs already limit callbacks."""
 
-    def observe(self) -> Callable[[], Observation]:
+    def observe(self, is_detailed: bool = False) -> Callable[[], Observation]:
         """Let the sandbox observe this node, and return a function that reports what its latest callback did."""
         self._program.actions = 0  # the debugger repeats a run that has been counted
-        self._student.ask("observe", self.name)
+        self._student.ask("observe", self.name, is_detailed)
         return self._observation
 
     def _observation(self) -> Observation:
@@ -431,10 +431,14 @@ class RemoteCore:
             return Observation({}, {}, [])
         answer = self._student.ask("observation", self.name)
         try:
-            changed, removed, lines, timer, reason, layer = json.loads(answer)
+            changed, removed, lines, timer, reason, layer, functions, variables = json.loads(answer)
             texts = {str(name): None if text is None else str(text) for name, text in changed.items()}
             counts = {str(path): int(count) for path, count in removed.items()}
-            return Observation(texts, counts, [int(line) for line in lines], str(timer), str(reason), str(layer))
+            assigned = [(str(function), str(name), str(old), str(new)) for function, name, old, new in variables]
+            return Observation(
+                texts, counts, [int(line) for line in lines], str(timer), str(reason), str(layer),
+                tuple(map(str, functions)), tuple(assigned),
+            )  # fmt: skip
         except Exception:  # the process may have sent anything
             raise StudentError("the student's process sent an unreadable answer") from None
 

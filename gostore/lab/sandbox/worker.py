@@ -179,6 +179,7 @@ class Runner:
         self._nodes: dict[str, Core] = {}
         self._observers: dict[str, CallbackObserver | None] = {}
         """The observer of each node that the debugger follows; None until the node's next start."""
+        self._is_detailed = False
         self._names: dict[Hashable, int | str] = {ROUND_TIMER: ROUND_TIMER}
         """The number of each timer. The round timer keeps its name, by which the grader recognizes it."""
         self._timers: dict[int | str, Hashable] = {ROUND_TIMER: ROUND_TIMER}
@@ -302,12 +303,13 @@ class Runner:
             return self._packed([*notes, Failed("the class itself", error)])
         self._nodes[node] = core
         if node in self._observers and self._observers[node] is None:
-            self._observers[node] = CallbackObserver(core, self._source.filename)
+            self._observers[node] = CallbackObserver(core, self._source.filename, is_detailed=self._is_detailed)
         return self._packed(notes + core.start())
 
-    def ask_observe(self, node: str) -> None:
+    def ask_observe(self, node: str, is_detailed: bool) -> None:
         """Observe the incarnation of a node that starts next."""
         self._observers[node] = None
+        self._is_detailed = is_detailed
 
     def ask_observation(self, node: str) -> Any:
         """Return what the latest callback of an observed node did, as JSON, which can carry any text."""

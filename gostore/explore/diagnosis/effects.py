@@ -1,0 +1,135 @@
+"""Puts the effects of a callback into words: what it has changed, saved, sent, delivered and replied."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from gostore.protocol.abridged_values import EVERY_FIELD, abridge, field_text, simplify
+from gostore.protocol.actions import Action, CancelTimer, Deliver, Failed, Reply, Send, SetTimer, Write
+from gostore.protocol.call_tracer import LocalChange
+from gostore.protocol.layer_messages import timer_label
+from gostore.protocol.message_labels import text_with_all_fields
+from gostore.protocol.rounds import ROUND_TIMER
+from gostore.protocol.state_observer import CHARACTERS_MAX, SAVED, attribute_changes
+from gostore.protocol.value_changes import changes_between, entries_of
+from gostore.protocol.value_text import stable_repr
+from gostore.protocol.values import unpack
+
+QUOTED_CHARACTERS_MAX: Final = 48
+"""The sender's step only names a longer message, because the receiver's step quotes it."""
+RECEIVERS_MAX: Final = 8
+
+
+class Effect(NamedTuple):
+    """One effect of a step. ``text`` reports it, and ``action`` has it in the infinitive: "set term to 2".
+
+    Both may be abridged, so ``key`` decides whether two effects are the same.
+    """
+
+    text: str
+    action: str
+    key: Hashable
+
+
+def third_person(action: str) -> str:
+    """Turn "set term to 2" into "sets term to 2". All verbs of effects are regular."""
+    return action.replace(" ", "s ", 1)
+
+
+def _effect(action: str, key: Hashable) -> Effect:
+    return Effect(third_person(action), action, key)
+
+
+def state_effects(before: Mapping[str, str], after: Mapping[str, str]) -> list[Effect]:
+    """Return the changes between two states of a node, which have a text for each attribute."""
+    changes = attribute_changes(before, after, EVERY_FIELD)
+    return [Effect(change.text, change.action, (change.path, change.result)) for change in changes]
+
+
+def variable_texts(variables: Iterable[LocalChange]) -> Iterator[str]:
+    """Describe the changed local variables of each coroutine, as in "in on_request: ballot 1 → 2, value = 7"."""
+    for function, changed in groupby(variables, key=lambda variable: variable[0]):
+        changes = (one for _, name, old, new in changed for one in changes_between(name, old, new, EVERY_FIELD))
+        yield f"in {function}: {', '.join(change.text for change in changes)}"
+
+
+def action_effects(
+    actions: Sequence[Action], before: Mapping[str, str], after: Mapping[str, str], requests: Mapping[int, str]
+) -> list[Effect]:
+    """Return the saves, messages, deliveries, replies and exceptions among ``actions``, in their order.
+
+    The states ``before`` and ``after`` have the saved value. ``requests`` describes the node's requests by number.
+    """
+    groups: dict[Hashable, list[Action]] = {}
+    for index, action in enumerate(actions):
+        if isinstance(action, Send):
+            groups.setdefault(action.data, []).append(action)
+        else:
+            groups.setdefault(Write if isinstance(action, Write) else index, []).append(action)
+    effects = []
+    for group in groups.values():
+        match group[0]:
+            case Send() as send:
+                effects.append(_send_effect(send, [one.to for one in group if isinstance(one, Send)]))
+            case Write() if before.get(SAVED) != after.get(SAVED):
+                effects.append(_save_effect(before, after))
+            case Deliver(data):
+                effects.append(_effect(f"deliver {_value_text(data)}", data))
+            case Reply(number, is_ok, data) as reply:
+                request = requests.get(number, "an earlier request")
+                effects.append(_effect(f"{'answer' if is_ok else 'refuse'} {request} with {_value_text(data)}", reply))
+            case Failed(_, error, facts):
+                kind = "an exception" if facts else type(error).__name__  # A sandbox reports only facts.
+                effects.append(_effect(f"raise {kind}", kind))
+    return effects
+
+
+def timer_effects(actions: Iterable[Action]) -> Iterator[Effect]:
+    """Yield the last thing that ``actions`` do to each timer."""
+    latest = {action.name: action for action in actions if isinstance(action, SetTimer | CancelTimer)}
+    for name, action in latest.items():
+        timer = f"the timer {field_text(timer_label(name, str))}"
+        if isinstance(action, CancelTimer):
+            yield _effect(f"cancel {timer}", timer)
+        elif name != ROUND_TIMER:
+            yield _effect(f"set {timer} to {action.seconds:.4g} s", (timer, action.seconds))
+
+
+def _value_text(data: bytes) -> str:
+    return simplify(abridge(stable_repr(unpack(data), CHARACTERS_MAX)))
+
+
+def _send_effect(send: Send, receivers: list[str]) -> Effect:
+    whom = ", ".join(receivers) if len(receivers) <= RECEIVERS_MAX else f"{len(receivers):,} nodes"
+    quoted = f'"{text_with_all_fields(unpack(send.data))}"'
+    shown = quoted if len(quoted) <= QUOTED_CHARACTERS_MAX else send.label
+    return Effect(f"sends {shown} to {whom}", f"send {quoted} to {whom}", (send.data, *sorted(receivers)))
+
+
+def _save_effect(before: Mapping[str, str], after: Mapping[str, str]) -> Effect:
+    """Describe the changed entries of the disk. One that has the value of an attribute is called by its name."""
+    saved = after.get(SAVED, "{}")
+    old_entries = entries_of(before.get(SAVED, ""))
+    new_entries = entries_of(saved)
+    changed = {name: text for name, text in after.items() if name != SAVED and text != before.get(name)}
+    parts = []
+    for key in old_entries | new_entries:
+        old = old_entries.get(key, "")
+        new = new_entries.get(key, "")
+        if old == new:
+            continue
+        name = field_text(key)
+        equal = [attribute for attribute, text in changed.items() if text == new]
+        if after.get(name) == new:
+            parts.append(name)
+        elif len(equal) == 1 and before.get(equal[0]) == old:
+            parts.append(equal[0])
+        elif new and (not old or len(new) <= QUOTED_CHARACTERS_MAX):
+            parts.append(f"{name} = {field_text(new)}" if name else field_text(new))
+        else:
+            changes = changes_between(name or "value", old, new, EVERY_FIELD)
+            parts.append(f"a change ({', '.join(change.text for change in changes)})")
+    is_first_tuple = SAVED not in before and saved.startswith("(")
+    return _effect(f"save {field_text(saved) if is_first_tuple or not parts else ', '.join(parts)}", (SAVED, saved))

@@ -1,0 +1,140 @@
+"""Lists the steps of a counterexample with their effects, as text or as an HTML table.
+
+Successive steps in which time passes or a message is lost share one row, and so do a node's steps in a round.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from html import escape
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from gostore.core.plural import plural
+from gostore.explore.diagnosis.step_log import StepReport
+from gostore.explore.model.step import StepKind
+from gostore.explore.timing.ticks import describe_seconds
+
+WAIT_S_MIN: Final = 1e-4
+"""A shorter wait only puts two events in order, and is not listed."""
+FUNCTIONS_MAX: Final = 8
+CLAUSES_MAX: Final = 40
+"""The number of a row's changes, and that of its actions, beyond which those in the middle are only counted."""
+
+_CELL: Final = '<td style="text-align: left; vertical-align: top; padding: 0.2em 0.5em; {}">{}</td>'
+_TEXT_STYLE: Final = "width: 48%; overflow-wrap: anywhere"
+_MARK: Final = '<div style="border-left: 3px solid #d55e00; padding-left: 0.5em"><b>{}</b></div>'
+
+
+class StepRow(NamedTuple):
+    """One row of the listing. ``numbers`` is that of a step, or a range such as "4-7"."""
+
+    numbers: str
+    text: str
+    functions: str = ""
+    effects: Sequence[str] = ()
+    deviations: Sequence[str] = ()
+
+
+def rows_of(reports: Sequence[StepReport]) -> Iterator[StepRow]:
+    """Yield the rows for the steps of a counterexample. A first start has one only if it does more than set up."""
+    shown = (report for report in reports if report.number or report.actions or report.deviations)
+    for round_number, group in groupby(shown, key=lambda report: report.round):
+        steps = list(group)
+        if round_number:
+            arrivals = sum(step.kind == StepKind.MESSAGE for step in steps)
+            yield StepRow(_numbers(steps), f"round {round_number}: {plural(arrivals, 'message')}")
+        for is_idle, run in groupby(steps, key=is_idle_step):
+            if is_idle:
+                yield from _idle_row(list(run))
+            elif round_number:
+                yield from (_row(list(turn)) for _, turn in groupby(run, key=lambda step: step.node))
+            else:
+                yield from (_row([step]) for step in run)
+
+
+def is_idle_step(report: StepReport) -> bool:
+    """Return whether no node takes part in a step."""
+    return report.kind in (StepKind.WAIT, StepKind.LOSE)
+
+
+def describe_idle_steps(steps: Sequence[StepReport]) -> str:
+    """Say how much time passes in these steps, and which messages are lost. Return "" if that is negligible."""
+    parts = []
+    losses = [step for step in steps if step.kind == StepKind.LOSE]
+    if len(losses) == 1:
+        parts.append(_event_text(losses[0]))
+    elif losses:
+        counts = Counter(f"{loss.label} to {loss.node}" for loss in losses)
+        kinds = [kind if count == 1 else f"{kind} ({count:,} times)" for kind, count in counts.items()]
+        parts.append(f"{len(losses):,} messages never arrive: {', '.join(_bounded(kinds, CLAUSES_MAX))}")
+    waited_s: dict[str, float] = defaultdict(float)
+    for step in steps:
+        for clock, seconds in step.waited_s.items():
+            waited_s[clock] += seconds
+    if any(abs(seconds) >= WAIT_S_MIN for seconds in waited_s.values()):
+        shown = {clock: describe_seconds(round(seconds, 4) or 0) for clock, seconds in waited_s.items()}
+        others = ", ".join(f"{text} at {node}" for node, text in shown.items() if text != shown[""])
+        parts.append(f"time advances by {shown['']}" + (f" (by the clocks: {others})" if others else ""))
+    return "; ".join(parts)
+
+
+def _idle_row(steps: Sequence[StepReport]) -> Iterator[StepRow]:
+    if text := describe_idle_steps(steps):
+        yield StepRow(_numbers(steps), text)
+
+
+def _row(steps: Sequence[StepReport]) -> StepRow:
+    functions = list(dict.fromkeys(name for step in steps for name in step.functions))
+    parts = (part for step in steps for part in (step.changes, step.actions))
+    return StepRow(
+        _numbers(steps),
+        "; ".join(map(_event_text, steps)),
+        ", ".join(_bounded(functions, FUNCTIONS_MAX)),
+        [clause for part in parts for clause in _bounded(part, CLAUSES_MAX)],
+        [str(deviation) for step in steps for deviation in step.deviations],
+    )
+
+
+def _event_text(step: StepReport) -> str:
+    return f"{step.text} ({step.origin})" if step.origin else step.text
+
+
+def _numbers(steps: Sequence[StepReport]) -> str:
+    return str(steps[0].number) if len(steps) == 1 else f"{steps[0].number}-{steps[-1].number}"
+
+
+def _bounded(texts: list[str], count_max: int) -> list[str]:
+    if len(texts) <= count_max + 1:
+        return texts
+    half = count_max // 2
+    return [*texts[:half], f"… {len(texts) - count_max:,} more …", *texts[-half:]]
+
+
+def _printable(text: str) -> str:
+    """Escape control characters, so that a user's value neither starts a line nor steers a terminal."""
+    return text if text.isprintable() else "".join(one if one.isprintable() else ascii(one)[1:-1] for one in text)
+
+
+def lines_of(rows: Iterable[StepRow]) -> list[str]:
+    """Return the rows as lines of text. The effects stand below their step, and a deviation is marked with "!"."""
+    lines = []
+    for row in rows:
+        lines.append(f"{row.numbers:>3}. {row.text}" + (f"  [{row.functions}]" if row.functions else ""))
+        if row.effects:
+            lines.append(f"       {'; '.join(row.effects)}")
+        lines += [f"     ! {deviation}" for deviation in row.deviations]
+    return list(map(_printable, lines))
+
+
+def table_of(rows: Iterable[StepRow]) -> str:
+    """Return the rows as an HTML table, or "" if there are none."""
+    body = []
+    for row in rows:
+        event = escape(row.text) + (f"<br><i>{escape(row.functions)}</i>" if row.functions else "")
+        effects = escape("; ".join(row.effects)) + "".join(_MARK.format(escape(one)) for one in row.deviations)
+        cells = [("white-space: nowrap", row.numbers), (_TEXT_STYLE, event), (_TEXT_STYLE, effects)]
+        body.append(_printable(f"<tr>{''.join(_CELL.format(*cell) for cell in cells)}</tr>"))
+    head = "".join(f'<th style="text-align: left">{name}</th>' for name in ("Step", "Event", "Effects"))
+    return f'<table style="table-layout: auto; width: 100%"><tr>{head}</tr>{"".join(body)}</table>' if body else ""
