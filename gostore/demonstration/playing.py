@@ -6,7 +6,7 @@ import contextlib
 import warnings
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, Unpack
 
@@ -23,7 +23,9 @@ from gostore.core.usage_hints import (
     class_hint,
     explains_keywords,
 )
+from gostore.demonstration.mistake_films import film_mistake
 from gostore.demonstration.rules import ClassicMistake, Rules, inherited_rules
+from gostore.demonstration.rules import rules as rules_of
 from gostore.problems.declaration import problem_of
 from gostore.problems.given_nodes import Size, size_from
 from gostore.problems.problem_run import link_count
@@ -38,15 +40,14 @@ from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import ProtocolControl
 from gostore.sim.quiescence import is_quiet
 from gostore.sim.rerun import discard
-from gostore.viz.film.captions import CHARACTERS_MAX, PAUSE_S, Caption
+from gostore.viz.film.captions import CHARACTERS_MAX
 from gostore.viz.film.frames import Film
 from gostore.viz.film.page import write_page
 from gostore.viz.film.playback import player_data, shots_of
-from gostore.viz.live.counterexample_films import film_counterexample
+from gostore.viz.live.counterexample_films import FilmColors
 from gostore.viz.live.film_player import FilmPlayer
 from gostore.viz.live.widget import ClusterView, film_of
 from gostore.viz.messages.diagram import MessageDiagram, message_diagram
-from gostore.viz.protocol_state.encodings import Encodings
 
 if TYPE_CHECKING:
     from gostore.public_types import MessageDiagramOptions
@@ -278,23 +279,24 @@ def _chosen_mistake(cls: type, rules: Rules | None, name: object) -> ClassicMist
     return mistakes[name]
 
 
+@cache
+def _colors_of(entry: type) -> FilmColors:
+    return FilmColors.of(_play_script(entry).film)
+
+
 def _play_mistake(mistake: ClassicMistake) -> _Played:
-    """Film the stored counterexample. Its caption is the mistake, and the consequence stands below the violation."""
+    """Film the stored counterexample, and draw its diagram."""
+    colors = _colors_of(rules_of(mistake.cls).entry)
     replay = mistake.counterexample()
     declared = presentation_of(mistake.cls)
     try:
-        film = film_counterexample(replay, Encodings.for_replay(replay), too_late=None)
+        film = film_mistake(mistake, replay, colors)
         run = replay.space_time(too_late=None, title="")
+        run.whole_run().first_labels = colors.types
         draw = partial(run.message_diagram, fields=declared.fields, hide=declared.hide)
         diagram = _diagram_of(replay.cluster, draw)
     finally:
         discard(replay.cluster)
-    last = film.frames[-1]
-    story = last.picture["story"] | {"more": mistake.consequence}
-    film.frames[-1] = replace(last, picture=last.picture | {"story": story})
-    opening = f"Rule {mistake.rule} is broken. {mistake.summary}"
-    film.captions.add(Caption(opening, film.frames[0].position, PAUSE_S, waits=False))
-    film.captions.add(Caption("", film.frames[-2].position, PAUSE_S, waits=False))
     return _Played(film, diagram, draw)
 
 

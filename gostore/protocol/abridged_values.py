@@ -41,7 +41,7 @@ def abridge(text: str, depth: int = 0) -> str:
     else:
         half = ITEMS_MAX // 2
         parts = [*map(part, range(half)), f"… {len(items) - ITEMS_MAX:,} more …", *map(part, range(-half, 0))]
-    return collection.opening + ", ".join(parts) + text[-1]
+    return collection.opening + ", ".join(parts) + (",)" if text.endswith(",)") else text[-1])
 
 
 def simplify(text: str) -> str:

@@ -70,7 +70,7 @@ class CallTracer:
         if before is None:
             return
         for name, text in self._variables_of(frame).items():
-            if text != before.get(name):
+            if text != before.get(name) and name != "_":
                 self.variables.append((_name_of(frame), name, before.get(name, ""), text))
 
     def _variables_of(self, frame: FrameType) -> dict[str, str]:

@@ -33,7 +33,7 @@ class ValueChange(NamedTuple):
     """The change in the infinitive, such as "set term to 2"."""
     path: str = ""
     result: str = ""
-    """The complete text of the new value at ``path``, or of the removed keys."""
+    """The complete text of the new value at ``path``."""
 
 
 class ChangeDetail(NamedTuple):
@@ -51,6 +51,7 @@ BRIEF: Final = ChangeDetail(lambda text: short(text, ITEM_CHARACTERS_MAX), DEPTH
 class _Collection(NamedTuple):
     """A text that is split into its items. ``members`` has the values by key, if each item has a key."""
 
+    text: str
     opening: str
     items: list[str]
     members: dict[str, str] | None
@@ -77,7 +78,7 @@ def changes_between(path: str, old: str, new: str, detail: ChangeDetail = BRIEF)
     if before is None or after is None or before.opening != after.opening:
         yield _replacement(path, old, new, detail)
     elif before.members is not None and after.members is not None:
-        yield from _member_changes(path, before.members, after.members, before.opening == "{", inner)
+        yield from _member_changes(path, before.members, after, inner)
     elif before.opening != "{" and _is_record(before.items, after.items):
         for index, (old_item, new_item) in enumerate(zip(before.items, after.items, strict=True)):
             yield from changes_between(f"{path}[{index}]", old_item, new_item, inner)
@@ -103,12 +104,12 @@ def _is_record(old: list[str], new: list[str]) -> bool:
     return len(old) == len(new) and (len(old) < 3 or old[1:] != new[:-1])
 
 
-def _member_changes(
-    path: str, old: dict[str, str], new: dict[str, str], is_mapping: bool, detail: ChangeDetail
-) -> Iterator[ValueChange]:
+def _member_changes(path: str, old: dict[str, str], after: _Collection, detail: ChangeDetail) -> Iterator[ValueChange]:
+    new = after.members or {}
+    is_mapping = after.opening == "{"
     if lost := [key for key in old if key not in new]:
         keys = _listed(lost, detail)
-        yield ValueChange(f"{path} loses {keys}", False, f"remove {keys} from {path}", path, str(lost))
+        yield ValueChange(f"{path} loses {keys}", False, f"remove {keys} from {path}", path, after.text)
     for key, text in new.items():
         if text != old.get(key):
             member = f"{path}[{detail.shorten(key)}]" if is_mapping else f"{path}.{detail.shorten(key)}"
@@ -126,7 +127,7 @@ def _item_changes(path: str, before: _Collection, after: _Collection, detail: Ch
         action = f"remove {old} from {path}" if lost else f"add {new} to {path}"
     # A set of votes, or a list of objects such as <request ...>, shrinks in every normal run.
     is_loss = before.opening != "{" and any(not item.startswith("<") for item in lost)
-    return ValueChange(f"{path} {', '.join(parts) or 'is reordered'}", is_loss, action, path, str(after.items))
+    return ValueChange(f"{path} {', '.join(parts) or 'is reordered'}", is_loss, action, path, after.text)
 
 
 def _common_length(old: Sequence[str], new: Sequence[str]) -> int:
@@ -152,7 +153,7 @@ def _without_common_items(old: list[str], new: list[str]) -> tuple[list[str], li
 def _listed(items: list[str], detail: ChangeDetail) -> str:
     if len(items) > detail.items_max:
         return f"{len(items)} items, {detail.shorten(items[0])} to {detail.shorten(items[-1])}"
-    return " and ".join(map(detail.shorten, items))
+    return (" and " if len(items) == 2 else ", ").join(map(detail.shorten, items))
 
 
 def entries_of(text: str) -> dict[str, str]:
@@ -166,7 +167,7 @@ def entries_of(text: str) -> dict[str, str]:
 def _split(text: str) -> _Collection | None:
     """Split the text of a collection or an object at its outermost commas. Return None for any other text."""
     if text == "set()":
-        return _Collection("{", [], None)
+        return _Collection(text, "{", [], None)
     opening = _OPENING.match(text)
     if opening is None or text[-1] not in "])}":
         return None
@@ -191,4 +192,4 @@ def _split(text: str) -> _Collection | None:
     if start < len(content):  # the brackets or quotes are not balanced
         return None
     items = list(filter(None, items))
-    return _Collection(opening[0], items, members if len(members) == len(items) else None)
+    return _Collection(text, opening[0], items, members if len(members) == len(items) else None)

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from enum import IntEnum
 from itertools import groupby
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from gostore.protocol.abridged_values import EVERY_FIELD, abridge, field_text, simplify
 from gostore.protocol.actions import Action, CancelTimer, Deliver, Failed, Reply, Send, SetTimer, Write
 from gostore.protocol.call_tracer import LocalChange
-from gostore.protocol.layer_messages import timer_label
+from gostore.protocol.layer_messages import own_label, payload_of, timer_label
 from gostore.protocol.message_labels import text_with_all_fields
+from gostore.protocol.plain_text import plain_text
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_observer import CHARACTERS_MAX, SAVED, attribute_changes
 from gostore.protocol.value_changes import changes_between, entries_of
+from gostore.protocol.value_classes import NO_CLASSES, ClassTable
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import unpack
 
@@ -22,15 +25,33 @@ QUOTED_CHARACTERS_MAX: Final = 48
 RECEIVERS_MAX: Final = 8
 
 
+class Rank(IntEnum):
+    """The kinds of effect, beginning with the one that says most about a step."""
+
+    OUTPUT = 0
+    """A message, a delivery, a reply or an exception."""
+    CHANGE = 1
+    SAVE = 2
+    TIMER = 3
+
+
 class Effect(NamedTuple):
-    """One effect of a step. ``text`` reports it, and ``action`` has it in the infinitive: "set term to 2".
+    """One effect of a step. ``text`` reports it, and ``action`` has it in the infinitive: "set term to 2"."""
 
-    Both may be abridged, so ``key`` decides whether two effects are the same.
-    """
-
+    rank: Rank
     text: str
     action: str
-    key: Hashable
+    topic: str
+    """The action without its value, such as "change term"."""
+    value: str
+    """The complete text of the value that is set, sent or saved."""
+    address: Hashable = None
+    """Tells effects with the same topic and value apart."""
+
+    @property
+    def key(self) -> Hashable:
+        """Is equal for effects that are the same."""
+        return self.topic, self.value, self.address
 
 
 def third_person(action: str) -> str:
@@ -38,14 +59,14 @@ def third_person(action: str) -> str:
     return action.replace(" ", "s ", 1)
 
 
-def _effect(action: str, key: Hashable) -> Effect:
-    return Effect(third_person(action), action, key)
+def _effect(rank: Rank, action: str, topic: str, value: str = "") -> Effect:
+    return Effect(rank, third_person(action), action, topic, value)
 
 
 def state_effects(before: Mapping[str, str], after: Mapping[str, str]) -> list[Effect]:
     """Return the changes between two states of a node, which have a text for each attribute."""
     changes = attribute_changes(before, after, EVERY_FIELD)
-    return [Effect(change.text, change.action, (change.path, change.result)) for change in changes]
+    return [Effect(Rank.CHANGE, one.text, one.action, f"change {one.path}", one.result) for one in changes]
 
 
 def variable_texts(variables: Iterable[LocalChange]) -> Iterator[str]:
@@ -56,7 +77,11 @@ def variable_texts(variables: Iterable[LocalChange]) -> Iterator[str]:
 
 
 def action_effects(
-    actions: Sequence[Action], before: Mapping[str, str], after: Mapping[str, str], requests: Mapping[int, str]
+    actions: Sequence[Action],
+    before: Mapping[str, str],
+    after: Mapping[str, str],
+    requests: Mapping[int, str],
+    classes: ClassTable = NO_CLASSES,
 ) -> list[Effect]:
     """Return the saves, messages, deliveries, replies and exceptions among ``actions``, in their order.
 
@@ -76,13 +101,15 @@ def action_effects(
             case Write() if before.get(SAVED) != after.get(SAVED):
                 effects.append(_save_effect(before, after))
             case Deliver(data):
-                effects.append(_effect(f"deliver {_value_text(data)}", data))
-            case Reply(number, is_ok, data) as reply:
-                request = requests.get(number, "an earlier request")
-                effects.append(_effect(f"{'answer' if is_ok else 'refuse'} {request} with {_value_text(data)}", reply))
+                topic = f"deliver {plain_text(unpack(data, classes))}"
+                effects.append(_effect(Rank.OUTPUT, f"deliver {_value_text(data)}", topic, _whole_text(unpack(data))))
+            case Reply(number, is_ok, data):
+                topic = f"{'answer' if is_ok else 'refuse'} {requests.get(number, 'an earlier request')}"
+                action = f"{topic} with {_value_text(data)}"
+                effects.append(_effect(Rank.OUTPUT, action, topic, _whole_text(unpack(data))))
             case Failed(_, error, facts):
-                kind = "an exception" if facts else type(error).__name__  # A sandbox reports only facts.
-                effects.append(_effect(f"raise {kind}", kind))
+                action = f"raise {'an exception' if facts else type(error).__name__}"  # A sandbox reports only facts.
+                effects.append(_effect(Rank.OUTPUT, action, action))
     return effects
 
 
@@ -92,20 +119,27 @@ def timer_effects(actions: Iterable[Action]) -> Iterator[Effect]:
     for name, action in latest.items():
         timer = f"the timer {field_text(timer_label(name, str))}"
         if isinstance(action, CancelTimer):
-            yield _effect(f"cancel {timer}", timer)
+            yield _effect(Rank.TIMER, f"cancel {timer}", f"cancel {timer}")
         elif name != ROUND_TIMER:
-            yield _effect(f"set {timer} to {action.seconds:.4g} s", (timer, action.seconds))
+            yield _effect(Rank.TIMER, f"set {timer} to {action.seconds:.4g} s", f"set {timer}", str(action.seconds))
+
+
+def _whole_text(value: Any) -> str:
+    return stable_repr(value, CHARACTERS_MAX)
 
 
 def _value_text(data: bytes) -> str:
-    return simplify(abridge(stable_repr(unpack(data), CHARACTERS_MAX)))
+    return simplify(abridge(_whole_text(unpack(data))))
 
 
 def _send_effect(send: Send, receivers: list[str]) -> Effect:
     whom = ", ".join(receivers) if len(receivers) <= RECEIVERS_MAX else f"{len(receivers):,} nodes"
-    quoted = f'"{text_with_all_fields(unpack(send.data))}"'
-    shown = quoted if len(quoted) <= QUOTED_CHARACTERS_MAX else send.label
-    return Effect(f"sends {shown} to {whom}", f"send {quoted} to {whom}", (send.data, *sorted(receivers)))
+    message = unpack(send.data)
+    quoted = f'"{text_with_all_fields(message)}"'
+    action = f"send {quoted} to {whom}"
+    topic = f"send {own_label(send.label)} to {whom}"
+    text = third_person(action if len(quoted) <= QUOTED_CHARACTERS_MAX else topic)
+    return Effect(Rank.OUTPUT, text, action, topic, _whole_text(payload_of(message)), (send.data, *receivers))
 
 
 def _save_effect(before: Mapping[str, str], after: Mapping[str, str]) -> Effect:
@@ -132,4 +166,5 @@ def _save_effect(before: Mapping[str, str], after: Mapping[str, str]) -> Effect:
             changes = changes_between(name or "value", old, new, EVERY_FIELD)
             parts.append(f"a change ({', '.join(change.text for change in changes)})")
     is_first_tuple = SAVED not in before and saved.startswith("(")
-    return _effect(f"save {field_text(saved) if is_first_tuple or not parts else ', '.join(parts)}", (SAVED, saved))
+    what = field_text(saved) if is_first_tuple or not parts else ", ".join(parts)
+    return _effect(Rank.SAVE, f"save {what}", "save its state", saved)

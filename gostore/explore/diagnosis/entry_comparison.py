@@ -16,31 +16,29 @@ from __future__ import annotations
 
 import sys
 import traceback
-from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from functools import wraps
 from itertools import takewhile
 from types import FunctionType, SimpleNamespace
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from gostore import algorithms
-from gostore.explore.diagnosis.effects import Effect, action_effects, state_effects, third_person, timer_effects
+from gostore.explore.diagnosis.deviations import Deviation, differing_effects
+from gostore.explore.diagnosis.effects import Effect, Rank, action_effects, state_effects, timer_effects
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.protocol.actions import Action
 from gostore.protocol.call_tracer import is_entry_module, is_node_frame
 from gostore.protocol.callback_names import NETWORK_CALLBACKS
 from gostore.protocol.class_loading import Runnable, StartArguments
+from gostore.protocol.layer_messages import LayerPath
 from gostore.protocol.layer_views import LayerFlattener, unreferenced_layers
 from gostore.protocol.node import Core
 from gostore.protocol.object_attributes import state_of
 from gostore.protocol.reasons import Reason, join_reasons
 from gostore.protocol.state_observer import StateTracker, updated_texts
-from gostore.usercode.protocol_code import CALLBACKS
-
-ACTIONS_MAX: Final = 8
-"""The number of differing effects that a sentence lists."""
+from gostore.usercode.protocol_code import CALLBACKS, is_protocol_class
 
 
 class NodeInput(NamedTuple):
@@ -66,51 +64,11 @@ class NodeLife:
     """Describes each request by its number."""
 
 
-class Deviation(NamedTuple):
-    """A step in which ``node`` does something else than ``entry`` would. Effects that both have are left out."""
-
-    step: int
-    node: str
-    entry: str
-    own_actions: list[str]
-    entry_actions: list[str]
-    own_reason: str
-    """What the subclass's own code has said with ``me.explain``. The entry's reasons need not be true of this step."""
-    entry_reason: str
-
-    @property
-    def does(self) -> str:
-        """What only the node does, as a sentence without its subject."""
-        if self.own_actions:
-            return _listed(list(map(third_person, self.own_actions)), "and")
-        return f"does not {_listed(self.entry_actions, 'or')}"
-
-    @property
-    def would(self) -> str:
-        """What the entry does instead, as a sentence without a full stop."""
-        if self.entry_actions:
-            return f"Here, {self.entry} would {_listed(self.entry_actions, 'and')}"
-        return f"Here, {self.entry} would not {_listed(self.own_actions, 'or')}"
-
-    def __str__(self) -> str:
-        reason = f" (it {self.entry_reason})" if self.entry_reason else ""
-        instead = f" Instead, {self.node} {self.does}." if self.own_actions and self.entry_actions else ""
-        return f"{self.would}{reason}.{instead}"
-
-
-def _listed(actions: list[str], conjunction: str) -> str:
-    if len(actions) > ACTIONS_MAX:
-        actions = [*actions[:ACTIONS_MAX], f"{len(actions) - ACTIONS_MAX:,} more"]
-    *first, last = actions
-    return f"{', '.join(first)}, {conjunction} {last}" if first else last
-
-
 def find_deviations(lives: Iterable[NodeLife]) -> list[Deviation]:
     """Return the steps in which a node's class, or that of a layer, acts otherwise than the entry that it extends."""
     variants = [(life, entry) for life in lives if (entry := _overridden_entries(life.core))]
     found = [one for life, entry in variants for one in _compare(life, entry, is_from_same_state=True)]
-    starts = {(life.inputs[0].step, life.core.name) for life, _ in variants}
-    if found and all((one.step, one.node) in starts for one in found):
+    if found and all(one.is_setup for one in found):
         found = [one for life, entry in variants for one in _compare(life, entry, is_from_same_state=False)]
     return found
 
@@ -142,51 +100,39 @@ def _compare(life: NodeLife, entry: str, *, is_from_same_state: bool) -> Iterato
         for index, given in enumerate(life.inputs):
             own = variant.take(given)
             other = reference.take(given, as_entry=True)
-            if not index and reference.core.app is None:  # The entry's constructor takes other parameters.
+            if not index and (reference.core.app is None or reference.layer_paths() != variant.layer_paths()):
+                # The entry's constructor takes other parameters, or its layers would not get the run's messages.
                 reference = copy_after(0)
-                other = reference.take(given, as_entry=True, kept="__init__")
+                other = reference.take(given, as_entry=True, keeps_setup=True)
             attributes.update(name for name, text in other.after.items() if text != other.before.get(name))
-            own_only, entry_only = _differences(*(one.effects(attributes, life.requests) for one in (own, other)))
+            own_only, entry_only = differing_effects(own.effects(attributes, life), other.effects(attributes, life))
             differs = bool(own_only or entry_only)
             if differs:
-                yield Deviation(given.step, life.core.name, entry, own_only, entry_only, own.reason, other.reason)
+                own_reason = join_reasons([reason for reason, is_entrys in own.reasons.items() if not is_entrys])
+                entry_reason = join_reasons([reason for reason in other.reasons if reason not in own.reasons])
+                is_setup = not index and all(effect.rank == Rank.CHANGE for effect in (*own_only, *entry_only))
+                node = life.core.name
+                yield Deviation(given.step, node, entry, own_only, entry_only, own_reason, entry_reason, is_setup)
             if is_from_same_state and (differs or variant.rng.draws != reference.rng.draws):
                 reference = copy_after(index + 1)
             elif differs and index:
                 return
 
 
-def _differences(own: Sequence[list[Effect]], other: Sequence[list[Effect]]) -> tuple[list[str], list[str]]:
-    """Return the actions that only one side has. Each side has its ordered effects, and then the others."""
-    own_only = _without([*own[0], *own[1]], [*other[0], *other[1]])
-    other_only = _without([*other[0], *other[1]], [*own[0], *own[1]])
-    if own_only or other_only:
-        return own_only, other_only
-    # The order matters too, for example that of a save and a message.
-    for first, second in zip(own[0], other[0], strict=True):
-        if first.key != second.key:
-            return [f"{first.action} first"], [f"{second.action} first"]
-    return [], []
-
-
-def _without(effects: list[Effect], others: list[Effect]) -> list[str]:
-    surplus = Counter(effect.key for effect in effects) - Counter(effect.key for effect in others)
-    return list(dict.fromkeys(effect.action for effect in effects if effect.key in surplus))
-
-
 class _Reaction(NamedTuple):
-    """A node's states around one input, its actions, and its reason for them."""
+    """A node's states around one input, and its actions."""
 
     before: Mapping[str, str]
     after: Mapping[str, str]
     actions: list[Action]
-    reason: str
+    reasons: dict[Reason, bool]
+    """Says of each reason whether the entry's code has given it."""
 
-    def effects(self, attributes: set[str], requests: Mapping[int, str]) -> tuple[list[Effect], list[Effect]]:
-        """Return the effects whose order matters, and the changes of ``attributes`` and timers."""
+    def effects(self, attributes: set[str], life: NodeLife) -> list[Effect]:
+        """Return the effects, with only the changes of these ``attributes``."""
         states = ({name: state[name] for name in state if name in attributes} for state in (self.before, self.after))
-        ordered = action_effects(self.actions, self.before, self.after, requests)
-        return ordered, [*state_effects(*states), *timer_effects(self.actions)]
+        outward = action_effects(self.actions, self.before, self.after, life.requests, life.core.classes)
+        return [*outward, *state_effects(*states), *timer_effects(self.actions)]
 
 
 class _NodeCopy:
@@ -222,29 +168,29 @@ class _NodeCopy:
         return switched
 
     @contextmanager
-    def _switched(self, kept: str) -> Iterator[None]:
+    def _switched(self, keeps_setup: bool) -> Iterator[None]:
         """Remove the overrides for a block. They return after it, because nodes may share a mixin with the user."""
         with ExitStack() as restore:
             for (owner, name), member in self._overrides.items():
-                if self._is_entry and name != kept:
+                is_setup = name == "__init__" or isinstance(member, type)
+                if self._is_entry and not (keeps_setup and is_setup):
                     restore.callback(setattr, owner, name, member)
                     delattr(owner, name)
             yield
 
-    def take(self, given: NodeInput, *, as_entry: bool = False, kept: str = "") -> _Reaction:
-        """Take the next input. With ``as_entry``, all overrides but the one named ``kept`` are switched off."""
-        reasons: list[Reason] = []
+    def take(self, given: NodeInput, *, as_entry: bool = False, keeps_setup: bool = False) -> _Reaction:
+        """Take the next input. With ``as_entry``, the overrides are off, but perhaps not those that create objects."""
+        reasons: dict[Reason, bool] = {}
 
         def listen(_node: str, text: str, layer: str) -> None:
-            if as_entry or not _is_called_by_entry():
-                reasons.append(Reason(text, layer))
+            reasons[Reason(text, layer)] = _is_called_by_entry()
 
         self.core.reason_listeners = (listen,)
         self._is_entry = as_entry
-        with self._switched(kept):
+        with self._switched(keeps_setup):
             before = self._texts or self._read_state()
             actions = self._run(given)
-            return _Reaction(before, self._read_state(), actions, join_reasons(reasons))
+            return _Reaction(before, self._read_state(), actions, reasons)
 
     def _run(self, given: NodeInput) -> list[Action]:
         self._clock_s = given.clock_s
@@ -260,6 +206,9 @@ class _NodeCopy:
         flat = SimpleNamespace(**LayerFlattener(state_of).attributes(whole))
         self._texts = updated_texts(self._texts, self._tracker.observe(flat, core.saved, []))
         return self._texts
+
+    def layer_paths(self) -> set[LayerPath]:
+        return set(self.core.layers.layers) if self.core.layers else set()
 
     def close(self) -> None:
         """Keep the ``finally`` blocks of suspended coroutines from running on."""
@@ -277,6 +226,9 @@ def _overrides_in(core: Core) -> dict[tuple[type, str], Any]:
     loaded = {} if core.modules is None else core.modules.loaded
     defined = (value for name in filter(is_entry_module, loaded) for value in vars(loaded[name]).values())
     classes = list(dict.fromkeys(value for value in defined if isinstance(value, type) and _is_entry(value)))
+    # An entry may name the class of one of its layers in an attribute, so that a subclass can replace it.
+    parts = (part for cls in classes for part in vars(cls).values() if isinstance(part, type))
+    classes += list(filter(is_protocol_class, parts))
     overrides = {}
     for cls in classes:  # The list grows by the subclasses.
         classes += [subclass for subclass in type.__subclasses__(cls) if subclass not in classes]

@@ -45,7 +45,7 @@ def rows_of(reports: Sequence[StepReport]) -> Iterator[StepRow]:
         if round_number:
             arrivals = sum(step.kind == StepKind.MESSAGE for step in steps)
             yield StepRow(_numbers(steps), f"round {round_number}: {plural(arrivals, 'message')}")
-        for is_idle, run in groupby(steps, key=is_idle_step):
+        for is_idle, run in groupby(steps, key=_is_idle):
             if is_idle:
                 yield from _idle_row(list(run))
             elif round_number:
@@ -54,12 +54,32 @@ def rows_of(reports: Sequence[StepReport]) -> Iterator[StepRow]:
                 yield from (_row([step]) for step in run)
 
 
-def is_idle_step(report: StepReport) -> bool:
+def film_notes(reports: Sequence[StepReport]) -> dict[int, dict[str, str]]:
+    """Return what a film says about each step that gets a frame; see ``film_counterexample``."""
+    notes: dict[int, dict[str, str]] = {0: {}}
+    for is_idle, group in groupby((report for report in reports if report.number), key=_is_idle):
+        steps = list(group)
+        if not is_idle:
+            for step in steps:
+                origin = [f"The message was {step.origin}"] if step.is_duplicate else []
+                notes[step.number] = {"event": step.text, "changes": "; ".join([*origin, *step.changes])}
+        elif text := _describe_idle(steps):
+            notes[steps[-1].number] = {
+                "head": text if any(step.label for step in steps) else text[0].upper() + text[1:]
+            }
+    marks = [(report.number, deviation) for report in reports for deviation in report.deviations]
+    # Other initial values matter only through the steps that they change.
+    for number, deviation in reversed([mark for mark in marks if not mark[1].is_setup] or marks):
+        notes[number] |= {"node": deviation.node, "does": deviation.does, "would": deviation.would}
+    return notes
+
+
+def _is_idle(report: StepReport) -> bool:
     """Return whether no node takes part in a step."""
     return report.kind in (StepKind.WAIT, StepKind.LOSE)
 
 
-def describe_idle_steps(steps: Sequence[StepReport]) -> str:
+def _describe_idle(steps: Sequence[StepReport]) -> str:
     """Say how much time passes in these steps, and which messages are lost. Return "" if that is negligible."""
     parts = []
     losses = [step for step in steps if step.kind == StepKind.LOSE]
@@ -81,7 +101,7 @@ def describe_idle_steps(steps: Sequence[StepReport]) -> str:
 
 
 def _idle_row(steps: Sequence[StepReport]) -> Iterator[StepRow]:
-    if text := describe_idle_steps(steps):
+    if text := _describe_idle(steps):
         yield StepRow(_numbers(steps), text)
 
 

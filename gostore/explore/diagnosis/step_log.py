@@ -12,14 +12,16 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, NamedTuple
 
+from gostore.explore.diagnosis.deviations import Deviation
 from gostore.explore.diagnosis.effects import action_effects, state_effects, variable_texts
-from gostore.explore.diagnosis.entry_comparison import Deviation, NodeLife, find_deviations
+from gostore.explore.diagnosis.entry_comparison import NodeLife, find_deviations
 from gostore.explore.diagnosis.step_text import text_of
 from gostore.explore.model.loaded_classes import loaded_classes_released
 from gostore.explore.model.step import Step, StepKind
 from gostore.explore.timing.exact_time import ExactTime
 from gostore.explore.walk import Walk
 from gostore.protocol.actions import Action, Write
+from gostore.protocol.layer_messages import own_label
 from gostore.protocol.message_labels import describe_call, text_with_all_fields
 from gostore.protocol.state_observer import Observation, updated_texts
 from gostore.protocol.values import pack, short, unpack
@@ -98,7 +100,7 @@ class StepLog:
             self._rounds += not self._rounds or not rules.is_transient(state.nodes)
             report.round = self._rounds
         if step.kind in (StepKind.MESSAGE, StepKind.DOUBLE, StepKind.LOSE):
-            report.label = rules.nodes.messages[step.what].label
+            report.label = own_label(rules.nodes.messages[step.what].label)
             self._note_origin(report, *sent)
         elif step.kind == StepKind.START:
             self._sending_steps[step.node].clear()
@@ -175,11 +177,11 @@ class StepLog:
 
     def correct_reasons(self, history: StateHistory) -> None:
         """Remove from ``history`` the reasons that an entry's code has given for steps which it would not take."""
-        deviations = {(one.step, one.node): one for one in self.deviations}
+        deviations = {(one.step, one.node): one for one in self.deviations if not one.is_setup}
         told = set()
         for index, change in enumerate(history.changes):
             key = bisect_right(history.step_starts or (), change.time_s), change.node
             if deviation := deviations.get(key):
-                reason = "" if key in told else deviation.own_reason or f"deviates from {deviation.entry}"
+                reason = "" if key in told else deviation.does
                 history.changes[index] = change._replace(reason=reason, reason_layer="")
                 told.add(key)

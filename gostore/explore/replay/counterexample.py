@@ -20,6 +20,7 @@ from gostore.core.plural import plural
 from gostore.core.user_arguments import is_exact_int
 from gostore.core.verdict import CheckCoverage
 from gostore.explore.counterexample_token import Token, budget_of, has_hash
+from gostore.explore.diagnosis.step_listing import film_notes
 from gostore.explore.diagnosis.step_log import StepLog
 from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint, turning_point
 from gostore.explore.library_releases import count_valid_steps, describe_corrections
@@ -255,7 +256,8 @@ class CounterexampleReplay(ReplayResult):
         Args:
             **encodings: What the film shows of each node, as for ``cluster.view``, such as ``color`` and ``label``.
         """
-        return cast("FilmPlayer", load_view("play_counterexample", "film")(self, **encodings))
+        notes = film_notes(self._director.log.reports)
+        return cast("FilmPlayer", load_view("play_counterexample", "film")(self, notes=notes, **encodings))
 
     def __repr__(self) -> str:
         # Without a violation, the summary already gives the deviations as its reason.

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest
+from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.layer_messages import timer_label
 from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_outline import compact_text
+from gostore.protocol.values import short
 from gostore.recordings.recorder import timer_of
 from gostore.testbed.state_history import StateChange
 from gostore.viz.cluster.node_names import labelled_story
+from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.captions import Position
 from gostore.viz.film.frames import Film
 from gostore.viz.live.protocol_watch import FLIGHTS_MAX, ProtocolWatch
@@ -26,11 +29,42 @@ from gostore.viz.spacetime.timeline import Row
 
 COUNTEREXAMPLE_STEPS_MAX: Final = 300
 """A counterexample is replayed once for each step, so the time grows with the square of its length."""
+FADED_STEPS: Final = 2
+"""A message that never arrives is drawn for this many steps."""
+HEADLINE_CHARACTERS_MAX: Final = 150
+DETAILS_CHARACTERS_MAX: Final = 220
+
+StepNotes = Mapping[int, Mapping[str, str]]
+"""Texts for the steps that get a frame. A ``head`` replaces the headline, an ``event`` stands in for a missing one, and
+the ``changes`` go below it. If a ``node`` deviates from its library entry, ``does`` and ``would`` say how.
+"""
 
 
-def film_counterexample(replay: Any, encodings: Encodings, **options: Any) -> Film:
+class FilmColors(NamedTuple):
+    """The colours of a film: its types of message in order, and those of the values of the nodes' ``attribute``."""
+
+    types: list[str]
+    attribute: str
+    values: dict[str, str]
+
+    @classmethod
+    def of(cls, film: Film) -> FilmColors:
+        keys = [key for frame in film.frames if (key := frame.picture.get("key"))]
+        values = {text: color for key in keys for text, color, _ in key["swatches"]}
+        return cls([label for label, _ in film.frames[-1].picture["types"]], keys[-1]["name"] if keys else "", values)
+
+
+def film_counterexample(
+    replay: Any,
+    encodings: Encodings,
+    notes: StepNotes,
+    colors: FilmColors | None = None,
+    name: str = "",
+    **options: Any,
+) -> Film:
     """Return the film of a :class:`~gostore.explore.replay.counterexample.CounterexampleReplay`.
 
+    It takes the ``colors`` of another film, if given. Its title has ``name``, or else that of a correct node's class.
     ``options`` are those of its ``space_time``. With ``too_late=None``, no search looks for the turning point.
     """
     if replay.step > COUNTEREXAMPLE_STEPS_MAX:
@@ -42,6 +76,10 @@ def film_counterexample(replay: Any, encodings: Encodings, **options: Any) -> Fi
     run = diagram.whole_run()
     changes = run.changes_until(math.inf)
     style = ProtocolWatch(replay.cluster, encodings)
+    if colors is not None:
+        style.adopt_colors(*colors)
+    programs = replay.cluster.original_programs().values()
+    name = name or min(programs, key=is_byzantine).name
     style.catch_up()
     style.snapshot()
     style.check_encodings()
@@ -59,23 +97,52 @@ def film_counterexample(replay: Any, encodings: Encodings, **options: Any) -> Fi
             watch.adopt_states(previous)
             for event in (event for row in rows for event in row.events):
                 camera.add(event)
+        if step not in notes:
+            continue
         picture = camera.draw(watch, step, rows[-1].time_s if rows else None)
         # The model checker has no clock and no latencies. It holds each message back until a step delivers it.
         flights = [flight for flight in _flights(run, step) if not encodings.hidden.has_label(flight["type"])]
         picture["motion"] = picture["motion"] | {"flights": flights, "dots": [], "timers": {}}
-        picture |= {"uptime": "", "is_finished": False, "actor": next((row.node for row in rows), "")}
-        picture["story"] = _story(run, rows, changes) if step else {"head": "The nodes start.", "more": ""}
+        picture |= {
+            "uptime": "",
+            "is_finished": False,
+            "is_routine": False,
+            "actor": next((row.node for row in rows), ""),
+        }
+        picture["title"] = picture["title"].replace(cluster.protocol, name, 1)
+        note = notes[step]
+        picture["story"] = (
+            _noted(_story(run, rows, changes), note) if step else {"head": "The nodes start.", "more": ""}
+        )
         picture["story"] = labelled_story(picture)
         if step and step == run.turning_step():
             picture["story"]["more"] = LATE
-        film.add_picture(Position(step), picture, watch.links())
+        if "would" not in note or not step:
+            film.add_picture(Position(step), picture, watch.links())
+        if "would" in note:
+            film.add_picture(Position(step, 0 if step else 0.5), _marked(picture, note), watch.links())
         previous = watch
     if run.is_violation or replay.token.what:
         last = film.frames[-1]
         story = {"head": f"Violation: {diagram.title}", "more": last.picture["story"]["head"]}
-        ending = {"story": story, "actor": "", "is_routine": False}
+        ending = {"story": story, "actor": "", "is_routine": False, "is_marked": False}
         film.add_picture(Position(replay.step, 1), last.picture | ending, last.ring)
     return film
+
+
+def _noted(story: dict[str, str], note: Mapping[str, str]) -> dict[str, str]:
+    """Complete the story that a step's events tell with its ``note``."""
+    if "head" in note:
+        return {"head": short(f"{note['head']}.", HEADLINE_CHARACTERS_MAX), "more": ""}
+    head = story["head"] or short(f"{note['event']}.", HEADLINE_CHARACTERS_MAX)
+    return {"head": head, "more": short(f"{story['more']} {note['changes']}", DETAILS_CHARACTERS_MAX)}
+
+
+def _marked(picture: Picture, note: Mapping[str, str]) -> Picture:
+    """Return the picture of a step in which a node deviates from its library entry. The player stops there."""
+    head = short(f"{note['node']} {note['does']}.", HEADLINE_CHARACTERS_MAX)
+    story = labelled_story(picture | {"story": {"head": head, "more": short(note["would"], DETAILS_CHARACTERS_MAX)}})
+    return picture | {"story": story, "actor": note["node"], "is_marked": True, "is_routine": False}
 
 
 def _story(run: Run, rows: Sequence[Row], changes: Mapping[Row, StateChange]) -> dict[str, str]:
@@ -101,7 +168,7 @@ def _story(run: Run, rows: Sequence[Row], changes: Mapping[Row, StateChange]) ->
             sentences.append(head)
     if reasons:
         return {"head": _joined(reasons), "more": _joined(sentences)}
-    return {"head": _joined(sentences) or "This step changes no node.", "more": ""}
+    return {"head": _joined(sentences), "more": ""}
 
 
 def _joined(sentences: Sequence[str]) -> str:
@@ -109,15 +176,15 @@ def _joined(sentences: Sequence[str]) -> str:
 
 
 def _flights(run: Run, step: int) -> list[dict[str, Any]]:
-    """Return the messages that are in flight after a step of a counterexample."""
+    """Return the messages that are in flight after a step. One that never arrives is faded, and soon left out."""
     events = run.causality.events
-    ends = {id(run.causality.cause(end)): run.step_of(end) for end in events if end.kind in ("recv", "drop")}
+    ends = {id(run.causality.cause(end)): run.step_of(end) for end in events if end.kind == "recv"}
     flights = []
     for number, send in enumerate(events):
         if send.kind != "send" or (sent := run.step_of(send) or 0) > step:
             continue
         end = ends.get(id(send))
-        if end is not None and end <= step:
+        if step >= (sent + FADED_STEPS if end is None else end):
             continue
         waited = step - sent + 0.5
         flights.append(
@@ -130,6 +197,7 @@ def _flights(run: Run, step: int) -> list[dict[str, Any]]:
                 "left_s": None,
                 "progress": waited / (2 * waited + 2) if end is None else waited / (end - sent + 0.5),
                 "losable": False,
+                "is_lost": end is None,
             }
         )
     return flights[:FLIGHTS_MAX]

@@ -21,7 +21,7 @@ from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.frames import Film
 from gostore.viz.film.picture_view import PictureView
 from gostore.viz.film.playback import Shot, player_data, shots_of, stored_animation
-from gostore.viz.live.counterexample_films import film_counterexample
+from gostore.viz.live.counterexample_films import StepNotes, film_counterexample
 from gostore.viz.live.journal_film import film_of_journal
 from gostore.viz.protocol_state.encodings import Encodings
 
@@ -129,6 +129,6 @@ class Recording(FilmPlayer):
         super().__init__(film)
 
 
-def play_counterexample(replay: Any, hide: Hide = None, **encodings: Any) -> FilmPlayer:
+def play_counterexample(replay: Any, hide: Hide = None, *, notes: StepNotes, **encodings: Any) -> FilmPlayer:
     """Return the player of a replayed counterexample, drawn with the encodings of a live view."""
-    return FilmPlayer(film_counterexample(replay, Encodings.for_replay(replay, hide=hide, **encodings)))
+    return FilmPlayer(film_counterexample(replay, Encodings.for_replay(replay, hide=hide, **encodings), notes))

@@ -169,6 +169,11 @@ class ProtocolWatch:
             self._types = dict(other._types)
             self._state.copy_style(other._state)
 
+    def adopt_colors(self, types: list[str], attribute: str, colors: Mapping[str, str]) -> None:
+        """Give the types of message, and the values of an attribute, the colours that they have in another run."""
+        self._types = {label: index for index, label in enumerate(types)}
+        self._state.adopt_colors(attribute, colors)
+
     def adopt_states(self, earlier: ProtocolWatch) -> None:
         """Continue from the nodes' states in ``earlier``, so that their changes are listed."""
         self._state = earlier._state

@@ -192,7 +192,8 @@ def message_diagram(
     wording = word_columns(selection, columns, chosen_fields, lambda arrow: _read_message(run, arrow), lanes)
     geometry = measure(selection, columns, wording.headings)
     _refuse_above(math.ceil(geometry.edges[-1]), width_px_max, "pixels of width (width_px_max)", everything)
-    tones = {label: index for index, label in enumerate(label for label in labels if not layers.has_label(label))}
+    ordered = dict.fromkeys([*run.first_labels, *labels])
+    tones = {label: index for index, label in enumerate(label for label in ordered if not layers.has_label(label))}
     drawing = Drawing(
         title, lanes, frozenset(lanes.keys() - names.keys()), selection, columns, wording, geometry, tones,
         run.facts if run.is_violation else (), _notes(run, selection), run.origin_s,

@@ -46,11 +46,11 @@ class ColorScale:
     The scale covers all numbers seen so far, so values that converge end in one colour. A value keeps its colour.
     """
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, colors: Mapping[str, str] | None = None) -> None:
         self.name = name
         self._low = math.inf
         self._high = -math.inf
-        self._categories: dict[str, str] = {}
+        self._categories = dict(colors or {})
 
     def paint(self, fields: Mapping[str, Field]) -> tuple[dict[str, str], dict[str, Any]]:
         """Return each node's colour, and the key: ``swatches`` as (text, colour, count), and a ``ramp`` or None."""

@@ -80,6 +80,10 @@ class StatePicture:
         self._layout = other._layout
         self.series = other.series
 
+    def adopt_colors(self, attribute: str, colors: Mapping[str, str]) -> None:
+        """Begin with these colours for the values of ``attribute``."""
+        self._scale = ColorScale(attribute, colors)
+
     def copy_style(self, other: StatePicture) -> None:
         """Begin with the choices, colours and positions of ``other``, which later states of this run do not affect."""
         self._chooser = copy.deepcopy(other._chooser)

@@ -51,6 +51,8 @@ class Run:
     """Maps the ``id`` of a ``send`` event to its message, if that is too large for the event."""
     silent_rows: Sequence[int] = ()
     """The indexes of the rows that belong to the ``selection`` although they have no events."""
+    first_labels: Sequence[str] = ()
+    """The labels of messages that get the first colours of a message diagram, as in another run."""
     is_real: bool = False
     """Whether the events are those of real processes, which differ in each run."""
     is_complete: bool = True
