@@ -124,7 +124,8 @@ class Demonstration(FilmPlayer):
         """Give the switch the film of a mistake or, for "", that of the correct algorithm."""
         if name in self.films or self._rules is None:
             return
-        played = _play_mistake(self._rules.mistakes[name]) if name else _play_script(self._rules.entry)
+        correct = None if self.rules["first"] else self._film
+        played = _play_mistake(self._rules.mistakes[name], correct) if name else _play_script(self._rules.entry)
         film = _narrated(played.film, played.diagram)
         self.films = self.films | {name: {"playback": player_data(shots_of(film)), "figure": film.figure}}
 
@@ -284,9 +285,9 @@ def _colors_of(entry: type) -> FilmColors:
     return FilmColors.of(_play_script(entry).film)
 
 
-def _play_mistake(mistake: ClassicMistake) -> _Played:
-    """Film the stored counterexample, and draw its diagram."""
-    colors = _colors_of(rules_of(mistake.cls).entry)
+def _play_mistake(mistake: ClassicMistake, correct: Film | None = None) -> _Played:
+    """Film the stored counterexample in the colours of the ``correct`` algorithm's film, and draw its diagram."""
+    colors = _colors_of(rules_of(mistake.cls).entry) if correct is None else FilmColors.of(correct)
     replay = mistake.counterexample()
     declared = presentation_of(mistake.cls)
     try:

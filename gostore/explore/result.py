@@ -16,7 +16,7 @@ from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.step_listing import table_of
 from gostore.explore.diagnosis.trace_events import JournalContinuation
-from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint, turning_point
+from gostore.explore.diagnosis.turning_point import LIMIT_S, NOT_THE_FAULT, STATES_MAX, TurningPoint, turning_point
 from gostore.explore.diagnosis.untried import Tried
 from gostore.explore.findings import FailureKind
 from gostore.explore.model.approximations import Remedy
@@ -147,6 +147,8 @@ class Exploration(Verdict):
     def turning_point(self, *, max_states: int = STATES_MAX, limit_s: float = LIMIT_S) -> TurningPoint:
         """Return the step of the counterexample after which no message order could prevent the violation.
 
+        That is often not the faulty step, which the printed effects help to find.
+
         Args:
             max_states: The number of states after which the analysis falls back to sampling random interleavings.
             limit_s: The time after which it does the same.
@@ -241,5 +243,5 @@ class Exploration(Verdict):
             text += f"<p>{html.escape(self.trace.first_draws)}</p>"
         text += f'<div style="max-height: 32em; overflow-y: auto" tabindex="0">{table_of(self.trace.rows)}</div>'
         if self.kind is not FailureKind.LIVENESS and self.continued is None:
-            text += f"<p>{html.escape(self.turning_point().sentence)}.</p>"
+            text += f"<p>{html.escape(self.turning_point().sentence)}. {NOT_THE_FAULT}</p>"
         return text + self.space_time()._repr_html_()

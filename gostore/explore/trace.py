@@ -9,6 +9,7 @@ from typing import Any
 from gostore.core.errors import BadRequest
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.step_listing import StepRow, lines_of, rows_of
+from gostore.explore.diagnosis.step_log import StepLog
 from gostore.explore.diagnosis.step_text import StepLine
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.replay.counterexample import CounterexampleReplay, perform, step_log_of
@@ -63,10 +64,15 @@ class Trace:
         """Draw the steps as a space-time diagram."""
         return (self.continued or self.replayed).space_time(**options)
 
+    @property
+    def log(self) -> StepLog:
+        """The record of what each step has done."""
+        return step_log_of(self.replayed) if self.continued is None else self.continued.log
+
     @cached_property
     def rows(self) -> list[StepRow]:
         """The steps with their effects."""
-        log = step_log_of(self.replayed) if self.continued is None else self.continued.log
+        log = self.log
         # A replay ends at its first violation, which may precede the last step.
         later = [StepRow(str(line.first), line.text) for line in self.step_lines if line.first > log.step]
         return [*rows_of(log.reports), *later]

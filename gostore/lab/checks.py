@@ -70,6 +70,8 @@ class Wrong(AssertionError):
         self.hint = hint
         self.lost = ""
         """What the nodes lost in the restarts before the failure. The grader fills it in."""
+        self.steps_table = ""
+        """The steps of a counterexample with their effects, as HTML, if the run is to be shown."""
         self.is_minimized = False
         self.exception = ""
         """The callback, the error and the line, if the failure is an exception of the student's class."""

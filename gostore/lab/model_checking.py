@@ -27,7 +27,8 @@ from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
 from gostore.core.errors import GoStoreError, PolicyError
 from gostore.core.plural import plural
-from gostore.explore.diagnosis.turning_point import TurningPoint
+from gostore.explore.diagnosis.step_listing import rows_of, table_of
+from gostore.explore.diagnosis.turning_point import NOT_THE_FAULT, TurningPoint
 from gostore.explore.findings import FailureKind
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.memory_limit import MachineIsFull
@@ -40,6 +41,7 @@ from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
 from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.random_orders import random_orders
+from gostore.protocol.class_loading import Program
 from gostore.sim.specified_run import SpecifiedRun
 from gostore.testbed.protocol_cluster import ASK_TIMEOUT_S
 
@@ -130,7 +132,9 @@ def _check_with_sandbox(
     if result.kind is FailureKind.UNREACHABLE:
         raise Wrong(f"{result.violation} ({plural(result.states, 'state')})")
     if result.violation:
-        raise _continued_failure(result, start) if result.continued else _replayed_failure(subject, spec, result)
+        wrong = _continued_failure(result, start) if result.continued else _replayed_failure(subject, spec, result)
+        wrong.steps_table = _table_of_steps(result) if subject.shown else ""
+        raise wrong
     if mismatch := _approximations(result, Cause.NOT_REPRODUCED):
         subject.withhold_points(mismatch, NOT_REPLAYABLE)
         return
@@ -236,7 +240,20 @@ def _replayed_failure(subject: ProtocolSubject, spec: Specification, result: Exp
 
 def _describe_point(point: TurningPoint) -> str:
     """Describe the step after which the violation was unavoidable, with the student's source line if it is known."""
-    return f"{point.hint}, with {point.source}" if point.hint and point.source else point.hint
+    source = f", with {point.source}" if point.source else ""
+    return point.hint and f"{point.hint}{source}. {NOT_THE_FAULT}"
+
+
+def _table_of_steps(result: Exploration) -> str:
+    """Return a counterexample's steps as HTML. The code and state of the lab's own nodes might reveal a solution."""
+    assert result.trace is not None, "the violation has steps"
+    setup = result.trace.setup
+    own = [name for name, program in zip(setup.names, setup.programs, strict=True) if isinstance(program, Program)]
+    reports = [
+        replace(report, functions=[], changes=[], deviations=[]) if report.node in own else report
+        for report in result.trace.log.reports
+    ]
+    return table_of(rows_of(reports))
 
 
 def _ask_all(subject: ProtocolSubject, spec: Specification) -> list[str]:

@@ -74,7 +74,7 @@ def _with_diagram(lab: Lab, row: Row) -> Row:
     if check is None or row.error or lab.kind != "protocol":
         return row
     try:
-        return replace(row, diagram=redraw_failure(lab, Path(row.file), check).svg())
+        return replace(row, diagram=redraw_failure(lab, Path(row.file), check))
     except Exception as error:  # the grade stands, whatever keeps its run from being drawn
         return replace(row, no_diagram=str(error) or type(error).__name__)
 

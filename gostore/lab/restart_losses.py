@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import ast
+from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.state_observer import AWAITING, SAVED, TIMERS
+from gostore.protocol.value_changes import has_only_grown
 from gostore.recordings.recorder import BEGUN
 from gostore.testbed.state_history import apply_splices
 
@@ -26,17 +28,20 @@ class RestartLoss(NamedTuple):
     time_s: float
     attributes: list[str]
     timers: list[str]
+    regained: Sequence[str] = ()
+    """Further attributes, which have only gained entries: the node had not saved a deletion, or has added some."""
 
     @property
     def text(self) -> str:
-        """What was lost, as in "`prepared` and its timer `ask`"."""
-        parts = [_listed(self.attributes)] if self.attributes else []
+        """What has happened, as in "lost `prepared` and its timer `ask`"."""
+        lost = [_listed(self.attributes)] if self.attributes else []
         if self.timers:
-            parts.append(f"its timer{'s' * (len(self.timers) > 1)} {_listed(self.timers)}")
-        return " and ".join(parts)
+            lost.append(f"its timer{'s' * (len(self.timers) > 1)} {_listed(self.timers)}")
+        parts = [f"gained entries in {_listed(self.regained)}"] if self.regained else []
+        return ", and ".join([*parts, f"lost {' and '.join(lost)}"] if lost else parts)
 
 
-def _listed(names: list[str]) -> str:
+def _listed(names: Sequence[str]) -> str:
     shown = [f"`{name}`" for name in names[:NAMES_MAX]]
     if len(names) > NAMES_MAX:
         shown.append("...")
@@ -63,8 +68,11 @@ def restart_losses(cluster: Any) -> list[RestartLoss]:
         if before:
             changed = [name for name in before if state.get(name) != before[name]]
             attributes = [name for name in changed if name not in (SAVED, TIMERS, AWAITING)]
-            losses.append(RestartLoss(change.node, change.time_s, attributes, sorted(_timers(before) - _timers(state))))
-    return [loss for loss in losses if loss.attributes or loss.timers]
+            regained = [name for name in attributes if has_only_grown(before[name], state.get(name, ""))]
+            lost = [name for name in attributes if name not in regained]
+            timers = sorted(_timers(before) - _timers(state))
+            losses.append(RestartLoss(change.node, change.time_s, lost, timers, regained))
+    return [loss for loss in losses if loss.text]
 
 
 def _timers(state: dict[str, str]) -> set[str]:
@@ -79,5 +87,5 @@ def _timers(state: dict[str, str]) -> set[str]:
 def describe_losses(cluster: Any, until_s: float | None) -> str:
     """Return a sentence on the restarts up to ``until_s``, or "" if they lost nothing or are too many to be a clue."""
     losses = [loss for loss in restart_losses(cluster) if until_s is None or loss.time_s <= until_s]
-    texts = dict.fromkeys(f"{loss.node} lost {loss.text}" for loss in losses)
+    texts = dict.fromkeys(f"{loss.node} {loss.text}" for loss in losses)
     return f"In a restart, {'; '.join(texts)}." if 0 < len(texts) <= RESTARTS_MAX else ""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from types import FrameType
+from types import CodeType, FrameType
 from typing import Any, Final
 
 from gostore.protocol.layer_views import is_handle, is_layer
@@ -39,7 +39,7 @@ class CallTracer:
     """Collects the ``functions`` and the changed ``variables`` of one callback. ``text_of`` formats a value."""
 
     def __init__(self, text_of: Callable[[Any], str]) -> None:
-        self.functions: dict[str, None] = {}
+        self.functions: dict[CodeType, str] = {}
         self.variables: list[LocalChange] = []
         self._text_of = text_of
         self._resumed: dict[FrameType, dict[str, str]] = {}
@@ -56,8 +56,8 @@ class CallTracer:
         if not is_named_function or not is_node_frame(frame):
             return False
         is_generated = code.co_filename == "<string>"  # such as the methods of a dataclass
-        if not is_generated and not is_entry_module(frame.f_globals.get("__name__")):
-            self.functions[_name_of(frame)] = None
+        if code not in self.functions and not is_generated and not is_entry_module(frame.f_globals.get("__name__")):
+            self.functions[code] = _name_of(frame)
         if not code.co_flags & inspect.CO_COROUTINE or self._resumptions >= RESUMPTIONS_MAX:
             return False
         self._resumptions += 1

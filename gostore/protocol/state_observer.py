@@ -214,7 +214,7 @@ class CallbackObserver:
         observed = self._tracker.observe(core.app, core.saved, sorted(self._timers.values()), _suspended(core), layers)
         self._latest = Observation(
             observed.changed, observed.removed, lines, expired or written, join_reasons(reasons),
-            layer_of_reasons(reasons), tuple(calls.functions), tuple(calls.variables),
+            layer_of_reasons(reasons), tuple(calls.functions.values()), tuple(calls.variables),
         )  # fmt: skip
         return actions
 

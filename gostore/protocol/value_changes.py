@@ -7,6 +7,7 @@ have the syntax of ``repr``. They may come from a sandbox, so they are only spli
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from difflib import SequenceMatcher
 from typing import Final, NamedTuple
@@ -71,7 +72,8 @@ def changes_between(path: str, old: str, new: str, detail: ChangeDetail = BRIEF)
     """Yield the differences between two texts of the value that ``path`` names. A missing value has the text ""."""
     if old == new:
         return
-    is_split = detail.depth_max > 0 and max(len(old), len(new)) > WHOLE_MAX
+    is_object = new[:1].isupper()
+    is_split = detail.depth_max > 0 and (is_object or max(len(old), len(new)) > WHOLE_MAX)
     before = _split(old) if is_split else None
     after = _split(new) if is_split else None
     inner = detail._replace(depth_max=detail.depth_max - 1)
@@ -156,10 +158,21 @@ def _listed(items: list[str], detail: ChangeDetail) -> str:
     return (" and " if len(items) == 2 else ", ").join(map(detail.shorten, items))
 
 
+def has_only_grown(old: str, new: str, depth: int = DEPTH_MAX) -> bool:
+    """Return whether the collections in a value still have all their entries, and nothing else has changed."""
+    before = _split(old)
+    after = _split(new)
+    if old == new or before is None or after is None or not depth:
+        return old == new
+    if before.members and after.members:
+        return all(has_only_grown(text, after.members.get(key, ""), depth - 1) for key, text in before.members.items())
+    return Counter(before.items) <= Counter(after.items)
+
+
 def entries_of(text: str) -> dict[str, str]:
-    """Return the texts of the entries of a dictionary, a record or a tuple by key. Any other value has the key ""."""
+    """Return the texts of the entries of a dictionary, a record or a sequence by key. Another value has the key ""."""
     collection = _split(text)
-    if collection is not None and collection.opening == "(":
+    if collection is not None and collection.opening in ("(", "["):
         return {f"value[{index}]": item for index, item in enumerate(collection.items)}
     return {"": text} if collection is None or collection.members is None else collection.members
 

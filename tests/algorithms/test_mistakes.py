@@ -9,6 +9,7 @@ from __future__ import annotations
 import importlib
 import json
 import os
+from collections import Counter
 
 import pytest
 
@@ -104,6 +105,23 @@ def test_a_demonstration_plays_a_mistake_up_to_its_violation():
     assert gs.demo(paxos.IgnoresPromises).headlines == played.headlines
 
 
+def test_the_film_of_a_mistake_marks_the_broken_rule_and_keeps_the_colours():
+    played = gs.demo(Paxos, mistake="BreaksPromise")
+    pictures = [shot.frame.picture for shot in played._shots]
+    step, rule = (picture["story"] for picture in pictures if picture.get("is_marked"))
+    assert step["head"].startswith("Against rule 4, ")
+    assert "accepts" not in step["head"], "the entry's reason is false of this step"
+    assert step["more"].startswith("Here, Paxos would not send Accepted to n1. It refuses ballot")
+    assert rule["more"] == gs.rules(Paxos).texts[3]
+    types = [label for label, _ in gs.demo(Paxos)._shots[-1].frame.picture["types"]]
+    assert [label for label, _ in pictures[-1]["types"]][: len(types)] == types
+    assert list(played.diagram._drawing.tones)[: len(types)] == types
+    lost = {
+        (one["id"], picture["step"]) for picture in pictures for one in picture["motion"]["flights"] if one["is_lost"]
+    }
+    assert max(Counter(message for message, _ in lost).values()) == 2
+
+
 def test_the_kernel_makes_a_film_when_the_switch_asks_for_it():
     played = gs.demo(gs.algorithms.LamportClock, mistake="OnlyCounts")
     for name in ("OnlyCounts", "Unknown", ["OnlyCounts"]):
@@ -162,6 +180,9 @@ def test_the_stored_counterexample_plays(mistake):
     assert played.headlines[-1].startswith("Violation: ")
     assert not played.headlines[-1].rstrip(".").endswith(("does not hold", "a fair cycle", "no timer is set"))
     assert played.picture["notices"] == []
+    assert played.picture["title"].startswith(f"{gs.rules(mistake.cls).entry.__name__} ·")
+    assert played.headlines[-2] == mistake.consequence
+    assert any(headline.startswith(f"Against rule {mistake.rule}, ") for headline in played.headlines)
 
 
 @pytest.mark.slow

@@ -4,7 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.protocol.value_changes import ValueChange, changes_between, summarize_changes
+from gostore.protocol.abridged_values import EVERY_FIELD
+from gostore.protocol.value_changes import ValueChange, changes_between, has_only_grown, summarize_changes
 
 LOG = [[1, f"c{number}"] for number in range(50)]
 
@@ -39,3 +40,24 @@ def test_a_loss_comes_first_and_the_rest_is_counted():
 @given(st.text("[]{}(),:='\"\\ a1", max_size=40), st.text("[]{}(),:='\"\\ a1", max_size=40))
 def test_any_text_from_a_sandbox_is_accepted(old, new):
     assert all(change.text.startswith("x") for change in changes_between("x", f"[{old}]", f"[{new}]"))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "has_grown"),
+    [
+        ([1], [1, 2], True),
+        ({"log": []}, {"log": [1]}, True),
+        ([1, 2], [1, 3, 4], False),
+        (1, 2, False),
+        ({1}, set(), False),
+    ],
+)
+def test_entries_that_come_back_are_told_from_a_loss(old, new, has_grown):
+    assert has_only_grown(repr(old), repr(new)) == has_grown
+
+
+def test_a_change_in_the_abridged_middle_of_a_value_stays_visible():
+    old, new = (repr("x" * 500 + word + "x" * 500) for word in ("old", "new"))
+    [change] = changes_between("text", old, new, EVERY_FIELD)
+    assert "old" in change.text
+    assert "new" in change.text

@@ -165,6 +165,6 @@ def _save_effect(before: Mapping[str, str], after: Mapping[str, str]) -> Effect:
         else:
             changes = changes_between(name or "value", old, new, EVERY_FIELD)
             parts.append(f"a change ({', '.join(change.text for change in changes)})")
-    is_first_tuple = SAVED not in before and saved.startswith("(")
-    what = field_text(saved) if is_first_tuple or not parts else ", ".join(parts)
+    is_whole = not parts or (SAVED not in before and not saved.startswith("{"))
+    what = field_text(saved) if is_whole else ", ".join(parts)
     return _effect(Rank.SAVE, f"save {what}", "save its state", saved)

@@ -17,7 +17,7 @@ from __future__ import annotations
 import sys
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import wraps
 from itertools import takewhile
@@ -28,6 +28,7 @@ from gostore import algorithms
 from gostore.explore.diagnosis.deviations import Deviation, differing_effects
 from gostore.explore.diagnosis.effects import Effect, Rank, action_effects, state_effects, timer_effects
 from gostore.explore.model.fixed_random import FixedRandom
+from gostore.explore.model.loaded_classes import loaded_classes_released
 from gostore.protocol.actions import Action
 from gostore.protocol.call_tracer import is_entry_module, is_node_frame
 from gostore.protocol.callback_names import NETWORK_CALLBACKS
@@ -39,6 +40,7 @@ from gostore.protocol.object_attributes import state_of
 from gostore.protocol.reasons import Reason, join_reasons
 from gostore.protocol.state_observer import StateTracker, updated_texts
 from gostore.usercode.protocol_code import CALLBACKS, is_protocol_class
+from gostore.usercode.runtime.resource_limits import ResourceLimits
 
 
 class NodeInput(NamedTuple):
@@ -67,9 +69,12 @@ class NodeLife:
 def find_deviations(lives: Iterable[NodeLife]) -> list[Deviation]:
     """Return the steps in which a node's class, or that of a layer, acts otherwise than the entry that it extends."""
     variants = [(life, entry) for life in lives if (entry := _overridden_entries(life.core))]
-    found = [one for life, entry in variants for one in _compare(life, entry, is_from_same_state=True)]
-    if found and all(one.is_setup for one in found):
-        found = [one for life, entry in variants for one in _compare(life, entry, is_from_same_state=False)]
+    if not variants:
+        return []
+    with ResourceLimits(len(variants)).applied(), loaded_classes_released():  # the user's code runs again
+        found = [one for life, entry in variants for one in _compare(life, entry, is_from_same_state=True)]
+        if found and all(one.is_setup for one in found):
+            found = [one for life, entry in variants for one in _compare(life, entry, is_from_same_state=False)]
     return found
 
 
@@ -88,35 +93,30 @@ def _overridden_entries(core: Core) -> str:
 
 
 def _compare(life: NodeLife, entry: str, *, is_from_same_state: bool) -> Iterator[Deviation]:
-    with ExitStack() as copies:
-
-        def copy_after(count: int) -> _NodeCopy:
-            return copies.enter_context(closing(_NodeCopy(life, count)))
-
-        variant = copy_after(0)
-        reference = copy_after(0)
-        attributes: set[str] = set()
-        """The entry's attributes. A subclass does not deviate by keeping further ones."""
-        for index, given in enumerate(life.inputs):
-            own = variant.take(given)
-            other = reference.take(given, as_entry=True)
-            if not index and (reference.core.app is None or reference.layer_paths() != variant.layer_paths()):
-                # The entry's constructor takes other parameters, or its layers would not get the run's messages.
-                reference = copy_after(0)
-                other = reference.take(given, as_entry=True, keeps_setup=True)
-            attributes.update(name for name, text in other.after.items() if text != other.before.get(name))
-            own_only, entry_only = differing_effects(own.effects(attributes, life), other.effects(attributes, life))
-            differs = bool(own_only or entry_only)
-            if differs:
-                own_reason = join_reasons([reason for reason, is_entrys in own.reasons.items() if not is_entrys])
-                entry_reason = join_reasons([reason for reason in other.reasons if reason not in own.reasons])
-                is_setup = not index and all(effect.rank == Rank.CHANGE for effect in (*own_only, *entry_only))
-                node = life.core.name
-                yield Deviation(given.step, node, entry, own_only, entry_only, own_reason, entry_reason, is_setup)
-            if is_from_same_state and (differs or variant.rng.draws != reference.rng.draws):
-                reference = copy_after(index + 1)
-            elif differs and index:
-                return
+    variant = _NodeCopy(life, 0)
+    reference = _NodeCopy(life, 0)
+    attributes: set[str] = set()
+    """The entry's attributes. A subclass does not deviate by keeping further ones."""
+    for index, given in enumerate(life.inputs):
+        own = variant.take(given)
+        other = reference.take(given, as_entry=True)
+        if not index and (reference.core.app is None or reference.layer_paths() != variant.layer_paths()):
+            # The entry's constructor takes other parameters, or its layers would not get the run's messages.
+            reference = _NodeCopy(life, 0)
+            other = reference.take(given, as_entry=True, keeps_setup=True)
+        attributes.update(name for name, text in other.after.items() if text != other.before.get(name))
+        own_only, entry_only = differing_effects(own.effects(attributes, life), other.effects(attributes, life))
+        differs = bool(own_only or entry_only)
+        if differs:
+            own_reason = join_reasons([reason for reason, is_entrys in own.reasons.items() if not is_entrys])
+            entry_reason = join_reasons([reason for reason in other.reasons if reason not in own.reasons])
+            is_setup = not index and all(effect.rank == Rank.CHANGE for effect in (*own_only, *entry_only))
+            node = life.core.name
+            yield Deviation(given.step, node, entry, own_only, entry_only, own_reason, entry_reason, is_setup)
+        if is_from_same_state and (differs or variant.rng.draws != reference.rng.draws):
+            reference = _NodeCopy(life, index + 1)
+        elif differs and index:
+            return
 
 
 class _Reaction(NamedTuple):
@@ -209,10 +209,6 @@ class _NodeCopy:
 
     def layer_paths(self) -> set[LayerPath]:
         return set(self.core.layers.layers) if self.core.layers else set()
-
-    def close(self) -> None:
-        """Keep the ``finally`` blocks of suspended coroutines from running on."""
-        self.core.steps.halt()
 
 
 def _is_called_by_entry() -> bool:

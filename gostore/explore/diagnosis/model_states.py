@@ -91,7 +91,7 @@ def log_steps(rules: Rules, steps: Sequence[Step], byzantine: Sequence[str]) -> 
             if not is_restart:
                 nodes.lines(state.nodes[step.node], rules.event(state, step), calls)
             observation = _observe_state(rules, outcome.state, trackers[step.node])
-            observation = observation._replace(functions=tuple(calls.functions), variables=calls.variables)
+            observation = observation._replace(functions=tuple(calls.functions.values()), variables=calls.variables)
             actions: list[Action] = [Deliver(data) for data in outcome.visible.delivered]
             actions += [Reply(*reply) for reply in outcome.visible.replies]
             for message in map(nodes.messages.__getitem__, outcome.sent):

@@ -54,7 +54,7 @@ def rows_of(reports: Sequence[StepReport]) -> Iterator[StepRow]:
                 yield from (_row([step]) for step in run)
 
 
-def film_notes(reports: Sequence[StepReport]) -> dict[int, dict[str, str]]:
+def film_notes(reports: Sequence[StepReport], *, has_changes: bool = True) -> dict[int, dict[str, str]]:
     """Return what a film says about each step that gets a frame; see ``film_counterexample``."""
     notes: dict[int, dict[str, str]] = {0: {}}
     for is_idle, group in groupby((report for report in reports if report.number), key=_is_idle):
@@ -62,7 +62,8 @@ def film_notes(reports: Sequence[StepReport]) -> dict[int, dict[str, str]]:
         if not is_idle:
             for step in steps:
                 origin = [f"The message was {step.origin}"] if step.is_duplicate else []
-                notes[step.number] = {"event": step.text, "changes": "; ".join([*origin, *step.changes])}
+                changes = step.changes if has_changes else []
+                notes[step.number] = {"event": step.text, "changes": "; ".join([*origin, *changes])}
         elif text := _describe_idle(steps):
             notes[steps[-1].number] = {
                 "head": text if any(step.label for step in steps) else text[0].upper() + text[1:]

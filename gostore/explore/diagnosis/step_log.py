@@ -16,7 +16,6 @@ from gostore.explore.diagnosis.deviations import Deviation
 from gostore.explore.diagnosis.effects import action_effects, state_effects, variable_texts
 from gostore.explore.diagnosis.entry_comparison import NodeLife, find_deviations
 from gostore.explore.diagnosis.step_text import text_of
-from gostore.explore.model.loaded_classes import loaded_classes_released
 from gostore.explore.model.step import Step, StepKind
 from gostore.explore.timing.exact_time import ExactTime
 from gostore.explore.walk import Walk
@@ -26,7 +25,6 @@ from gostore.protocol.message_labels import describe_call, text_with_all_fields
 from gostore.protocol.state_observer import Observation, updated_texts
 from gostore.protocol.values import pack, short, unpack
 from gostore.testbed.state_history import StateHistory
-from gostore.usercode.runtime.resource_limits import ResourceLimits
 
 
 @dataclass
@@ -142,8 +140,7 @@ class StepLog:
     @cached_property
     def deviations(self) -> list[Deviation]:
         """The steps in which a subclass of a library entry differs from the entry."""
-        with ResourceLimits(len(self._starts)).applied(), loaded_classes_released():  # the user's code runs again
-            return find_deviations(life for life in self.lives if life.inputs)
+        return find_deviations(life for life in self.lives if life.inputs)
 
     @cached_property
     def reports(self) -> list[StepReport]:

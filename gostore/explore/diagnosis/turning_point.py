@@ -58,6 +58,9 @@ if TYPE_CHECKING:
 STATES_MAX: Final = 50_000
 LIMIT_S: Final = 10.0
 
+NOT_THE_FAULT: Final = "The faulty step is often another one."
+"""Follows the turning point where it is shown without having been asked for."""
+
 
 @renamed_members(later="steps_to_violation", undone="stale_overwrite")
 @dataclass(frozen=True, slots=True, repr=False)

@@ -33,13 +33,14 @@ _PAGE: Final = """<!doctype html>
 <title>{student}: {title}</title>
 <style>
 :root {{ color-scheme: light dark; }}
-body {{ font: 1rem/1.5 system-ui, sans-serif; max-width: 76rem; margin: 2rem auto; padding: 0 1rem; }}
+body {{ font: 1rem/1.5 system-ui, sans-serif; max-width: 84rem; margin: 2rem auto; padding: 0 1rem; }}
 body, pre {{ overflow-wrap: anywhere; }}
 pre {{ white-space: pre-wrap; margin: 0.3rem 0; font-size: 0.9rem; }}
 table {{ border-collapse: collapse; width: 100%; }}
 th, td {{ text-align: left; vertical-align: top; padding: 0.4rem 0.6rem; border-top: 1px solid #8886; }}
 td:first-child, th:first-child {{ white-space: nowrap; border-left: 4px solid transparent; }}
 .diagram {{ overflow-x: auto; }}
+.diagram > svg, details > svg {{ max-width: max(100%, 60rem); height: auto; }}
 tr.kept td:first-child {{ border-left-color: #2e8540; }}
 tr.lost td:first-child {{ border-left-color: #d6336c; }}
 </style>

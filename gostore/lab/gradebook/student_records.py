@@ -16,7 +16,7 @@ from gostore.lab.results import Grade
 class Row:
     """The grade of one submitted file.
 
-    ``error`` says why it could not be graded at all, in which case it has 0 points. ``diagram`` is the SVG of the
+    ``error`` says why it could not be graded at all, in which case it has 0 points. ``diagram`` is the HTML of the
     first failed check that has a run to show, if one was requested, and ``no_diagram`` says why drawing it has failed.
     """
 

@@ -17,10 +17,10 @@ from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.lab.checks import Wrong
 from gostore.lab.restart_losses import restart_losses
-from gostore.lab.ui.repeated_steps import select_events, sends_with
+from gostore.lab.ui.repeated_steps import EXCERPT_ROWS_MAX, select_events, sends_with
 from gostore.protocol.rounds import ROUND_TIMER
-from gostore.protocol.state_observer import AWAITING, SAVED, TIMERS
-from gostore.protocol.value_changes import changes_between, summarize_changes
+from gostore.protocol.state_observer import TIMERS, attribute_changes
+from gostore.protocol.value_changes import summarize_changes
 from gostore.testbed.state_history import apply_splices
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.spacetime.model import EVENTS_MAX, SpaceTime, space_time
@@ -42,21 +42,33 @@ WIDTH_PX_MAX: Final = 1_320
 
 CHANGES_CHARACTERS_MAX: Final = 70
 """The room for the changes of one step. The debugger has all of them."""
-UNSET: Final = "(unset)"
 
 _SELECTING: Final = frozenset({"since_s", "until_s", "nodes", "categories", "events_max"})
 
 
-def draw_failure(cluster: Any, wrong: Wrong, **options: Any) -> SpaceTime:
-    """Return the diagram of a failure. ``options`` are those of ``space_time``, and may select a part of the run."""
+def draw_failure(cluster: Any, wrong: Wrong, rows_max: int = WHOLE_ROWS_MAX, **options: Any) -> SpaceTime:
+    """Return the diagram of a failure. ``options`` are those of ``space_time``, and may select a part of the run.
+
+    A long run is reduced to about ``rows_max`` events.
+    """
     diagram = None
     if isinstance(cluster, UserCodeCluster) and _SELECTING.isdisjoint(options):
-        diagram = _draw_run(cluster, wrong, options)
+        diagram = _draw_run(cluster, wrong, rows_max, options)
     diagram = _with_states(cluster, diagram or cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options))
     diagram = replace(diagram, panels=_panels(cluster, diagram))
     if "width_px" in options:
         return diagram
     return replace(diagram, width_px=min(width_for_labels(diagram), WIDTH_PX_MAX))
+
+
+def failure_html(cluster: Any, wrong: Wrong) -> str:
+    """Return a failure for a feedback page: a counterexample's steps, and the diagram. A long one is folded."""
+    diagram = draw_failure(cluster, wrong, too_late=wrong.too_late)
+    if len(diagram.rows) <= 1.5 * EXCERPT_ROWS_MAX:
+        return wrong.steps_table + diagram.svg()
+    excerpt = draw_failure(cluster, wrong, EXCERPT_ROWS_MAX, too_late=wrong.too_late)
+    longer = f"<details><summary>The same run with {len(diagram.rows):,} events</summary>{diagram.svg()}</details>"
+    return wrong.steps_table + excerpt.svg() + longer
 
 
 def _panels(cluster: Any, diagram: SpaceTime) -> tuple[Panel, ...]:
@@ -67,14 +79,14 @@ def _panels(cluster: Any, diagram: SpaceTime) -> tuple[Panel, ...]:
     return tuple(panel for panel in (graph, rounds) if panel is not None)
 
 
-def _draw_run(cluster: Any, wrong: Wrong, options: dict[str, Any]) -> SpaceTime | None:
+def _draw_run(cluster: Any, wrong: Wrong, rows_max: int, options: dict[str, Any]) -> SpaceTime | None:
     """Return the diagram of the run up to its failure, or None if it has no events."""
     # A minimized run ends with its failure, also if that is a lack of progress, which no event shows.
     facts = events_of(cluster, wrong.about) if wrong.is_minimized else facts_of(cluster, wrong.about, wrong.time_s)
     run = space_time(cluster.events, violation=facts).whole_run()
     run.history.advance(len(run.history.inputs))
     end_s = _end_s(wrong, facts)
-    selection = select_events(run, end_s, 0 if wrong.is_minimized else SHORT_RUN_EVENTS_MAX, WHOLE_ROWS_MAX)
+    selection = select_events(run, end_s, 0 if wrong.is_minimized else min(SHORT_RUN_EVENTS_MAX, rows_max), rows_max)
     if not selection.events:
         return None
     options = {"title": wrong.text, "violation": facts, "events_max": len(selection.events), **options}
@@ -193,7 +205,7 @@ def _with_states(cluster: Any, diagram: SpaceTime) -> SpaceTime:
         words = row.words
         step = run.rows[run.row_of(event)]
         if event.kind == "node_started" and (lost := losses.get((event.node, event.time_s))):
-            words = f"restarts, and has lost {lost}"
+            words = f"restarts, and has {lost}"
             run.words = {**run.words, id(event): words}  # the debugger knows the timers and saved values itself
         elif event.kind == "saved" and (value := details.get(step.input)):
             words = f"persists {value}"
@@ -214,9 +226,8 @@ def _state_changes(diagram: SpaceTime) -> dict[int, str]:
     descriptions = {}
     for step in run.history.changes:
         state = states.setdefault(step.node, {})
-        before = {name: state.get(name, UNSET) for name, *_ in step.splices if name not in (SAVED, TIMERS, AWAITING)}
+        before = dict(state)
         apply_splices(state, step.splices)
         if step.input in drawn:
-            changes = [one for name in before for one in changes_between(name, before[name], state.get(name, UNSET))]
-            descriptions[step.input] = summarize_changes(changes, CHANGES_CHARACTERS_MAX)
+            descriptions[step.input] = summarize_changes(list(attribute_changes(before, state)), CHANGES_CHARACTERS_MAX)
     return descriptions

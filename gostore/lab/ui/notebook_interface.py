@@ -315,11 +315,11 @@ class OpenLab:
         return submitted_code(self.lab, cls if isinstance(cls, str | Path) else policy_source(cls))
 
 
-def redraw_failure(lab: Lab, file: Path, failed: GradedCheck) -> SpaceTime:
-    """Run a failed check again, and return its diagram. Raises :class:`BadRequest` if the failure does not recur."""
-    from gostore.lab.ui.failure_diagram import draw_failure
+def redraw_failure(lab: Lab, file: Path, failed: GradedCheck) -> str:
+    """Run a failed check again, and return its run as HTML. Raises :class:`BadRequest` if it passes this time."""
+    from gostore.lab.ui.failure_diagram import failure_html
 
     wrong, cluster, _ = OpenLab(lab)._run(file, failed.name, failed.seed, minimizes=True)
     if wrong is None:
         raise BadRequest("the check passed when it ran again with the same seed")
-    return draw_failure(cluster, wrong, too_late=wrong.too_late)
+    return failure_html(cluster, wrong)

@@ -27,6 +27,9 @@ from gostore.viz.spacetime.timeline import Row
 CAUSES_MAX: Final = 2
 """The most repeated steps that are drawn to explain one message: a heartbeat, and the reply to it."""
 
+EXCERPT_ROWS_MAX: Final = 50
+"""A feedback page first shows an excerpt of a long run, with about this many events."""
+
 LATE_WEIGHT: Final = 4
 """This many times more late messages that change their receiver are drawn than steps of another kind."""
 
@@ -132,7 +135,8 @@ def _most_telling(run: Run, steps: Sequence[Row], events: Sequence[Event], rows_
     if run.facts:
         kept.update(map(id, select_explanation(run.causality, run.facts, rows_max // 4)))
     candidates = set(map(id, events))
-    for step in sorted(steps, key=ranks.__getitem__):
+    is_excerpt = rows_max <= EXCERPT_ROWS_MAX
+    for step in _nearest_first(run, steps, later) if is_excerpt else sorted(steps, key=ranks.__getitem__):
         if len(kept & candidates) >= rows_max:
             break
         # Of a broadcast, one send shows the message. Others are drawn if their arrival is.
@@ -144,6 +148,21 @@ def _most_telling(run: Run, steps: Sequence[Row], events: Sequence[Event], rows_
             if event.kind == "recv":
                 kept.add(id(run.causality.cause(event)))
     return [event for event in _events_of(run.rows) if id(event) in kept and event.kind not in ("drop", "fault")]
+
+
+def _nearest_first(run: Run, steps: Sequence[Row], later: dict[Row, int]) -> list[Row]:
+    """Order the steps for an excerpt, which has no room for each kind. ``later`` counts the later ones of a kind.
+
+    The nodes of the failure come first: their restarts and deletions, and then their latest steps of each kind.
+    """
+    nodes = {fact.node for fact in run.facts}
+    deletions = {change.input for change in run.history.changes if change.removed}
+
+    def distance(step: Row) -> tuple[bool, bool, int]:
+        is_restart = any(event.kind == "node_started" and event.data["incarnation"] > 1 for event in step.events)
+        return step.node not in nodes, not (is_restart or step.input in deletions), later[step]
+
+    return sorted(reversed(steps), key=distance)
 
 
 def _ranks(run: Run, steps: Sequence[Row]) -> dict[Row, int]:

@@ -66,9 +66,12 @@ class ForgetsWrites:
 def test_the_printed_steps_show_which_request_got_which_reply():
     spec = gs.Specification(ForgetsWrites, 1, ask={"n1": ["read", ("write", 4), "read"]}, check="register")
     assert str(gs.find_bugs(spec, runs=1)).splitlines()[1:] == [
-        "  1. a client sends read to n1; n1 answers the read of step 1 with None",
-        "  2. a client sends write(4) to n1; n1 answers the write(4) of step 2 with None",
-        "  3. a client sends read to n1; n1 answers the read of step 3 with None",
+        "  1. a client sends read to n1  [on_request]",
+        "       answers the read of step 1 with None",
+        "  2. a client sends write(4) to n1  [on_request]",
+        "       answers the write(4) of step 2 with None",
+        "  3. a client sends read to n1  [on_request]",
+        "       answers the read of step 3 with None",
     ]
 
 
