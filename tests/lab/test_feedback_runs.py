@@ -1,12 +1,35 @@
 """A feedback page shows the decisive steps of a failing run."""
 
+from contextlib import closing
 from html import unescape
 
 import pytest
 
 import gostore as gs
+from gostore.core.policy_slots import PolicySource
+from gostore.lab import Wrong
+from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.results import GradedCheck
+from gostore.lab.ui.failure_diagram import failure_html
 from gostore.lab.ui.notebook_interface import redraw_failure
+
+GENEROUS = """
+class Generous:
+    async def on_request(self, request):
+        word = self.said = "<script>"
+        return word
+"""
+
+
+@pytest.mark.processes
+def test_the_counterexample_of_a_sandboxed_class_has_its_effects_as_text():
+    with closing(ProtocolSubject(PolicySource("Generous", GENEROUS))) as subject:
+        subject.shown = True
+        with pytest.raises(Wrong) as failure:
+            subject.explore(2, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock", max_states=100)
+    page = failure_html(subject.clusters[-1], failure.value)
+    assert "said = '<script>'; in on_request: word = '<script>'; answers the enter of step 1" in unescape(page)
+    assert "<script>" not in page
 
 
 @pytest.mark.slow
@@ -16,7 +39,6 @@ def test_the_excerpt_of_a_long_run_has_the_deletion_and_the_restart_that_undoes_
     file = tmp_path / "ann.py"
     file.write_text(lab.reference.read_text("utf-8").replace("self.voted_for, self.log])", keeps_tail), "utf-8")
     page = redraw_failure(lab, file, GradedCheck("uncommitted_entries_are_replaced", 0, 2, 1, "", ""))
-    (tmp_path / "run.html").write_text(page, "utf-8")
     excerpt, whole = unescape(page).split("<details>")
     assert "log loses" in excerpt
     assert "restarts, and has gained entries in `log`" in excerpt

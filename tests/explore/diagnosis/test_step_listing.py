@@ -61,7 +61,7 @@ def test_a_search_from_a_running_simulation_has_effects_too():
     with gs.simulate(Adder, 2) as cluster:
         cluster.ask_sync("n1", "add", 1)
         cluster.eventually_sync(lambda nodes: nodes["n2"].log == [1])
-        found = gs.explore(Adder, start=cluster, ask={"n1": [("add", 7)]}, always=adds_once)
+        found = gs.explore(Adder, 2, start=cluster, ask={"n1": [("add", 7)]}, always=adds_once)
     assert str(found).endswith("[on_message, append]\n       log [1] → [1, 7]; unsaved 1 → 2; saves log; delivers 7")
 
 
