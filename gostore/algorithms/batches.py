@@ -38,15 +38,15 @@ def commands_in(command: Command) -> tuple[Command, ...]:
     return command.args if command.kind == BATCH else (command,)
 
 
-def batch_of(entries: Iterable[T]) -> tuple[T, ...]:
-    """Return as many of the first ``entries`` as fit into one message."""
+def batch_of(entries: Iterable[T], characters_max: float = BATCH_CHARACTERS_MAX) -> tuple[T, ...]:
+    """Return as many of the first ``entries`` as fit into one message. The last may cross ``characters_max``."""
     batch = tuple(islice(entries, BATCH_ENTRIES_MAX))
-    if len(batch) <= 1 or printed_length(batch[:-1]) < BATCH_CHARACTERS_MAX:  # the usual case, in one step
+    if len(batch) <= 1 or printed_length(batch[:-1]) < characters_max:  # the usual case, in one step
         return batch
     characters = 0.0
     for count, entry in enumerate(batch[:-1], 1):
         characters += printed_length(entry)
-        if characters >= BATCH_CHARACTERS_MAX:
+        if characters >= characters_max:
             return batch[:count]
     return batch
 

@@ -37,6 +37,8 @@ class GetBlock:
 class Blockchain(SignedReplica):
     """A replica whose log is a chain of blocks. ``tip`` ends the longest chain, and ``final`` the executed one."""
 
+    handles_batches = True
+
     genesis = GENESIS
     """The root of the tree."""
 
@@ -89,12 +91,22 @@ class Blockchain(SignedReplica):
             block = self.blocks[block.parent]
         return chain[::-1]
 
+    def _pause_for(self, block_s: float) -> float:
+        """Return a pause with which the batches of all nodes take half of the places in a block of ``block_s``."""
+        is_busy = len(self._admission.origin.flights) >= self.WINDOW
+        return 2 * len(self.me.nodes()) * block_s / BATCH_ENTRIES_MAX if is_busy else 0.0
+
     def next_block(self, block_id: Hashable) -> Block:
         """Return a block that extends the tip with the oldest commands that its chain lacks."""
         unfinished = self.chain_to(self.tip, self.heights[self.final.id])
         included = {self.key_of(command) for block in unfinished for command in block.commands}
         oldest = list(islice(self.pool.items(), len(included) + BATCH_ENTRIES_MAX))
-        return Block(block_id, self.tip.id, batch_of([command for key, command in oldest if key not in included]))
+        commands = batch_of([command for key, command in oldest if key not in included])
+        return Block(block_id, self.tip.id, self._timely_part(commands))
+
+    def _timely_part(self, commands: tuple[Command, ...]) -> tuple[Command, ...]:
+        """Return as many of the first commands as a block can have without being late on a slow link."""
+        return commands
 
     def has_valid_commands(self, block: Block) -> bool:
         """Return whether the commands of a received block are signed, and no more than a correct node would include."""

@@ -56,7 +56,7 @@ class Chain(Replica):
         check_layer("detector", detector, "failure detection")
         self.detector = me.use(detector, on_deliver=self.remove)
         if isinstance(self.detector, HeartbeatDetector):
-            self.show_life_period_s = min(self.show_life_period_s, self.detector.period_s)
+            self._admission.sign_period_s = min(self._admission.sign_period_s, self.detector.period_s)
 
     @property
     def predecessor(self) -> str | None:
@@ -207,7 +207,7 @@ class ChainReplication(Chain):
         leader: The head. The other nodes follow it in their cyclic order.
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: The time after which a node repeats a request.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 

@@ -13,9 +13,9 @@ from functools import partial
 from typing import Any, Final, cast
 
 import gostore as gs
+from gostore.algorithms.admission import BUSY_MIN
 from gostore.algorithms.batches import BATCH_ENTRIES_MAX, batch_of
 from gostore.algorithms.chain_replication import Chain, Resume
-from gostore.algorithms.client_path import BUSY_MIN
 from gostore.algorithms.failure_detector import FailureDetector
 from gostore.algorithms.multi_paxos import MultiPaxos
 from gostore.algorithms.perfect_detector import PerfectDetector
@@ -115,9 +115,11 @@ class ChainWithMaster(Chain):
         leader: The first head, which also leads the master first. By default, it is the first node.
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: The time after which a node repeats a request, and the master's election timeout.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
+
+    handles_batches = True
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
@@ -178,12 +180,12 @@ class ChainWithMaster(Chain):
         super().show_life()
         self.master.show_life()
 
-    def is_in_burst(self) -> bool:
-        return super().is_in_burst() or len(self.log) - self.commit_index >= BUSY_MIN
+    def _is_in_burst(self) -> bool:
+        return super()._is_in_burst() or len(self.log) - self.commit_index >= BUSY_MIN
 
     def store(self, command: Command) -> None:
         super().store(command)
-        self.watch_burst()
+        self._watch_burst()
 
     def is_query(self, command: Command) -> bool:
         """No command skips the chain: only its passage through all nodes proves that the chain is still valid."""

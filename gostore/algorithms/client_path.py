@@ -3,16 +3,7 @@
 In the papers, a client finds the leader, sends its command, and repeats it after a timeout. Here, the node that
 receives a request does this for the client, so any node accepts a request and carries it through a change of leader.
 
-Overload must not look like a failure, so three rules bound the work that a node causes:
-
-- *Window.* At most ``window`` commands of a node are under way. Further ones wait at that node, where they cost
-  nothing. The queues inside the protocol therefore stay short, however many clients there are.
-- *Batching.* When the window has room again, the waiting commands leave as one batch. A command that finds room leaves
-  at once and alone, so batching adds no delay at a low load.
-- *Exponential back-off.* The time between two attempts doubles.
-
-The requests themselves still queue at a node, ahead of its timers. During such a burst, the node reads its clock and
-calls :meth:`ClientPath.show_life`, so that no other node takes its silence for a crash.
+How many commands are under way, and in which batches, is decided by :mod:`gostore.algorithms.admission`.
 """
 
 from __future__ import annotations
@@ -21,11 +12,20 @@ from abc import ABC, abstractmethod
 from collections.abc import Hashable
 from copy import deepcopy
 from itertools import islice
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import gostore as gs
 from gostore import printed_length
-from gostore.algorithms.batches import BATCH_CHARACTERS_MAX, BATCH_ENTRIES_MAX, Results, is_batch, take_commands
+from gostore.algorithms.admission import Admission, Window
+from gostore.algorithms.batches import (
+    BATCH_CHARACTERS_MAX,
+    BATCH_ENTRIES_MAX,
+    Results,
+    commands_in,
+    is_batch,
+)
+from gostore.algorithms.delay_control import FLIGHTS_MAX
+from gostore.algorithms.log_members import moved_member, single_command_rule
 from gostore.algorithms.parameters import check_count, check_seconds
 from gostore.algorithms.state_machines import BATCH, Command, Result
 from gostore.algorithms.value_checks import DEPTH_MAX, flaw_of, is_hashable
@@ -34,7 +34,7 @@ REQUEST_DEPTH_MAX: Final = DEPTH_MAX - 10
 """The most levels of nesting in a command. A message that contains it, such as a ViewChange, is checked too."""
 
 WINDOW_MAX: Final = 256
-"""The largest window. A node sends a whole window in one callback, whose messages are limited."""
+"""The largest fixed window, and the most commands or batches that leave in one callback, whose messages are limited."""
 
 PENDING_MAX: Final = 100_000
 """The most unanswered commands at one node. Further requests are refused."""
@@ -42,17 +42,8 @@ PENDING_MAX: Final = 100_000
 DOUBLINGS_MAX: Final = 2
 """How often the time between two attempts doubles. More would lengthen the wait after an outage."""
 
-BURST_MIN: Final = 16
-"""The number of waiting commands from which a node expects its timers to be late."""
-
-BUSY_MIN: Final = 6
-"""The number of commands in replication from which their messages can delay the timers of a slow node.
-
-Below it, a node reads no clock, so a search with a few clients need not model time.
-"""
-
-SINGLE_COMMAND_RULES: Final = ("route", "propose", "commit", "report", "on_command")
-"""The methods through which a batch passes. A user's override of one of them may expect single commands."""
+SEND_WAITING: Final = "send the waiting commands"
+"""The name of a timer."""
 
 
 def unsendable(result: Result, error: Exception) -> Result:
@@ -60,27 +51,24 @@ def unsendable(result: Result, error: Exception) -> Result:
     return Result(result.id, error=f"the request was executed, but its result is lost: {error}")
 
 
-def expects_single_commands(protocol: type) -> bool:
-    """Return whether a class or a base defines a method through which batches pass, but not ``handles_batches``."""
-    undeclared = [cls for cls in protocol.__mro__ if not vars(cls).get("handles_batches")]
-    return any(name in vars(cls) for cls in undeclared for name in SINGLE_COMMAND_RULES)
-
-
 class ClientPath(ABC):
     """The part of a replica that acts for its clients, and for the owner of a layer.
 
     Args:
         timeout_s: How long a node waits for an answer before it tries again. It should exceed a round trip.
-        window: The most commands or batches that a node has under way, by default ``WINDOW``.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64. The default is 64, but 1 for a subclass
-            that overrides one of :data:`SINGLE_COMMAND_RULES` and does not set ``handles_batches``.
+            that overrides a method through which batches pass, and does not set ``handles_batches``.
     """
 
     handles_batches = True
     """Whether the rules that this very class defines accept batches. A subclass does not inherit the statement."""
 
     WINDOW = 8
-    """The default window. A larger one delays fewer commands, but lengthens the queues that heartbeats wait in."""
+    """The size from which the window adapts. If a subclass sets it, the window is fixed."""
+
+    _ADAPTIVE_WINDOW = 8
+    """Marks the ``WINDOW`` of the same class as the library's own."""
 
     request_characters_max = BATCH_CHARACTERS_MAX
     """The size of the largest request, as the length of the ``repr`` of its command's fields."""
@@ -88,29 +76,27 @@ class ClientPath(ABC):
     asked = 0
     """The number of commands that :meth:`ask` has made since this node started."""
 
-    batches = 0
-    """The number of batches that this node has made since it started."""
-
-    show_life_at = 0.0
-    """The time from which a burst causes the next call of :meth:`show_life`."""
-
     def __init__(
         self, me: gs.Me, timeout_s: float = 0.5, window: int | None = None, batch_size: int | None = None
     ) -> None:
         self.me = me
         self.timeout_s = check_seconds("timeout_s", timeout_s)
-        self.show_life_period_s = self.timeout_s / 2
-        self.window_size = self.WINDOW if window is None else check_count("window", window, WINDOW_MAX)
+        size = self.WINDOW if window is None else check_count("window", window, WINDOW_MAX)
+        defining = next(cls for cls in type(self).__mro__ if "WINDOW" in vars(cls))
+        is_fixed = window is not None or size != vars(defining).get("_ADAPTIVE_WINDOW")
+        self._admission = Admission(me, self.timeout_s, size, is_fixed)
         if batch_size is None:
-            batch_size = 1 if expects_single_commands(type(self)) else BATCH_ENTRIES_MAX
+            self._admission.single_rule = single_command_rule(type(self))
+            batch_size = 1 if self._admission.single_rule else BATCH_ENTRIES_MAX
         self.batch_size = check_count("batch_size", batch_size, BATCH_ENTRIES_MAX)
         self.pending: dict[Hashable, Command] = {}  # the commands and batches of this node that have no result yet
-        self.unsent: dict[Hashable, Command] = {}  # the pending commands that wait for room in the window
-        self.attempts: dict[Hashable, int] = {}  # the window: how often each command or batch in it has been routed
-        self.batch_ids: dict[Hashable, Hashable] = {}  # the batch of each pending command that is in one
-        self.unanswered: dict[Hashable, int] = {}  # the number of pending commands in each batch
         self.requests: dict[Hashable, gs.Request] = {}
         self.futures: dict[Hashable, gs.Future] = {}
+
+    if not TYPE_CHECKING:  # A type checker would accept every name.
+
+        def __getattr__(self, name):
+            return moved_member(self, name)
 
     @abstractmethod
     def route(self, command: Command) -> None:
@@ -137,7 +123,7 @@ class ClientPath(ABC):
         return None
 
     def is_caught_up(self) -> bool:
-        """Return whether this node may serve. Until then requests wait, and the protocol calls :meth:`release`."""
+        """Return whether this node may serve. Until then, requests wait."""
         return True
 
     def show_life(self) -> None:  # noqa: B027
@@ -151,7 +137,7 @@ class ClientPath(ABC):
             request.fail(refusal)
             return
         self.requests[command.id] = request
-        self.admit(command)
+        self._admit(command)
 
     def ask(self, kind: str, *args: object) -> gs.Future:
         """Submit a new command, and return the future of its result, as in ``await log.ask("write", 1)``.
@@ -180,7 +166,7 @@ class ClientPath(ABC):
         if refusal := self.refusal_of_new(command):
             raise ValueError(refusal)
         future = self.futures.setdefault(command.id, self.me.future(is_detached=is_detached))
-        self.admit(deepcopy(command))  # the owner may change the arguments afterwards
+        self._admit(deepcopy(command))  # the owner may change the arguments afterwards
         return future
 
     def refusal_of_new(self, command: Command) -> str | None:
@@ -197,12 +183,12 @@ class ClientPath(ABC):
         match command:
             case Command(command_id, str(origin), str(kind), tuple(args)) if is_hashable(command_id):
                 if kind == BATCH:
-                    return self.refusal_of_batch(command)
+                    return self._refusal_of_batch(command)
                 flaw = flaw_of((command_id, origin, kind, args), self.request_characters_max, REQUEST_DEPTH_MAX)
                 return flaw and f"a request {flaw}"
         return "expected Command(id, origin, kind, args) with a hashable id, two strings and a tuple"
 
-    def refusal_of_batch(self, batch: Command) -> str | None:
+    def _refusal_of_batch(self, batch: Command) -> str | None:
         """Return why no correct node can have made ``batch``, or None if one can."""
         if flaw := flaw_of((batch.id, batch.origin), self.request_characters_max, REQUEST_DEPTH_MAX):
             return f"the id of a batch {flaw}"
@@ -216,105 +202,139 @@ class ClientPath(ABC):
                 return "a batch consists of single, valid commands of its origin"
         return None
 
+    def _is_read_only(self, command: Command) -> bool:
+        """Return whether a command or batch may be faster than others, because it changes nothing."""
+        return False
+
+    def _pause_s(self) -> float:
+        """Return for how long new commands are collected after a departure, if the protocol has only few places."""
+        return 0.0
+
     # The window
 
-    def admit(self, command: Command) -> None:
+    def _admit(self, command: Command) -> None:
         """Send a command if the window has room, and otherwise let it wait behind the earlier ones."""
-        if command.id in self.attempts:  # its client has tried again
-            self.attempts[command.id] = 0
+        admission = self._admission
+        if command.id in admission.attempts:  # its client has tried again
+            admission.attempts[command.id] = 0
             self.attempt(self.pending[command.id])
         elif command.id in self.pending:
             return
-        elif not self.unsent and self.has_room():
+        elif not admission.origin.waiting and not admission.is_pausing and self._has_room():
             self.attempt(self.seal(command))
+            self._pause()
         else:
-            self.pending[command.id] = self.unsent[command.id] = command
+            self.pending[command.id] = command
+            admission.origin.hold(command)
             self.me.explain("lets {} wait for room in its window", command)
-            self.watch_burst()
+            self._watch_burst()
 
-    def has_room(self) -> bool:
+    def _has_room(self) -> bool:
         """Return whether another command or batch may leave this node."""
-        return len(self.attempts) < self.window_size and self.is_caught_up()
+        return self._admission.origin.has_room() and self.is_caught_up()
 
-    def under_way(self) -> list[Command]:
-        """Return the commands and batches that have left this node, and have no result yet."""
-        return [self.pending[command_id] for command_id in self.attempts]
+    def _pause(self) -> None:
+        if not self._admission.origin.is_fixed and (pause_s := self._pause_s()):
+            self._admission.is_pausing = True
+            self.me.timer(SEND_WAITING, pause_s)
 
-    def is_in_burst(self) -> bool:
-        """Return whether so many commands wait that this node's timers may be late."""
-        return len(self.unsent) >= BURST_MIN
+    def _under_way(self) -> list[Command]:
+        """Return the oldest commands and batches that have left this node, and have no result yet."""
+        return [self.pending[command_id] for command_id in islice(self._admission.attempts, FLIGHTS_MAX)]
 
-    def watch_burst(self) -> None:
+    def _is_in_burst(self) -> bool:
+        return self._admission.is_in_burst()
+
+    def _watch_burst(self) -> None:
         """Show life periodically during a burst, because a timer would fire only behind all of its requests."""
-        if self.is_in_burst() and (now := self.me.now()) >= self.show_life_at:
-            self.show_life_at = now + self.show_life_period_s
+        if self._is_in_burst() and self._admission.is_sign_due():
             self.show_life()
 
-    def release(self) -> None:
+    def _release(self) -> None:
         """Let waiting commands leave. A timer does that, so that a protocol is not re-entered while it commits."""
-        if self.unsent:
-            self.me.timer("release", 0)
+        if self._admission.origin.waiting and not self._admission.is_pausing:
+            self.me.timer(SEND_WAITING, 0)
 
-    def send_waiting(self) -> None:
+    def _send_waiting(self) -> None:
         """Fill the window with batches of the waiting commands."""
-        for _ in range(self.window_size):
-            if not self.unsent or not self.has_room():
+        window = self._admission.origin
+        self._admission.is_pausing = False
+        self._advise_batching(window)
+        count = 0
+        while window.waiting and self._has_room():
+            if count >= WINDOW_MAX:
+                self._release()
                 return
-            self.attempt(self.seal(self.next_batch()))
+            batch = self._next_batch()
+            count += len(commands_in(batch))
+            self.attempt(self.seal(batch))
+        if count:
+            self._pause()
 
-    def next_batch(self) -> Command:
+    def _next_batch(self) -> Command:
         """Take the oldest waiting command, together with the next ones that may share its batch."""
-        oldest = list(islice(self.unsent.values(), 2 * self.batch_size))
+        window = self._admission.origin
+        oldest = window.oldest(2 * self.batch_size)
         first = oldest[0]
         if first.origin != self.me.name:  # an owner may submit any command, but a batch has one origin
-            return self.unsent.pop(first.id)
+            return window.waiting.pop(first.id)
         lane = self.lane_of(first)
         alike = [command for command in oldest if command.origin == first.origin and self.lane_of(command) == lane]
-        batch = self.pack(take_commands(self.unsent, alike[: self.batch_size], self.request_characters_max))
+        batch = self._admission.pack(window.take(alike[: self.batch_size], self.request_characters_max))
         if batch is not first:
-            self.unanswered[batch.id] = len(batch.args)
-            self.batch_ids.update({command.id: batch.id for command in batch.args})
+            self._admission.await_parts(batch)
         return batch
 
-    def pack(self, commands: list[Command]) -> Command:
-        """Return a batch of ``commands``, or the only one of them."""
-        if len(commands) == 1:
-            return commands[0]
-        self.batches += 1
-        return Command((BATCH, self.me.name, self.batches), self.me.name, BATCH, tuple(commands))
+    def _advise_batching(self, window: Window) -> None:
+        """Warn if an override has turned batching off, and the load would need it."""
+        if self._admission.single_rule and self.batch_size == 1 and window.is_overloaded():
+            text = (
+                f"The log is overloaded, and batching is off, because {self._admission.single_rule} may expect single "
+                "commands. If its class handles batches, set handles_batches = True there; otherwise pass batch_size=1."
+            )
+            self.me.notify(text, topic="batching is off")
 
     # Attempts
 
     def backoff_s(self, retries: int) -> float:
         """Return how long to wait for an answer after so many retries."""
-        return self.timeout_s * (1 << min(retries, DOUBLINGS_MAX))
+        return max(self.timeout_s * (1 << min(retries, DOUBLINGS_MAX)), self._admission.origin.resend_after_s())
 
     def attempt(self, command: Command) -> None:
         """Route a command that has no result yet, and set the timer for the next attempt."""
-        retries = self.attempts.get(command.id, 0)
-        self.attempts[command.id] = min(retries + 1, DOUBLINGS_MAX + 1)  # a bounded count keeps a search finite
+        admission = self._admission
+        is_new = command.id not in admission.attempts
+        retries = admission.attempts.get(command.id, 0)
+        admission.attempts[command.id] = min(retries + 1, DOUBLINGS_MAX + 1)  # a bounded count keeps a search finite
         self.pending[command.id] = command
         if self.is_duplicate(command):
             self.answer(self.result_of(command))
             return
+        if is_new:
+            admission.origin.start(command, self._is_read_only(command))
+        elif admission.origin.waiting and admission.may_lose_commands():
+            admission.origin.abandon(command.id)
+            self._release()
         self.me.timer(("retry", command.id), self.backoff_s(retries))
         self.route(command)
 
     def resubmit(self) -> None:
         """Retry the commands that are under way at once, because their route has changed."""
-        for command in self.under_way():
-            if command.id in self.attempts:  # an earlier one may have completed it
-                self.attempts[command.id] = 0
+        self._admission.origin.change_route()
+        for command in self._under_way()[:WINDOW_MAX]:  # timers retry the others
+            if command.id in self._admission.attempts:  # an earlier one may have completed it
+                self._admission.attempts[command.id] = 0
                 self.attempt(command)
 
     def on_timer(self, name: Hashable) -> None:
-        self.watch_burst()
+        self._watch_burst()
         match name:
             case ("retry", command_id):
                 self.me.explain("has no result for {} yet, and tries again", self.pending[command_id])
+                self._admission.origin.note_retry()
                 self.attempt(self.pending[command_id])
-            case "release":
-                self.send_waiting()
+            case _ if name == SEND_WAITING:
+                self._send_waiting()
 
     # Results
 
@@ -325,9 +345,9 @@ class ClientPath(ABC):
                 self.answer(part)
             return
         if result.id in self.pending:
-            self.finish(result.id)
+            self._finish(result.id)
         if self.futures:
-            self.complete_future(result)
+            self._complete_future(result)
         request = self.requests.pop(result.id, None)
         if request is None:
             return
@@ -339,23 +359,20 @@ class ClientPath(ABC):
         except (TypeError, ValueError) as error:
             request.fail(unsendable(result, error).error)
 
-    def finish(self, command_id: Hashable) -> None:
+    def _finish(self, command_id: Hashable) -> None:
         """Forget a pending command, and free its place in the window. A batch ends with the last of its commands."""
         del self.pending[command_id]
-        if command_id in self.attempts:
-            del self.attempts[command_id]
-            self.me.cancel(("retry", command_id))
-            self.release()
-        elif command_id in self.batch_ids:
-            batch_id = self.batch_ids.pop(command_id)
-            self.unanswered[batch_id] -= 1
-            if not self.unanswered[batch_id]:
-                del self.unanswered[batch_id]
+        admission = self._admission
+        if command_id in admission.batch_ids:
+            if (batch_id := admission.finish_part(command_id)) is not None:
                 self.answer(Result(batch_id))
-        else:
-            self.unsent.pop(command_id, None)
+        elif admission.origin.waiting.pop(command_id, None) is None or command_id in admission.attempts:
+            admission.attempts.pop(command_id, None)
+            admission.origin.finish(command_id)
+            self.me.cancel(("retry", command_id))
+            self._release()
 
-    def complete_future(self, result: Result) -> None:
+    def _complete_future(self, result: Result) -> None:
         """Pass a result to the owner, if it has submitted that command."""
         future = self.futures.pop(result.id, None)
         if future is not None and result.error:

@@ -39,6 +39,8 @@ class SessionReplica(Replica):
     All replicas forget the same results at the same place in the log, so they agree on which commands are expired.
     """
 
+    handles_batches = True
+
     RESULTS_MAX = 256
     """The number of recent results that are kept besides the sessions."""
 

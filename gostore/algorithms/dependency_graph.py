@@ -44,8 +44,9 @@ class Vertex(NamedTuple):
 class DependencyGraph:
     """The committed instances of one replica.
 
-    A leader must begin an instance only if it :meth:`is_within_horizon`. The component that was executed first by any
-    replica then lies within the horizon of every replica that lacks it, so no step needs to look further.
+    The *horizon* consists of each leader's first instances that have not been executed. A leader must begin an instance
+    only if it :meth:`is_within_horizon`. Of the components that a replica lacks, the one that was executed first by any
+    other then lies within its horizon, so no step needs to look further.
     """
 
     def __init__(self, leaders: Sequence[str]) -> None:
@@ -55,6 +56,8 @@ class DependencyGraph:
         self.highest = dict.fromkeys(leaders, 0)  # no committed instance has a higher number
         self.vertices: dict[InstanceId, Vertex] = {}
         self.executed_early: set[InstanceId] = set()  # beyond ``executed``
+        self._latest = dict.fromkeys(leaders, 0)  # no executed instance has a higher number
+        self._overtaken: dict[str, tuple[int, ...]] = dict.fromkeys(leaders, ())  # the unexecuted numbers below that
         self.executed_keys = ConflictIndex()
 
     def add(self, instance: InstanceId, vertex: Vertex) -> None:
@@ -70,8 +73,16 @@ class DependencyGraph:
         return instance in self.vertices or instance in self.executed_early or instance.is_in(self.executed)
 
     def is_within_horizon(self, leader: str, number: int) -> bool:
-        """Return whether an instance is close enough to its leader's first one that has not been executed."""
-        return number <= self.executed[leader] + self.horizon
+        """Return whether few enough of a leader's instances up to ``number`` have not been executed."""
+        return number <= self._last_in_horizon(leader)
+
+    def _last_in_horizon(self, leader: str) -> int:
+        return self._latest[leader] + self.horizon - len(self._overtaken[leader])
+
+    def _unexecuted(self, leader: str, last: int) -> list[int]:
+        """Return the numbers up to ``last`` of a leader's instances that have not been executed."""
+        overtaken = [number for number in self._overtaken[leader] if number <= last]
+        return [*overtaken, *range(self._latest[leader] + 1, last + 1)]
 
     def is_ready(self, instance: InstanceId) -> bool:
         """Return whether all direct dependencies of a vertex are committed, so that its edges are known."""
@@ -93,7 +104,7 @@ class DependencyGraph:
         deps, footprint = self.vertices[instance]
         edges = set()
         for leader, last in deps.items():
-            for number in range(self.executed[leader] + 1, last + 1):
+            for number in self._unexecuted(leader, last):
                 dependency = InstanceId(leader, number)
                 vertex = self.vertices.get(dependency)
                 if vertex and footprint.conflicts_with(vertex.footprint) and not self.is_pruned(instance, dependency):
@@ -104,8 +115,8 @@ class DependencyGraph:
         """Return the ready vertices within the horizon."""
         instances = [
             InstanceId(leader, number)
-            for leader, executed in self.executed.items()
-            for number in range(executed + 1, min(executed + self.horizon, self.highest[leader]) + 1)
+            for leader, highest in self.highest.items()
+            for number in self._unexecuted(leader, min(self._last_in_horizon(leader), highest))
         ]
         return [instance for instance in instances if instance in self.vertices and self.is_ready(instance)]
 
@@ -127,6 +138,9 @@ class DependencyGraph:
         """Record that a vertex is executed."""
         leader = instance.leader
         self.executed_keys.add(*instance, self.vertices.pop(instance).footprint)
+        latest = max(self._latest[leader], instance.number)
+        self._overtaken[leader] = tuple(each for each in self._unexecuted(leader, latest) if each != instance.number)
+        self._latest[leader] = latest
         self.executed_early.add(instance)
         while (following := InstanceId(leader, self.executed[leader] + 1)) in self.executed_early:
             self.executed_early.remove(following)

@@ -17,9 +17,11 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Hashable
 from dataclasses import replace
+from itertools import islice
 from typing import Any, Final
 
 import gostore as gs
+from gostore.algorithms.admission import BURST_MIN
 from gostore.algorithms.batches import BATCH_ENTRIES_MAX, batch_of, commands_in
 from gostore.algorithms.conflicts import ConflictIndex, Footprint, flaw_of_declaration, footprint_of, merge
 from gostore.algorithms.dependency_graph import DependencyGraph, InstanceId, Vertex
@@ -99,7 +101,7 @@ class EPaxos(Replica):
     Args:
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: How long a node waits for an answer before it tries again. It should exceed a round trip.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64. A batch has the conflicts of all of them.
     """
 
@@ -126,6 +128,7 @@ class EPaxos(Replica):
         self.proposed: dict[InstanceId, Command] = {}  # since this node started, and not yet executed
         self.rounds: dict[InstanceId, Round] = {}
         self.is_cut_off = False
+        self._deferred: list[Command] = []  # the commands that would wait behind many others
         # Recovery and catching up
         self.recoveries = dict.fromkeys(self.nodes, 0)  # since the leader's last command was committed
         self.waiting: set[InstanceId] = set()
@@ -278,7 +281,7 @@ class EPaxos(Replica):
         """Send a request. This node handles it first, so that its own vote is on disk before the others hear of it."""
         instance = round_.request.instance
         self.rounds[instance] = round_
-        self.me.timer(("repeat", instance), self.timeout_s)
+        self.me.timer(("repeat", instance), max(self.timeout_s, self._admission.origin.resend_after_s()))
         self.send(self.me.name, round_.request)
         self.send_request(round_)
 
@@ -420,6 +423,8 @@ class EPaxos(Replica):
         if value.command is None and (command := self.proposed.pop(instance, None)):
             self.queue[command.id] = command
             self.check_links()
+        elif instance in self.proposed:  # the wait for its dependencies costs nothing, and must not hold back others
+            self._admission.origin.finish(self.proposed[instance].id)
 
     # Execution
 
@@ -454,6 +459,7 @@ class EPaxos(Replica):
             if isinstance(round_.request, Validate) and self.rounds.get(round_.request.instance) is round_:
                 self.finish_validation(round_)
         self.propose_queued()
+        self._resume_deferred()
 
     # Recovery
 
@@ -484,8 +490,9 @@ class EPaxos(Replica):
         self.recoveries[leader] += 1
         self.watch(leader)
         first = self.graph.committed[leader] + 1
-        for number in range(first, self.known[leader] + 1)[: self.graph.horizon]:
-            instance = InstanceId(leader, number)
+        instances = (InstanceId(leader, number) for number in range(first, self.known[leader] + 1))
+        uncommitted = (instance for instance in instances if not self.graph.is_committed(instance))
+        for instance in islice(uncommitted, self.graph.horizon):
             is_led = instance in self.rounds and self.rounds[instance].request.ballot == NO_BALLOT
             if not (is_led or self.unloaded or self.graph.is_committed(instance)):
                 self.recover(instance)
@@ -605,6 +612,52 @@ class EPaxos(Replica):
             return True
         # The nodes that have seen the rival first leave no fast quorum. This rule ends a cycle of waiting recoveries.
         return rival in self.waiting
+
+    # Admission. A node has few instances within the horizon, and the commands of one key must not take them all.
+
+    def lane_of(self, command: Command) -> Hashable:
+        return self._may_be_blocked(command)  # a batch waits for the dependencies of all its commands
+
+    def _may_be_blocked(self, command: Command) -> bool:
+        """Return whether a command conflicts with an unexecuted one, while commits wait for dependencies."""
+        if not self.graph.vertices:
+            return False
+        latest = self.conflicts.latest_conflicts(self.footprint(Value(command, {})))
+        return any(InstanceId(*instance) in self.unexecuted for instance in latest.items())
+
+    def _is_clogged(self) -> bool:
+        """Return whether a quarter of this node's horizon is committed, and waits for dependencies."""
+        return 4 * (len(self.proposed) - len(self._admission.origin.flights)) > self.graph.horizon
+
+    def _admit(self, command: Command) -> None:
+        if command.id not in self.pending and self._is_clogged() and self._may_be_blocked(command):
+            self.pending[command.id] = command
+            self._deferred.append(command)
+            self._watch_burst()
+        else:
+            super()._admit(command)
+
+    def _resume_deferred(self) -> None:
+        if not self._is_clogged():
+            for command in self._deferred:
+                if self.pending.get(command.id) is command:  # it may have been executed for a retry at another node
+                    self._admission.origin.hold(command)
+            self._deferred = []
+        if self._admission.origin.waiting and self._has_room():
+            self._release()
+
+    def _is_in_burst(self) -> bool:
+        return super()._is_in_burst() or len(self._deferred) >= BURST_MIN
+
+    def _has_room(self) -> bool:
+        return super()._has_room() and (self._admission.origin.is_fixed or len(self.proposed) < self.graph.horizon)
+
+    def _pause_s(self) -> float:
+        """Spread the instances over a round trip, so that they do not run out in its first part."""
+        control = self._admission.origin.control
+        if control is None or 3 * len(self._admission.origin.flights) < self.graph.horizon:
+            return 0.0
+        return 1.5 * max(control.shortest_s.values(), default=0.0) / self.graph.horizon
 
     # Catching up
 

@@ -7,6 +7,8 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import gostore as gs
+from gostore.algorithms.admission import BYTES_MIN
+from gostore.algorithms.batches import batch_of
 from gostore.algorithms.blockchain import Block, Blockchain, GetBlock, common_prefix
 from gostore.algorithms.certificates import (
     Signatures,
@@ -18,6 +20,7 @@ from gostore.algorithms.certificates import (
 )
 from gostore.algorithms.parameters import nodes_from
 from gostore.algorithms.signed_replica import History, KeyedCommand
+from gostore.algorithms.state_machines import Command
 
 VIEWS_PER_LEADER: Final = 4
 """A block is committed by the proposals of four consecutive views. With a new leader in each view, one crashed node
@@ -114,7 +117,7 @@ class HotStuff(Blockchain):
         leader: The node that leads first. The nodes then take turns, four views each.
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: Half the time that a view may take.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
@@ -139,6 +142,7 @@ class HotStuff(Blockchain):
         self.wishes = dict.fromkeys(me.nodes(), 0)  # the latest view in the NextView messages of each replica
         self.timed_view: int | None = None
         self.failures = 0  # the leaders that have timed out since the last commit
+        self._admission.origin.limit_only_bytes(BYTES_MIN, spread_s=self.timeout_s / 2)
 
     @classmethod
     def example(cls) -> gs.Specification:
@@ -406,6 +410,20 @@ class HotStuff(Blockchain):
         if self.view_of(self.quorum_size()) > self.view:
             self.view = self.view_of(self.quorum_size())
             self.me.explain("enters view {} with a quorum", self.view)
+
+    # Under load, a node collects its commands until a block is due. They would only wait in the leader's pool.
+
+    def _pause_s(self) -> float:
+        return self._pause_for(self.timeout_s / 2)
+
+    def _timely_part(self, commands: tuple[Command, ...]) -> tuple[Command, ...]:
+        """Spread large commands over the three blocks that follow anyway, so that no single view takes long."""
+        return commands[: max(len(batch_of(commands, BYTES_MIN)), len(self.pool) // 3)]
+
+    def on_message(self, sender: str, message: object) -> None:
+        if self._admission.is_pausing and isinstance(message, BlockProposal | BlockVote):
+            self._send_waiting()
+        super().on_message(sender, message)
 
     # Catching up
 

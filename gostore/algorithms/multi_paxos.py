@@ -128,7 +128,7 @@ class MultiPaxos(LeaderReplica[Command | None]):
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: The shortest silence after which a node tries to become the leader.
         leader: The node that leads first. By default, the first one to time out does.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
@@ -330,7 +330,7 @@ class MultiPaxos(LeaderReplica[Command | None]):
 
     def request_votes(self, slot: int) -> None:
         """Send a slot's proposal to the acceptors that have not voted, and repeat that after a timeout."""
-        self.me.timer(("slot", slot), self.timeout_s)
+        self.me.timer(("slot", slot), max(self.timeout_s, self._admission.leader.resend_after_s()))
         for peer in self.partners or self.me.peers:
             if peer not in self.votes[slot]:
                 self.me.send(peer, Accept(self.accepted[slot], len(self.log)))

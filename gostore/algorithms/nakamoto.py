@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Mapping
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.batches import BATCH_ENTRIES_MAX
+from gostore.algorithms.batches import BATCH_CHARACTERS_MAX, BATCH_ENTRIES_MAX
 from gostore.algorithms.blockchain import GENESIS, Block, Blockchain, GetBlock, common_prefix
 from gostore.algorithms.parameters import check_seconds
 from gostore.algorithms.signed_replica import GetHistory, History
@@ -51,9 +51,11 @@ class Nakamoto(Blockchain):
         block_interval_s: The mean time between two blocks of all nodes together.
         power: The weight of each node in the lottery, by name. A missing node has 1.
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
+
+    handles_batches = True
 
     def __init__(
         self,
@@ -78,6 +80,8 @@ class Nakamoto(Blockchain):
         self.blocks_per_s = share / self.block_interval_s
         self.state_machine = state_machine
         self.rollbacks = 0
+        unconfirmed_bytes = self.confirmations * BATCH_CHARACTERS_MAX
+        self._admission.origin.limit_only_bytes(unconfirmed_bytes / len(weights), spread_s=self.block_interval_s)
 
     @classmethod
     def example(cls) -> gs.Specification:
@@ -98,6 +102,9 @@ class Nakamoto(Blockchain):
         """Return two miners that must confirm a write and a read in the time of about 40 blocks. For sampling."""
         ask: dict[str, list[Any]] = {"n1": [("write", 1)], "n2": ["read"]}
         return gs.problems.specify(cls, 2, ask=ask, deadline_s=40)
+
+    def _pause_s(self) -> float:
+        return self._pause_for(self.block_interval_s)
 
     def on_start(self) -> None:
         for block in self.me.storage.values():

@@ -1,4 +1,24 @@
-"""Practical Byzantine Fault Tolerance (PBFT), with checkpoints, view changes and state transfer."""
+"""Practical Byzantine Fault Tolerance (PBFT), with checkpoints, view changes and state transfer.
+
+Each rule of section 4 of the paper is a method of this file:
+
+=====================================================  ================================================================
+rule                                                   method
+=====================================================  ================================================================
+4.1: the request, and f + 1 equal replies              ``route``, ``on_command``, ``report``, ``on_result``
+4.2: pre-prepare                                       ``assign``, ``on_pre_prepare``
+4.2: prepare, and the predicate *prepared*             ``advance``, ``on_vote``, ``is_prepared``
+4.2: commit, and execution in order                    ``on_commit``, ``is_committed``, ``decide``
+4.3: checkpoints and water marks                       ``take_checkpoint``, ``use_checkpoints``, ``window``
+4.4: a backup's timer                                  ``watch_primary``, ``on_view_timeout``
+4.4: view-change                                       ``start_view_change``, ``on_view_change``
+4.4: new-view                                          ``try_new_view``, ``choose``, ``start_view``
+=====================================================  ================================================================
+
+The base classes do what the paper takes for granted. They pass each signed request to ``route``, and each well-formed
+message to ``handle``. They keep the unexecuted commands in ``pool``, and their ``commit`` executes commands. The
+additions to the paper follow its rules, in sections of their own.
+"""
 
 from __future__ import annotations
 
@@ -8,16 +28,15 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 import gostore as gs
-from gostore.algorithms.batches import BATCH_ENTRIES_MAX, Results
+from gostore import printed_length
+from gostore.algorithms.admission import LARGE_BYTES
+from gostore.algorithms.batches import Results
 from gostore.algorithms.certificates import (
-    are_signatures,
     exact_digest,
     first_signatures,
-    has_only_fields,
-    is_number,
-    is_text,
 )
 from gostore.algorithms.parameters import check_count, nodes_from
+from gostore.algorithms.pbft_forms import FormCheckingReplica
 from gostore.algorithms.pbft_messages import (
     NO_OP,
     Busy,
@@ -33,18 +52,14 @@ from gostore.algorithms.pbft_messages import (
     ViewChange,
     digest_of,
 )
-from gostore.algorithms.signed_replica import History, KeyedCommand, SignedCommand, SignedReplica
+from gostore.algorithms.signed_replica import History, KeyedCommand, SignedCommand
 from gostore.algorithms.state_machines import Result
-from gostore.algorithms.value_checks import flaw_of, is_hashable, is_tuple_of
 
 DOUBLINGS_MAX: Final = 6
 """How often the timeout doubles while views fail one after another."""
 
 EXTENSIONS_MAX: Final = 15
 """How often Busy messages extend one wait. The bound keeps a faulty primary from staying in office with them."""
-
-RESULT_CHARACTERS_MAX: Final = 250_000
-"""The size of the largest result that a replica compares with others. It takes a larger one from its own log."""
 
 
 @dataclass
@@ -74,7 +89,7 @@ def matching(votes: Mapping[str, Any], vote: object) -> int:
     only_for_progress=["tolerates", "messages that arrive within the longest timeout"],
 )
 @gs.shows("gostore.algorithms.demos.pbft")
-class PBFT(SignedReplica):
+class PBFT(FormCheckingReplica):
     """PBFT orders each command in three phases (pre-prepare, prepare, commit), and replaces a primary that stalls.
 
     Problem: Byzantine state machine replication. Any node accepts ``read``, ``write`` and ``cas``, or the requests of
@@ -104,7 +119,7 @@ class PBFT(SignedReplica):
         leader: The node that leads first.
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: Half the time that a command may take before its view is abandoned.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
@@ -112,6 +127,8 @@ class PBFT(SignedReplica):
 
     WINDOW = 2
     """Each command costs every replica 2n messages, so a few batches are enough to keep all of them busy."""
+
+    _ADAPTIVE_WINDOW = 2
 
     def __init__(self, me: gs.Me, checkpoint_interval: int = 64, leader: Hashable = None, **parameters: Any) -> None:
         super().__init__(me, **parameters)
@@ -150,34 +167,9 @@ class PBFT(SignedReplica):
         self.new_views: dict[int, NewView] = {}
         self.missing: set[str] = set()  # the digests of the commands that the new view waits for
 
-    @classmethod
-    def example(cls) -> gs.Specification:
-        """Return a primary that equivocates and then asks for a view change, which n2 supports after its timeout."""
-        return gs.problems.specify(
-            cls,
-            4,
-            byzantine={"n1": Equivocator},
-            channels="fifo",
-            partition=[["n2"], ["n4"]],
-            prune=is_out_of_order,
-            ask=None,
-            check=None,
-            always=logs_agree,
-            timers={"n2": 2},
-            progress=None,
-        )
-
-    @classmethod
-    def example_request(cls) -> gs.Specification:
-        """Return a write at a backup, while another backup is cut off."""
-        ask = {"n2": [("write", 1)]}
-        return gs.problems.specify(cls, 4, channels="fifo", partition=[["n4"]], ask=ask, timers=0, progress="sometimes")
-
-    @classmethod
-    def example_progress(cls) -> gs.Specification:
-        """Return a write and a read that need a view change, because the first primary is silent. For sampling."""
-        ask: dict[str, list[Any]] = {"n2": [("write", 1)], "n3": ["read"]}
-        return gs.problems.specify(cls, 4, byzantine={"n1": "silent"}, ask=ask, max_delay_s=0.05, deadline_s=4)
+    def quorum_size(self) -> int:
+        """Return the size of a quorum, which is 2f + 1 if n = 3f + 1. Any two quorums share a correct replica."""
+        return (len(self.me.nodes()) + self.f) // 2 + 1
 
     def primary_of(self, view: int) -> str:
         """Return the node that assigns the sequence numbers in a view."""
@@ -244,68 +236,6 @@ class PBFT(SignedReplica):
         if self.leader == self.me.name:
             self.assign_waiting()
         self.watch_primary()
-
-    # The form of messages
-
-    def is_well_formed(self, message: object) -> bool:
-        match message:
-            case PrePrepare():
-                return self.is_assignment(message)
-            case Prepare(view, number, digest, signature):
-                return is_number(view) and is_number(number) and is_text(digest) and is_text(signature)
-            case Commit(view, number, digest):
-                return is_number(view) and is_number(number) and is_text(digest)
-            case Checkpoint(number, digest, signature):
-                return is_number(number) and is_text(digest) and is_text(signature)
-            case StableCheckpoint():
-                return self.is_stable_checkpoint(message)
-            case ViewChange():
-                return self.is_view_change(message)
-            case NewView():
-                return self.is_new_view(message)
-            case Fetch(digest):
-                return is_text(digest)
-            case Overdue(command):
-                return self.is_command(command)
-            case Results(_, results):
-                return is_tuple_of(results, is_result, BATCH_ENTRIES_MAX)
-        return isinstance(message, Busy) or is_result(message) or super().is_well_formed(message)
-
-    def is_log_entry(self, entry: object) -> bool:
-        return entry is None or self.is_command(entry)
-
-    def is_assignment(self, assignment: PrePrepare) -> bool:
-        return is_number(assignment.view) and is_number(assignment.number) and self.is_log_entry(assignment.command)
-
-    def is_stable_checkpoint(self, stable: object) -> bool:
-        match stable:
-            case StableCheckpoint(number, digest, signatures) if is_number(number) and is_text(digest):
-                if has_only_fields(stable) and are_signatures(signatures, len(self.primaries)):
-                    return number == 0 or self.is_signed_by_quorum(signatures, "checkpoint", number, digest)
-        return False
-
-    def is_view_change(self, change: ViewChange) -> bool:
-        """The signatures of a prepared certificate are checked later, and only if the new view depends on it."""
-        return (
-            is_number(change.view)
-            and is_text(change.replica)
-            and self.is_stable_checkpoint(change.stable)
-            and is_tuple_of(change.prepared, self.is_certificate, len(self.window))
-            and self.has_signed(change.replica, change.signature, "change", change.view, change.stable, change.prepared)
-        )
-
-    def is_certificate(self, certificate: object) -> bool:
-        match certificate:
-            case Prepared(view, number, digest, signatures) if are_signatures(signatures, len(self.primaries)):
-                return is_number(view) and is_number(number) and is_text(digest)
-        return False
-
-    def is_new_view(self, message: NewView) -> bool:
-        return (
-            is_number(message.view)
-            and are_signatures(message.changes, len(self.primaries))
-            and self.has_signed(self.primary_of(message.view), message.signature, "view", message.view, message.changes)
-        )
 
     # Clients (section 4.1)
 
@@ -382,6 +312,7 @@ class PBFT(SignedReplica):
         if assignment.command is not None and not self.is_duplicate(assignment.command):
             self.on_command(assignment.command)
         self.learn(assignment.command)
+        self._note_size(assignment)
         self.advance(assignment.number)
 
     def on_vote(self, sender: str, vote: Prepare | Commit) -> None:
@@ -515,40 +446,6 @@ class PBFT(SignedReplica):
         for number in self.window:
             self.advance(number)
 
-    # State transfer
-
-    def history_length(self) -> int:
-        return len(self.log)
-
-    def history_after(self, start: int, count: int) -> Sequence[object]:
-        return self.log[start : start + count]
-
-    def is_history_entry(self, entry: object) -> bool:
-        return self.is_log_entry(entry)
-
-    def adopt(self, sender: str, history: History) -> None:
-        """Execute an entry that f + 1 replicas have in their logs, because one of them is correct."""
-        for number, command in enumerate(history.entries, history.start + 1):
-            if number > len(self.log):
-                entries = self.transferred.setdefault(number, {})
-                entries[sender] = command
-                if matching(entries, command) > self.f:
-                    self.learn(command)
-                    self.decide(number, command)
-
-    def on_peer_restart(self, peer: str) -> None:
-        """Also send the proofs of the stable checkpoint and of the view."""
-        super().on_peer_restart(peer)
-        self.me.send(peer, self.stable)
-        if not self.is_active:
-            self.me.send(peer, self.view_changes[self.view][self.me.name])
-        elif self.view in self.new_views:
-            self.me.send(peer, self.new_views[self.view])
-
-    def on_caught_up(self) -> None:
-        super().on_caught_up()
-        self.advance_window()
-
     # Suspecting the primary (sections 4.1 and 4.4)
 
     def watch_primary(self) -> None:
@@ -594,19 +491,6 @@ class PBFT(SignedReplica):
         self.on_command(command)
         if self.leader == self.me.name:
             self.overdue[backup] = command
-
-    def show_life(self) -> None:
-        self.busy.add(self.me.name)
-        self.broadcast(Busy())
-
-    def is_excused(self) -> bool:
-        """Return whether overload explains the delay: that of the primary or, once it has done its part, of a backup.
-
-        Requests also pile up at the backups of a crashed primary, which must not postpone its replacement.
-        """
-        slot = self.slots.get((self.view, len(self.log) + 1))
-        is_assigned = self.is_active and slot is not None and slot.assignment is not None
-        return self.primary_of(self.view) in self.busy or (is_assigned and bool(self.busy))
 
     def on_view_timeout(self) -> None:
         """Abandon the view, unless overload explains the delay."""
@@ -722,12 +606,90 @@ class PBFT(SignedReplica):
             self.slot_of(assignment).assignment = assignment
         self.advance_window()
 
+    # State transfer, for a replica that has restarted or is behind
 
-def is_result(result: object) -> bool:
-    """Return whether a part of a message has the form of the result of a single command."""
-    if type(result) is not Result or not isinstance(result.error, str):
-        return False
-    return is_hashable(result.id) and not gs.call_with_own_limit(flaw_of, result, RESULT_CHARACTERS_MAX)
+    def history_length(self) -> int:
+        return len(self.log)
+
+    def history_after(self, start: int, count: int) -> Sequence[object]:
+        return self.log[start : start + count]
+
+    def is_history_entry(self, entry: object) -> bool:
+        return self.is_log_entry(entry)
+
+    def adopt(self, sender: str, history: History) -> None:
+        """Execute an entry that f + 1 replicas have in their logs, because one of them is correct."""
+        for number, command in enumerate(history.entries, history.start + 1):
+            if number > len(self.log):
+                entries = self.transferred.setdefault(number, {})
+                entries[sender] = command
+                if matching(entries, command) > self.f:
+                    self.learn(command)
+                    self.decide(number, command)
+
+    def on_peer_restart(self, peer: str) -> None:
+        """Also send the proofs of the stable checkpoint and of the view."""
+        super().on_peer_restart(peer)
+        self.me.send(peer, self.stable)
+        if not self.is_active:
+            self.me.send(peer, self.view_changes[self.view][self.me.name])
+        elif self.view in self.new_views:
+            self.me.send(peer, self.new_views[self.view])
+
+    def on_caught_up(self) -> None:
+        super().on_caught_up()
+        self.advance_window()
+
+    # Overload, which must not look like a faulty primary
+
+    def _note_size(self, assignment: PrePrepare) -> None:
+        """Take a primary that sends large commands for busy. Its own report would wait behind them on a slow link."""
+        if assignment.command is not None and printed_length(assignment.command.args) > LARGE_BYTES:
+            self.busy.add(self.primary_of(assignment.view))
+
+    def show_life(self) -> None:
+        self.busy.add(self.me.name)
+        self.broadcast(Busy())
+
+    def is_excused(self) -> bool:
+        """Return whether overload explains the delay: that of the primary or, once it has done its part, of a backup.
+
+        Requests also pile up at the backups of a crashed primary, which must not postpone its replacement.
+        """
+        slot = self.slots.get((self.view, len(self.log) + 1))
+        is_assigned = self.is_active and slot is not None and slot.assignment is not None
+        return self.primary_of(self.view) in self.busy or (is_assigned and bool(self.busy))
+
+    # Examples for the model checker
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a primary that equivocates and then asks for a view change, which n2 supports after its timeout."""
+        return gs.problems.specify(
+            cls,
+            4,
+            byzantine={"n1": Equivocator},
+            channels="fifo",
+            partition=[["n2"], ["n4"]],
+            prune=is_out_of_order,
+            ask=None,
+            check=None,
+            always=logs_agree,
+            timers={"n2": 2},
+            progress=None,
+        )
+
+    @classmethod
+    def example_request(cls) -> gs.Specification:
+        """Return a write at a backup, while another backup is cut off."""
+        ask = {"n2": [("write", 1)]}
+        return gs.problems.specify(cls, 4, channels="fifo", partition=[["n4"]], ask=ask, timers=0, progress="sometimes")
+
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write and a read that need a view change, because the first primary is silent. For sampling."""
+        ask: dict[str, list[Any]] = {"n2": [("write", 1)], "n3": ["read"]}
+        return gs.problems.specify(cls, 4, byzantine={"n1": "silent"}, ask=ask, max_delay_s=0.05, deadline_s=4)
 
 
 class Equivocator(PBFT):

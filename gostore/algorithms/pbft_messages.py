@@ -81,7 +81,7 @@ class ViewChange:
     stable: StableCheckpoint
     prepared: tuple[Prepared, ...]
     replica: str
-    signature: str
+    signature: str = ""
 
 
 @dataclass(frozen=True)

@@ -71,7 +71,7 @@ class PrimaryBackup(LeaderReplica[Command | None]):
     Args:
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: The silence after which the view service replaces a server. Five pings are sent in this time.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
@@ -89,6 +89,7 @@ class PrimaryBackup(LeaderReplica[Command | None]):
         self.stored: int | None = None
         """How many commands the backup has, or None until it has replied in this view."""
         self.stored_at_heartbeat: int | None = None
+        self._stalled_s = 0.0  # the time without progress of the backup, counted in heartbeats
         self.sent = 0
         self.inherited = 0
         """The length of the log when this primary began its view. A backup that has as much may be promoted."""
@@ -168,7 +169,12 @@ class PrimaryBackup(LeaderReplica[Command | None]):
         self.forward()
 
     def send_heartbeats(self) -> None:
-        if self.stored is not None and self.stored == self.stored_at_heartbeat:
+        is_stalled = self.stored == self.stored_at_heartbeat and self.stored != self.sent
+        self._stalled_s += self.timeout_s / self.HEARTBEATS_PER_TIMEOUT
+        if self.stored is None or not is_stalled:
+            self._stalled_s = 0.0
+        elif self._stalled_s > self._admission.leader.resend_after_s():
+            self._stalled_s = 0.0
             self.sent = self.stored  # Without progress, a message may have been lost.
         self.stored_at_heartbeat = self.stored
         self.forward()

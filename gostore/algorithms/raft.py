@@ -1,8 +1,31 @@
-"""Raft: a replicated log with a strong leader."""
+"""Raft: a replicated log with a strong leader.
+
+Each rule of Figure 2 of the paper is a method of this file:
+
+==================================================================  ===================================================
+rule                                                                method
+==================================================================  ===================================================
+State: what is saved before a reply                                 ``save_term_and_vote``, ``append``, ``truncate``
+All servers: a later term makes a follower                          ``observe_term``
+All servers: apply the committed entries                            ``commit_up_to``
+Followers and candidates: the election timeout                      ``restart_timer``, ``on_timer``
+Candidates: start an election, win it, or yield to a leader         ``on_leader_timeout``, ``on_vote``,
+                                                                    ``accept_leader``
+RequestVote: the receiver                                           ``on_request_vote``, ``is_up_to_date``
+Leaders: heartbeats                                                 ``become_leader``, ``send_heartbeats``
+Leaders: append a client's command, and send it                     ``propose``, ``replicate_to``, ``on_append_reply``
+Leaders: commit what a majority stores                              ``may_commit``
+AppendEntries: the receiver                                         ``reject_leader``, ``on_append_entries``
+==================================================================  ===================================================
+
+The base class does what the paper leaves to the clients and the state machine. It brings each request to the leader's
+``propose``, and its ``commit`` executes commands and answers them. ``follow(node)`` tells it who leads, and calls
+``restart_timer``. The additions to Figure 2 have their own section, near the end.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Hashable
 from dataclasses import dataclass
 from enum import Enum
 from typing import Any
@@ -72,7 +95,7 @@ class AppendReply:
     faults="crash-recovery",
     tolerates="minority",
     membership="fixed",
-    # A server whose log is behind gets no late votes, so it keeps its short timeout, and may end every term too early.
+    # On a slower network, a server whose log is behind may end every term too early. Pre-vote prevents that.
     timely_delay_s=("timeout_s", 1),
     only_for_progress=["timely_delay_s", "a network that is not much slower than timeout_s"],
 )
@@ -102,7 +125,7 @@ class Raft(LeaderReplica[Entry]):
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: The shortest election timeout; the longest is twice that. Five heartbeats are sent in this time.
         leader: The node that stands for election as soon as it starts, and so leads first.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
@@ -110,45 +133,23 @@ class Raft(LeaderReplica[Entry]):
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
+        # Persistent state. ``self.log``, a list of entries, has been read from the disk too.
         self.term: int = me.storage.get("term", 0)
         self.voted_for: str | None = me.storage.get("voted_for")
+        # Volatile state
         self.role = Role.FOLLOWER
         self.commit_index = 0
         self.votes: set[str] = set()
+        # Volatile state of a leader
         self.next_index: dict[str, int] = {}
         self.match_index: dict[str, int] = {}
         self.refusals: dict[str, AppendReply] = {}  # each follower's latest since the last heartbeat
 
-    @classmethod
-    def example(cls) -> gs.Specification:
-        """Return a failover: n1 and n2 cannot talk to each other, and compete for the vote of n3."""
-        return gs.problems.specify(
-            cls,
-            3,
-            ask={"n1": [("write", 1)], "n2": ["read"]},
-            check="register",
-            timers={"n1": 1, "n2": 2},
-            crashes=1,
-            partition=[["n1"], ["n2"]],
-            progress="sometimes",
-            without="replicas_catch_up",
-        )
-
-    @classmethod
-    def example_follower(cls) -> gs.Specification:
-        """Return a write and a read at a follower, which every node must be able to execute."""
-        ask: dict[str, list[Any]] = {"n2": [("write", 1), "read"]}
-        return gs.problems.specify(cls, 2, channels="fifo", ask=ask, timers={"n1": 2}, progress="sometimes")
-
-    @classmethod
-    def example_progress(cls) -> gs.Specification:
-        """Return a write at a follower, which must be answered, and executed by every node."""
-        protocol = gs.role(cls, leader="n1")
-        return gs.problems.specify(protocol, 2, channels="fifo", ask={"n2": [("write", 1)]}, timers=0)
-
     def on_message(self, sender: str, message: object) -> None:
         if isinstance(message, (AppendEntries, AppendReply, RequestVote, Vote)):
             self.observe_term(message.term)
+            if message.term < self.term:
+                self._note_old_message(message)
         match message:
             case AppendEntries(term=self.term):
                 self.on_append_entries(sender, message)
@@ -160,8 +161,6 @@ class Raft(LeaderReplica[Entry]):
                 self.on_request_vote(sender, message)
             case Vote(term=self.term) if self.role is Role.CANDIDATE:
                 self.on_vote(sender)
-            case Vote(term) if term < self.term:
-                self.note_late_message(term)
             case _:
                 super().on_message(sender, message)
 
@@ -177,12 +176,48 @@ class Raft(LeaderReplica[Entry]):
         """Return the term of the entry at ``index``, or 0 for the index before the first entry."""
         return self.log[index - 1].term if index else 0
 
-    # Leader election (section 5.2)
+    # Persistent state. A message leaves the node only when everything that was stored before it is on disk.
 
     def save_term_and_vote(self) -> None:
         """Persist the term and the vote, so that a restarted server cannot vote twice in one term."""
         self.me.storage["term"] = self.term
         self.me.storage["voted_for"] = self.voted_for
+
+    def append(self, entry: Entry) -> None:
+        """Append an entry to the log."""
+        self.me.storage["log", len(self.log)] = entry
+        self.log.append(entry)
+
+    def truncate(self, length: int) -> None:
+        """Delete all but the first ``length`` entries of the log."""
+        while len(self.log) > length:
+            self.log.pop()
+            self.me.storage.pop(("log", len(self.log)), None)
+
+    # The timer (section 5.2). It runs from the start. A leader's message and a granted vote restart it.
+
+    def election_timeout_s(self) -> float:
+        """Return how long the leader may be silent. A random time makes split votes rare."""
+        return self.me.random.uniform(self.timeout_s, 2 * self.timeout_s)
+
+    def restart_timer(self) -> None:
+        """Wait for the next heartbeat: to send it as the leader, or else to receive it."""
+        if self.is_leader:
+            self.me.timer("heartbeat", self.timeout_s / self.HEARTBEATS_PER_TIMEOUT)
+        else:
+            self.me.timer("heartbeat", self.patience() * self.election_timeout_s())  # the patience is normally 1
+        self._count_calm_period()
+
+    def on_timer(self, name: Hashable) -> None:
+        if name != "heartbeat":
+            super().on_timer(name)
+        elif self.is_leader:
+            self.beat()  # calls restart_timer and send_heartbeats, unless the leader steps down
+        else:
+            self.follow(None)  # restarts the timer, so that an election without a winner is followed by another
+            self.on_leader_timeout()
+
+    # Leader election (section 5.2)
 
     def observe_term(self, term: int) -> None:
         """The rule for the term of every message: a later term ends this server's own."""
@@ -245,15 +280,6 @@ class Raft(LeaderReplica[Entry]):
             self.send_heartbeats()
         self.follow(self.me.name)
 
-    # Stepping down without a majority (section 6.2 of Ongaro's thesis)
-
-    def is_in_touch(self, nodes: set[str]) -> bool:
-        return self.is_quorum(nodes)
-
-    def step_down(self) -> None:
-        self.role = Role.FOLLOWER
-        super().step_down()
-
     # Log replication (section 5.3)
 
     def propose(self, command: Command | None) -> None:
@@ -284,7 +310,7 @@ class Raft(LeaderReplica[Entry]):
         return index <= len(self.log) and self.term_at(index) == term
 
     def accept_leader(self, leader: str) -> None:
-        """Follow the leader of the current term, from which a message has arrived."""
+        """Follow the leader of the current term, from which a message has arrived, and restart the timer."""
         self.role = Role.FOLLOWER
         self.follow(leader)
 
@@ -323,16 +349,18 @@ class Raft(LeaderReplica[Entry]):
             self.advance_commit_index()
         elif self.refusals.get(follower) != reply:  # all pipelined requests behind one gap get the same refusal
             self.refusals[follower] = reply
-            resume = min(self.next_index[follower] - 1, reply.index)
-            self.next_index[follower] = max(self.match_index[follower], resume) + 1
+            # This may be below the match index: a server with a new disk no longer has what it has confirmed.
+            self.next_index[follower] = min(self.next_index[follower], reply.index + 1)
             self.me.explain("goes back, and sends {} the entries from {} on", follower, self.next_index[follower])
         if self.next_index[follower] <= len(self.log):
             self.replicate_to(follower)
 
+    def _followers_with(self, index: int) -> list[str]:
+        return [follower for follower, match in self.match_index.items() if match >= index]
+
     def may_commit(self, index: int) -> bool:
         """The commit rule: a majority stores the entry, and it is of the current term (section 5.4.2, Figure 8)."""
-        followers = [follower for follower, match in self.match_index.items() if match >= index]
-        return self.is_quorum([self.me.name, *followers]) and self.term_at(index) == self.term
+        return self.is_quorum([self.me.name, *self._followers_with(index)]) and self.term_at(index) == self.term
 
     def advance_commit_index(self) -> None:
         """As the leader, commit as much of the log as the commit rule allows."""
@@ -345,4 +373,65 @@ class Raft(LeaderReplica[Entry]):
         """Raise the commit index to ``index``, and execute the newly committed entries."""
         entries = self.log[self.commit_index : index]
         self.commit_index += len(entries)
+        if entries and self.is_leader:
+            self._note_commit({self.me.name, *self._followers_with(index)})
         self.commit([entry.command for entry in entries])
+
+    # Beyond Figure 2. A leader steps down if the servers that it can ``hear`` could commit nothing (section 6.2 of
+    # Ongaro's thesis), and ``patience`` lengthens the timeout while elections fail because their messages are slow.
+
+    def is_in_touch(self, nodes: set[str]) -> bool:
+        return self.is_quorum(nodes)
+
+    def _may_commit_with(self, nodes: set[str]) -> bool:
+        """Ask a variant's own commit rule about a new entry that only ``nodes`` would store."""
+        if type(self).may_commit is Raft.may_commit or type(self).is_in_touch is not Raft.is_in_touch:
+            return super()._may_commit_with(nodes)
+        match_index = self.match_index
+        self.log.append(Entry(self.term, None))
+        self.match_index = {node: len(self.log) if node in nodes else 0 for node in match_index}
+        try:
+            return self.may_commit(len(self.log))
+        except AttributeError:  # The rule looks into the command, which this entry lacks.
+            return super()._may_commit_with(nodes)
+        finally:
+            self.match_index = match_index
+            self.log.pop()
+
+    def step_down(self) -> None:
+        self.role = Role.FOLLOWER
+        super().step_down()
+
+    def _note_old_message(self, message: AppendEntries | AppendReply | RequestVote | Vote) -> None:
+        """A late vote shows a slow network. A candidate whose log is behind gets none, but hears its rivals late."""
+        if isinstance(message, Vote) or (self.role is Role.CANDIDATE and not isinstance(message, AppendReply)):
+            self.note_late_message(message.term)
+
+    # Examples for the model checker
+
+    @classmethod
+    def example(cls) -> gs.Specification:
+        """Return a failover: n1 and n2 cannot talk to each other, and compete for the vote of n3."""
+        return gs.problems.specify(
+            cls,
+            3,
+            ask={"n1": [("write", 1)], "n2": ["read"]},
+            check="register",
+            timers={"n1": 1, "n2": 2},
+            crashes=1,
+            partition=[["n1"], ["n2"]],
+            progress="sometimes",
+            without="replicas_catch_up",
+        )
+
+    @classmethod
+    def example_follower(cls) -> gs.Specification:
+        """Return a write and a read at a follower, which every node must be able to execute."""
+        ask: dict[str, list[Any]] = {"n2": [("write", 1), "read"]}
+        return gs.problems.specify(cls, 2, channels="fifo", ask=ask, timers={"n1": 2}, progress="sometimes")
+
+    @classmethod
+    def example_progress(cls) -> gs.Specification:
+        """Return a write at a follower, which must be answered, and executed by every node."""
+        protocol = gs.role(cls, leader="n1")
+        return gs.problems.specify(protocol, 2, channels="fifo", ask={"n2": [("write", 1)]}, timers=0)

@@ -47,6 +47,8 @@ class PreVoteRaft(StickyRaft):
     Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, sections 9.6 and 4.2.3.
     """
 
+    handles_batches = True
+
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.pre_votes: set[str] = set()  # empty unless this server is asking for them

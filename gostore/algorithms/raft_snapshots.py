@@ -86,6 +86,8 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
         snapshot_interval: The number of committed entries from one snapshot to the next.
     """
 
+    handles_batches = True
+
     log: Any  # a CompactedLog
 
     def __init__(self, me: gs.Me, snapshot_interval: int = 100, **parameters: Any) -> None:

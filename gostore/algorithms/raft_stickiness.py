@@ -13,6 +13,8 @@ class StickyRaft(Raft):
     Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 4.2.3.
     """
 
+    handles_batches = True
+
     is_loyal = False
     """Whether this server has heard from a leader within the shortest election timeout."""
 

@@ -13,12 +13,12 @@ from abc import abstractmethod
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
-from itertools import islice
 from typing import Any, Final, Generic, TypeVar
 
 import gostore as gs
-from gostore.algorithms.batches import BATCH_ENTRIES_MAX, Results, batch_of, commands_in, is_batch, take_commands
-from gostore.algorithms.client_path import BURST_MIN, BUSY_MIN, ClientPath
+from gostore.algorithms.batches import BATCH_ENTRIES_MAX, Results, batch_of, commands_in, is_batch
+from gostore.algorithms.client_path import WINDOW_MAX, ClientPath
+from gostore.algorithms.conflicts import is_read
 from gostore.algorithms.parameters import check_node
 from gostore.algorithms.state_machines import Command, Register, Result, run_command
 
@@ -39,6 +39,9 @@ It is a literal, because a computed constant would add this module to the captur
 
 CALM_PERIODS: Final = 100
 """The number of heartbeats or other messages of a leader after which the timeouts are short again."""
+
+PROPOSE_WAITING: Final = "propose the waiting commands"
+"""The name of a timer."""
 
 T = TypeVar("T")
 
@@ -77,7 +80,7 @@ class Replica(ClientPath):
     Args:
         state_machine: The class to replicate; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: How long a node waits for an answer before it tries again. It should exceed a round trip.
-        window: The most commands or batches that a node has under way, by default ``WINDOW``.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
@@ -155,7 +158,9 @@ class Replica(ClientPath):
         is_first = not self.is_duplicate(command)
         if is_first:
             self.results[key] = self.apply(command)
-        if command.id in self.pending and self.key_of(self.pending[command.id]) == key:
+        # A subclass that is written for single commands may expect every result in `answer`, and not only its own.
+        awaited = self.pending.get(command.id, command if self._admission.single_rule else None)
+        if awaited is not None and self.key_of(awaited) == key:
             self.answer(self.result_of(command))
         if self.executing is None or not is_batch(self.executing):  # a batch is reported as a whole
             self.report(command)
@@ -181,6 +186,9 @@ class Replica(ClientPath):
         """Return whether a command or batch leaves the state unchanged, and so needs no replication."""
         reads = getattr(self.machine, "reads", ())
         return all(part.kind in reads for part in commands_in(command))
+
+    def _is_read_only(self, command: Command) -> bool:
+        return all(is_read(self.machine, part.kind) for part in commands_in(command))
 
     def query(self, command: Command) -> Result:
         """Return the result of a query, or of a batch of queries, in the present state."""
@@ -247,32 +255,27 @@ class LeaderReplica(Replica, Generic[T]):
     SILENT_TIMEOUTS_MAX = 3
     """For how many timeouts a leader may hear no quorum: one until it probes, and two for the round trip."""
 
-    is_unpacking = False
-    """Whether the leader is taking the commands out of a batch, so that more of them follow."""
-
-    late_elections: tuple[Any, ...] = ()
+    _late_elections: tuple[Any, ...] = ()
     """The latest elections whose messages came too late, since a leader last stayed in office."""
 
-    calm_periods = 0
+    _calm_periods = 0
     """How often this node has restarted its timer since the latest of those elections."""
 
-    busy_beats = 0
-    """For how many more heartbeats the leader expects long queues."""
-
-    beat_due_at: float | None = None
-    """The time from which the next heartbeat counts as late. Only a busy leader sets it."""
-
-    silent_beats = 0
+    _silent_beats = 0
     """The number of heartbeats that the leader has sent since it last heard a quorum."""
+
+    _reports_replies = False
+    """Whether a protocol without its own :meth:`is_in_touch` has called :meth:`hear`, and so asks for the default."""
+
+    _small_quorum = 0
+    """The fewest nodes with which this class has committed, if :meth:`is_in_touch` would have wanted more."""
 
     def __init__(self, me: gs.Me, leader: Hashable = None, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.first_leader = check_node("leader", leader, me)
         self.leader: str | None = None
-        self.heard_followers: set[str] = set()  # those that have answered during the silent beats
+        self._heard_followers: set[str] = set()  # those that have answered during the silent beats
         self.proposed: set[Hashable] = set()  # the commands that this leader has accepted, and not yet executed
-        self.unproposed: dict[Hashable, Command] = {}  # those of them that wait for room in the leader's window
-        self.replicating: set[Hashable] = set()  # the leader's window, of commands and batches
         self.log: list[T] = self.load_log()
 
     @abstractmethod
@@ -301,11 +304,9 @@ class LeaderReplica(Replica, Generic[T]):
         self.restart_timer()
         if is_new:
             self.proposed.clear()
-            self.unproposed.clear()
-            self.replicating.clear()
-            self.heard_followers.clear()
-            self.silent_beats = self.busy_beats = 0
-            self.beat_due_at = None
+            self._admission.change_leader()
+            self._heard_followers.clear()
+            self._silent_beats = 0
         if is_new and leader is not None:
             self.resubmit()
 
@@ -319,10 +320,7 @@ class LeaderReplica(Replica, Generic[T]):
             self.me.timer("heartbeat", self.timeout_s / self.HEARTBEATS_PER_TIMEOUT)
         else:
             self.me.timer("heartbeat", self.patience() * self.election_timeout_s())
-        if self.late_elections and self.leader is not None:
-            self.calm_periods += 1
-            if self.calm_periods >= CALM_PERIODS:
-                self.late_elections = ()
+        self._count_calm_period()
 
     def on_start(self) -> None:
         if self.first_leader is None or self.me.life > 1:
@@ -334,8 +332,8 @@ class LeaderReplica(Replica, Generic[T]):
             self.me.timer("heartbeat", 2 * self.timeout_s + self.election_timeout_s())
 
     def on_timer(self, name: Hashable) -> None:
-        if name == "propose":
-            self.propose_waiting()
+        if name == PROPOSE_WAITING:
+            self._propose_waiting()
         elif name != "heartbeat":
             super().on_timer(name)
         elif self.is_leader:
@@ -357,26 +355,33 @@ class LeaderReplica(Replica, Generic[T]):
             case StillLeading() if sender == self.leader:
                 self.follow(sender)
             case Busy():
-                self.note_burst()
-                self.hear(sender)
+                self._note_burst()
+                self._hear_sign(sender)
             case Alive():
-                self.hear(sender)
+                self._hear_sign(sender)
 
     # Timeouts grow while elections fail because their messages are slow (partial synchrony).
 
     def note_late_message(self, election: Any) -> None:
         """Note a message of a term, ballot or view that is over."""
-        if self.late_elections and election <= self.late_elections[-1]:
+        if self._late_elections and election <= self._late_elections[-1]:
             return
-        self.late_elections = (*self.late_elections, election)[-len(PATIENCE) :]
-        self.calm_periods = 0
-        if len(self.late_elections) == len(PATIENCE) and self.pending:
+        self._late_elections = (*self._late_elections, election)[-len(PATIENCE) :]
+        self._calm_periods = 0
+        if len(self._late_elections) == len(PATIENCE) and self.pending:
             cause = f"{len(PATIENCE)} elections in a row had messages that came too late"
             self.me.report_breach(TIMELY_NETWORK, cause, "raise timeout_s")
 
+    def _count_calm_period(self) -> None:
+        """Shorten the timeouts again once a leader has stayed in office."""
+        if self._late_elections and self.leader is not None:
+            self._calm_periods += 1
+            if self._calm_periods >= CALM_PERIODS:
+                self._late_elections = ()
+
     def patience(self) -> int:
         """Return the factor by which this node has lengthened its timeouts."""
-        return PATIENCE[len(self.late_elections) - 1] if self.late_elections else 1
+        return PATIENCE[len(self._late_elections) - 1] if self._late_elections else 1
 
     # A leader that hears no quorum steps down (section 6.2 of Ongaro's thesis). It could commit nothing, but its
     # heartbeats would keep the others from replacing it. It counts beats instead of seconds: a busy leader reads its
@@ -384,31 +389,62 @@ class LeaderReplica(Replica, Generic[T]):
 
     def beat(self) -> None:
         """As the leader, send the next heartbeat, or step down."""
-        self.silent_beats += 1
-        self.beat_due_at = None
-        if self.busy_beats:
-            self.busy_beats -= 1
-        self.hear(self.me.name)
-        if self.silent_beats > self.patience() * self.SILENT_TIMEOUTS_MAX * self.HEARTBEATS_PER_TIMEOUT:
+        self._silent_beats += 1
+        self._admission.note_beat()
+        self._hear_sign(self.me.name)
+        beats_max = self.patience() * self.SILENT_TIMEOUTS_MAX * self.HEARTBEATS_PER_TIMEOUT
+        if self._silent_beats > beats_max and self._may_commit_with(self._heard_followers):
+            self._end_silence()
+        elif self._silent_beats > beats_max:
             self.me.explain("has heard no quorum for too long, and steps down")
             self.step_down()
             return
         self.restart_timer()
-        self.me.explain("sends heartbeats, so that no other node takes over")
+        self.me.explain("sends heartbeats")
         self.send_heartbeats()
-        if self.silent_beats > self.HEARTBEATS_PER_TIMEOUT:
+        if self._silent_beats > self.HEARTBEATS_PER_TIMEOUT:
             for peer in self.me.peers:
-                if peer not in self.heard_followers:
+                if peer not in self._heard_followers:
                     self.me.send(peer, Probe())
 
     def hear(self, follower: str) -> None:
         """As the leader, note that a follower has answered."""
-        self.watch_burst()
-        if self.silent_beats:
-            self.heard_followers.add(follower)
-            if self.is_in_touch(self.heard_followers):
-                self.heard_followers.clear()
-                self.silent_beats = 0
+        self._watch_burst()
+        if type(self).is_in_touch is LeaderReplica.is_in_touch:
+            self._reports_replies = True
+        if self._silent_beats:
+            self._heard_followers.add(follower)
+            if self.is_in_touch(self._heard_followers):
+                self._end_silence()
+
+    def _hear_sign(self, node: str) -> None:
+        """Hear a node through this class's own messages, which say nothing about the protocol's rule of commitment."""
+        reports_replies = self._reports_replies
+        self.hear(node)
+        if self._reports_replies != reports_replies:
+            self._reports_replies = reports_replies
+
+    def _end_silence(self) -> None:
+        self._heard_followers.clear()
+        self._silent_beats = 0
+
+    def _note_commit(self, holders: set[str]) -> None:
+        """As the leader, learn a variant's rule of commitment from the nodes that store a newly committed entry."""
+        if not self.is_in_touch(holders):
+            self._small_quorum = min(len(holders), self._small_quorum or len(holders))
+
+    def _may_commit_with(self, nodes: set[str]) -> bool:
+        """Return whether the class's own rule may need no more than ``nodes``, although :meth:`is_in_touch` does."""
+        cls = type(self)
+        has_defaults = cls.is_in_touch is LeaderReplica.is_in_touch and cls.step_down is LeaderReplica.step_down
+        if self._reports_replies or not has_defaults:
+            return 0 < self._small_quorum <= len(nodes)
+        text = (
+            f"A leader of {cls.__name__} hears no majority, but stays in office, because the class does not say which "
+            "nodes a commit needs. Define is_in_touch(nodes), which returns whether the leader can commit with them."
+        )
+        self.me.notify(text)
+        return True
 
     def is_in_touch(self, nodes: set[str]) -> bool:
         """Return whether the leader can commit with ``nodes``, which include itself."""
@@ -426,31 +462,22 @@ class LeaderReplica(Replica, Generic[T]):
         elif self.leader is not None:
             self.me.send_at_once(self.leader, Busy())
 
-    def is_in_burst(self) -> bool:
-        if len(self.unsent) + len(self.unproposed) >= BURST_MIN or self.is_beat_late():
-            self.note_burst()
+    def _is_in_burst(self) -> bool:
+        if self._admission.is_in_burst():
+            self._note_burst()
             return True
-        return self.busy_beats > 0
+        return self._admission.busy_beats > 0
 
-    def is_beat_late(self) -> bool:
-        """Return whether the replies to its proposals have delayed the next heartbeat, as they do on a slow node."""
-        if len(self.replicating) < BUSY_MIN:
-            return False
-        now = self.me.now()
-        if self.beat_due_at is None:
-            self.beat_due_at = now + self.show_life_period_s / 2
-        return now > self.beat_due_at
-
-    def note_burst(self) -> None:
+    def _note_burst(self) -> None:
         """As the leader, keep showing life for a while, because the retries and replies after a burst queue up too."""
         if self.is_leader:
-            self.busy_beats = self.SILENT_TIMEOUTS_MAX * self.HEARTBEATS_PER_TIMEOUT
+            self._admission.busy_beats = self.SILENT_TIMEOUTS_MAX * self.HEARTBEATS_PER_TIMEOUT
 
     # Commands
 
     def route(self, command: Command) -> None:
         self.pass_to_leader(command)
-        if self.attempts.get(command.id, 0) > 2 and self.leader is not None and not self.is_leader:
+        if self._admission.attempts.get(command.id, 0) > 2 and self.leader is not None and not self.is_leader:
             # This node hears the leader, but the link to it may have failed in the other direction.
             others = [peer for peer in self.me.peers if peer != self.leader]
             if others:
@@ -469,66 +496,78 @@ class LeaderReplica(Replica, Generic[T]):
 
     def take(self, command: Command) -> None:
         """As the leader, accept a command, or each one of a batch. They may then share a batch with other nodes'."""
-        self.watch_burst()
+        self._watch_burst()
         if not is_batch(command):
             self.on_command(command)
             return
         if self.is_duplicate(command):
             self.send_result(command.origin, self.result_of(command))
             return
-        self.is_unpacking = True
+        self._admission.is_unpacking = True
         for part in command.args:
             self.on_command(part)
-        self.is_unpacking = False
-        self.propose_waiting()
+        self._admission.is_unpacking = False
+        self._propose_waiting()
 
     def on_command(self, command: Command) -> None:
         """As the leader, propose a single command, unless it is a retry of one that is executed or under way."""
+        window = self._admission.leader
         if self.is_duplicate(command):
             self.send_result(command.origin, self.result_of(command))
         elif command.id not in self.proposed:
             self.proposed.add(command.id)
-            if self.unproposed or self.is_unpacking or len(self.replicating) >= self.window_size:
-                self.unproposed[command.id] = command
+            if window.waiting or self._admission.is_unpacking or not window.has_room():
+                window.hold(command)
             else:
-                self.replicating.add(command.id)
+                window.start(command)
                 self.propose(command)
+        elif window.waiting and command.id in window.flights and self._admission.may_lose_commands():
+            window.abandon(command.id)
+            self._free_place(command.id)
 
-    def propose_waiting(self) -> None:
+    def _propose_waiting(self) -> None:
         """Fill the leader's window with batches of the commands that wait for it."""
-        for _ in range(self.window_size):
-            if not self.unproposed or len(self.replicating) >= self.window_size:
+        window = self._admission.leader
+        self._advise_batching(window)
+        count = 0
+        while window.waiting and window.has_room():
+            if count >= WINDOW_MAX:
+                self.me.timer(PROPOSE_WAITING, 0)
                 return
-            oldest = list(islice(self.unproposed.values(), self.batch_size))
-            batch = self.pack(take_commands(self.unproposed, oldest, self.request_characters_max))
-            self.replicating.add(batch.id)
+            commands = window.take(window.oldest(self.batch_size), self.request_characters_max)
+            count += len(commands)
+            batch = self._admission.pack(commands)
+            window.start(batch)
             self.propose(batch)
 
     def report(self, command: Command) -> None:
-        if not self.proposed and not self.replicating:
+        window = self._admission.leader
+        if not self.proposed and not window.flights:
             return
+        if self._silent_beats > 2 * self.HEARTBEATS_PER_TIMEOUT:  # whatever its rule is, this leader still commits
+            self._end_silence()
         results: dict[str, list[Result]] = {}
         for part in commands_in(command):
             if part.id in self.proposed:
                 self.proposed.remove(part.id)
-                self.unproposed.pop(part.id, None)
+                window.waiting.pop(part.id, None)
                 results.setdefault(part.origin, []).append(self.result_of(part))
         for origin, own in results.items():
             self.send_result(origin, own[0] if len(own) == 1 else Results(command.id, tuple(own)))
-        if command.id in self.replicating:
-            self.free_place(command.id)
+        if command.id in window.flights:
+            self._free_place(command.id)
 
     def send_result(self, origin: str, result: Result) -> None:
         super().send_result(origin, result)
         # A subclass may answer a command without the log, or report it in its own way. The window must not fill up.
-        if result.id in self.replicating and not isinstance(result, Results):
-            self.free_place(result.id)
+        if result.id in self._admission.leader.flights and not isinstance(result, Results):
+            self._free_place(result.id)
 
-    def free_place(self, command_id: Hashable) -> None:
+    def _free_place(self, command_id: Hashable) -> None:
         """Take a command or batch out of the leader's window, and let the waiting commands follow."""
-        self.replicating.remove(command_id)
-        if self.unproposed:
-            self.me.timer("propose", 0)
+        self._admission.leader.finish(command_id)
+        if self._admission.leader.waiting:
+            self.me.timer(PROPOSE_WAITING, 0)
 
     # The log
 

@@ -7,6 +7,8 @@ has an owner, and only that owner can make a valid command with it:
 command               key                                       proof
 ====================  ========================================  =====================================================
 a client's request    ``request.id``                            the client's signature for the id and the content
+a request that the    a digest of its id, its new content and   that signature, which no node knows before the
+layer's owner edits   the client's signature                    client has sent the request
 from ``ask``          its id, which begins with its origin      the origin's signature
 from ``submit``       a digest of its id and its content        none: several nodes may submit the same command
 ====================  ========================================  =====================================================
@@ -25,7 +27,7 @@ import gostore as gs
 from gostore.algorithms.batches import BATCH_ENTRIES_MAX, batch_of, commands_in, is_batch
 from gostore.algorithms.certificates import Signatures, Signer, exact_digest, has_only_fields, is_number, is_text
 from gostore.algorithms.replica import MempoolReplica
-from gostore.algorithms.state_machines import Command
+from gostore.algorithms.state_machines import Command, Result
 from gostore.algorithms.value_checks import is_tuple_of
 
 
@@ -61,6 +63,25 @@ class History:
     is_last: bool
 
 
+class ResultsByKey(dict[Hashable, Result]):
+    """The results of a log. If a key is a digest, the command's id finds the latest such result too."""
+
+    def __init__(self, *results: Any) -> None:
+        super().__init__(*results)
+        self.keys_by_id: dict[Hashable, Hashable] = {}
+
+    def __contains__(self, key: object) -> bool:
+        return super().__contains__(key) or super().__contains__(self.keys_by_id.get(key, key))
+
+    def __missing__(self, command_id: Hashable) -> Result:
+        if command_id not in self:
+            raise KeyError(command_id)
+        return self[self.keys_by_id[command_id]]
+
+    def get(self, key: Hashable, default: Any = None) -> Any:
+        return self[key] if key in self else default  # noqa: SIM401
+
+
 def _has_field_types(command: KeyedCommand) -> bool:
     return isinstance(command.kind, str) and is_text(command.client_signature) and isinstance(command.is_shared, bool)
 
@@ -76,6 +97,9 @@ class SignedReplica(Signer, MempoolReplica):
     """
 
     handles_batches = True
+
+    _is_consulting = False
+    """Whether this node has asked for the others' history since its restart."""
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
@@ -97,8 +121,21 @@ class SignedReplica(Signer, MempoolReplica):
         return len(self.signers_of(signatures, *statement)) >= self.quorum_size()
 
     def on_message(self, sender: str, message: object) -> None:
+        self._begin_to_catch_up()
         if self.is_well_formed(message):
             self.handle(sender, message)
+        elif not isinstance(message, Result):  # a correct node's result may be too large to compare
+            self._report_ill_formed(sender, message)
+
+    def _report_ill_formed(self, sender: str, message: object) -> None:
+        """Tell the user, who could otherwise take an attack that never reaches the rules for one that they survive."""
+        text = (
+            f"{type(self).__name__} has dropped messages of {sender} as ill-formed (first a "
+            f"{type(message).__name__:.60}), so they have tested none of its rules. A message needs the exact types of "
+            "its fields and valid signatures: derive a Byzantine node from the entry, and sign its commands with "
+            "self.seal, as gostore.algorithms.pbft.Equivocator does."
+        )
+        self.me.notify(text, topic="ill-formed messages", is_caveat=True)
 
     def is_well_formed(self, message: object) -> bool:
         """Return whether a correct replica could send a message. The rules rely on its types, sizes and signatures."""
@@ -130,9 +167,10 @@ class SignedReplica(Signer, MempoolReplica):
         command = KeyedCommand(request.id, self.me.name, request.kind, request.args)
         if self.refusal_of(command):  # it may be too large to sign
             return command
-        signed = replace(command, client_signature=request.signature)
-        # If the owner of the layer has changed the request, the command is the owner's and not the client's.
-        return signed if self.may_use_key(signed) else replace(command, is_shared=True)
+        signed = replace(command, client_signature=getattr(request, "signature", ""))  # a test's own has none
+        # If the owner of the layer has edited the request, the signature does not fit its content. It still is a part
+        # of the key, so no node can have the command executed ahead of the request, which would make a read stale.
+        return signed if self.may_use_key(signed) else replace(signed, is_shared=True)
 
     def start_command(self, command: Command, is_detached: bool) -> gs.Future:
         if isinstance(command, Command):  # a node can sign only in its own name
@@ -173,9 +211,8 @@ class SignedReplica(Signer, MempoolReplica):
 
     def may_use_key(self, command: Any) -> bool:
         """Return whether a single command comes from the owner of its key."""
-        if command.client_signature:
-            is_intact = self.me.verify_request(command.id, command.kind, command.args, command.client_signature)
-            return is_intact and not command.is_shared
+        if command.client_signature and not command.is_shared:
+            return self.me.verify_request(command.id, command.kind, command.args, command.client_signature)
         match command.id:
             case (node, _, _) if node == command.origin:  # the id of a client's request has only two parts
                 return True
@@ -185,8 +222,20 @@ class SignedReplica(Signer, MempoolReplica):
         if isinstance(command, SignedCommand) and is_batch(command):
             return command.digest
         if isinstance(command, KeyedCommand) and command.is_shared:
-            return self.me.digest((command.id, command.kind, command.args))
+            content = (command.id, command.kind, command.args)
+            return self.me.digest((*content, command.client_signature) if command.client_signature else content)
         return command.id
+
+    def is_duplicate(self, command: Command) -> bool:
+        keys = self.results.keys()  # unlike `results` itself, these do not include the ids of shared commands
+        return all(self.key_of(part) in keys for part in commands_in(command))
+
+    def execute(self, command: Command) -> None:
+        if isinstance(command, KeyedCommand) and command.is_shared:
+            if not isinstance(self.results, ResultsByKey):
+                self.results = ResultsByKey(self.results)
+            self.results.keys_by_id[command.id] = self.key_of(command)
+        super().execute(command)
 
     # The pool
 
@@ -235,6 +284,16 @@ class SignedReplica(Signer, MempoolReplica):
         if not self.is_caught_up():
             self.catch_up()
 
+    def _admit(self, command: Command) -> None:
+        self._begin_to_catch_up()
+        super()._admit(command)
+
+    def _begin_to_catch_up(self) -> None:
+        """Make up for a subclass whose own ``on_start`` does not call that of its base."""
+        if self.unconsulted and not self._is_consulting and not self.is_caught_up():
+            self._is_consulting = True
+            self.catch_up()
+
     def on_timer(self, name: Hashable) -> None:
         if name == "catch up":
             self.catch_up()
@@ -246,6 +305,7 @@ class SignedReplica(Signer, MempoolReplica):
         self.me.explain("may be behind, and asks the others for their history")
         self.broadcast(GetHistory(self.history_length()))
         if not self.is_caught_up():
+            self._is_consulting = True
             self.me.timer("catch up", 2 * self.timeout_s)
 
     def on_get_history(self, peer: str, start: int) -> None:
@@ -259,7 +319,7 @@ class SignedReplica(Signer, MempoolReplica):
 
     def on_peer_restart(self, peer: str) -> None:
         """Send a node that may have restarted the commands that wait here, because its pool is not on its disk."""
-        for command in self.under_way():
+        for command in self._under_way():
             self.me.send(peer, command)
 
     def on_history(self, sender: str, history: History) -> None:
@@ -282,4 +342,4 @@ class SignedReplica(Signer, MempoolReplica):
         self.me.explain("has the history of a quorum, and takes part again")
         self.unconsulted.clear()
         self.me.cancel("catch up")
-        self.release()
+        self._release()

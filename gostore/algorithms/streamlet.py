@@ -7,12 +7,20 @@ from dataclasses import dataclass
 from typing import Any, Final, TypeGuard
 
 import gostore as gs
+from gostore import printed_length
+from gostore.algorithms.admission import BYTES_MIN, LARGE_BYTES
+from gostore.algorithms.batches import BATCH_CHARACTERS_MAX, batch_of
 from gostore.algorithms.blockchain import Block, Blockchain, common_prefix
 from gostore.algorithms.certificates import Signatures, are_signatures, first_signatures, is_number, is_text
+from gostore.algorithms.log_members import takes_arguments
 from gostore.algorithms.signed_replica import History
+from gostore.algorithms.state_machines import Command
 
 EPOCHS_PER_LEADER: Final = 5
 """The liveness proof needs five consecutive epochs with correct leaders. Each leader provides them on its own."""
+
+BLOCK_GROWTH: Final = 1.05
+"""The factor by which each notarized block raises the limit on the size of a block."""
 
 
 @dataclass(frozen=True)
@@ -94,9 +102,11 @@ class Streamlet(Blockchain):
     Args:
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: The length of an epoch.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
+
+    handles_batches = True
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
@@ -106,6 +116,9 @@ class Streamlet(Blockchain):
         self.echoes: dict[int, dict[str, HashedBlock]] = {}
         self.notarizations: dict[int, Echo] = {}
         self.late_epochs: set[int] = set()  # those since the last final block in which a vote has come too late
+        self._relayed: Signatures = ()  # for an override of `tally` that takes only the block
+        self._block_bytes: float = BATCH_CHARACTERS_MAX
+        self._admission.origin.limit_only_bytes(BYTES_MIN, spread_s=self.timeout_s)
 
     @classmethod
     def example(cls) -> gs.Specification:
@@ -144,6 +157,8 @@ class Streamlet(Blockchain):
 
     def start_epoch(self, epoch: int) -> None:
         """Enter an epoch. Its leader proposes a block if any command still waits for finality."""
+        if self.epoch in self.proposals:
+            self._note_late_block(self.proposals[self.epoch])
         self.epoch = epoch
         lacks_a_block = max(self.orphans, default=0) > self.final.id  # it was echoed while this node was down
         if lacks_a_block and epoch % EPOCHS_PER_LEADER == 0 and self.is_caught_up():
@@ -189,6 +204,8 @@ class Streamlet(Blockchain):
         match message:
             case Propose(block) if sender == self.leader_of(block.id) and block.id not in self.notarizations:
                 self.proposals.setdefault(block.id, block)
+                if block.id < self.epoch:
+                    self._note_late_block(block)
                 self.vote()
                 self.tally(block)
             case Vote(epoch, digest, signature) if epoch not in self.notarizations:
@@ -235,7 +252,12 @@ class Streamlet(Blockchain):
             return
         if self.is_signed_by_quorum(echo.signatures, "vote", block.id, self.hash_of(block)):
             self.echoes.setdefault(block.id, {})[sender] = block
-            self.tally(block, echo.signatures)
+            self._relayed = echo.signatures
+            if takes_arguments(self.tally, 2):
+                self.tally(block, echo.signatures)
+            else:
+                self.tally(block)
+            self._relayed = ()
 
     def may_echo(self, votes: int, echoes: int) -> bool:
         """Return whether a block is known to have a quorum: from its votes, or from an echo with their signatures."""
@@ -248,11 +270,13 @@ class Streamlet(Blockchain):
         echoes = list(self.echoes.get(block.id, {}).values()).count(block)
         if block.id in self.notarizations or not self.may_echo(len(signed), echoes):
             return
-        self.notarizations[block.id] = Echo(block, relayed or first_signatures(signed, self.quorum_size()))
+        signatures = relayed or self._relayed or first_signatures(signed, self.quorum_size())
+        self.notarizations[block.id] = Echo(block, signatures)
         self.me.explain("notarizes block {} with a quorum", block.id)
         if self.is_caught_up():
             self.broadcast(self.notarizations[block.id])
         self.proposals.pop(block.id, None)
+        self._block_bytes = min(BATCH_CHARACTERS_MAX, BLOCK_GROWTH * self._block_bytes)
         self.notarize(block)
 
     def finalizes_parent(self, block: Block) -> bool:
@@ -268,6 +292,18 @@ class Streamlet(Blockchain):
             self.late_epochs.clear()
             self.finalize(self.blocks[max(final)])
         self.vote()
+
+    # Overload. If full blocks took longer than an epoch to send, none would ever become final.
+
+    def _pause_s(self) -> float:
+        return self._pause_for(self.timeout_s)
+
+    def _note_late_block(self, block: Block) -> None:
+        if (size_bytes := printed_length(block.commands)) > 2 * LARGE_BYTES:
+            self._block_bytes = min(self._block_bytes, size_bytes / 2)
+
+    def _timely_part(self, commands: tuple[Command, ...]) -> tuple[Command, ...]:
+        return batch_of(commands, self._block_bytes)
 
     # Catching up
 

@@ -122,7 +122,7 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
         state_machine: The class to replicate, by default a register; see :mod:`gostore.algorithms.state_machines`.
         timeout_s: The silence of the primary after which a backup starts a view change.
         leader: The primary of view 0. The other nodes follow it in their cyclic order.
-        window: The most commands or batches that a node has under way.
+        window: A fixed limit on the commands or batches that a node has under way. By default, the limit adapts.
         batch_size: The most commands in a batch, from 1 (no batching) to 64.
     """
 
@@ -176,6 +176,9 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
     def is_quorum(self, count: int) -> bool:
         """Return whether ``count`` replicas are a majority."""
         return 2 * count > len(self.me.nodes())
+
+    def is_in_touch(self, nodes: set[str]) -> bool:
+        return self.is_quorum(len(nodes))
 
     def election_timeout_s(self) -> float:
         # Replicas do not compete, so the timeout need not be random. A view change takes several round trips.
@@ -277,6 +280,9 @@ class ViewstampedReplication(LeaderReplica[Command | None]):
         self.commit_number += len(commands)
         if commands:
             self.me.explain("executes operation {}, which a majority has logged", self.commit_number)
+        if commands and self.is_leader:
+            backups = [backup for backup, length in self.logged.items() if length >= self.commit_number]
+            self._note_commit({self.me.name, *backups})
         self.commit(commands)
 
     # View changes (section 4.2)

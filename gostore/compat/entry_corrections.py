@@ -55,4 +55,7 @@ CORRECTIONS: Final[list[Correction]] = [
     Correction("chain_replication", FIRST_LIBRARY_RELEASE, "the head of a chain now answers a repeated update"),
     Correction("dynamo", FIRST_LIBRARY_RELEASE, "a write of Dynamo now has a rank, and the context of its client"),
     Correction("two_phase_commit", FIRST_LIBRARY_RELEASE, "a participant that has not voted yes now aborts on its own"),
+    Correction("replica", SECOND_LIBRARY_RELEASE, "a log under load now adapts its window and its resending"),
+    Correction("raft", SECOND_LIBRARY_RELEASE, "Raft now refills a lost log, and late rivals lengthen its timeout"),
+    Correction("signed_replica", SECOND_LIBRARY_RELEASE, "an edited request now keeps its client's signature"),
 ]

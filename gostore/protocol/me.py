@@ -31,7 +31,8 @@ from gostore.protocol.hashed_nodes import in_hash_order
 from gostore.protocol.layer_messages import LayerAddress, path_of
 from gostore.protocol.message_labels import LABEL_CHARACTERS, label_of
 from gostore.protocol.neighbourhood import Neighbourhood, on_graph
-from gostore.protocol.node_models import BrokenCondition
+from gostore.protocol.node_models import BrokenCondition, Notice
+from gostore.protocol.notices import add_caveats
 from gostore.protocol.object_attributes import Handle
 from gostore.protocol.peer_names import NodeTable
 from gostore.protocol.reasons import announce_reason
@@ -707,6 +708,27 @@ class Me(Handle):
         if core.on_model is not None and not core.is_byzantine:
             nodes = [if_down] if isinstance(if_down, str) else if_down
             core.on_model(BrokenCondition(condition, cause, remedy, tuple(map(core.name_of, nodes))))
+
+    def notify(self, text: str, *, topic: str = "", is_caveat: bool = False) -> None:
+        """Warn the user once, however many nodes make this call. The call changes nothing in the run.
+
+        Args:
+            text: The text of the cluster's ``RuntimeWarning``, with a remedy.
+            topic: Only the first text on a topic is shown, for at most 20 topics. By default, it is the text itself.
+            is_caveat: Whether each verdict without a violation repeats the text, also that of a search.
+
+        Raises:
+            TypeError: The text is empty, or it or the topic is no string.
+        """
+        if not isinstance(text, str) or not isinstance(topic, str) or not text:
+            raise TypeError("me.notify(text, topic=...): expected strings, and a text that is not empty")
+        core = self._core
+        if core.is_byzantine:
+            return
+        if is_caveat:
+            add_caveats({topic or text: text})
+        if core.on_model is not None:
+            core.on_model(Notice(topic or text, text, bool(is_caveat)))
 
     def call_deterministic(self, condition: str, function: Callable[..., T], *args: object) -> T:
         """Return ``function(*args)``, and report a breach if it uses ``random``, ``uuid``, ``time`` or ``datetime``.

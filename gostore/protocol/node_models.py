@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.layer_network import LayerNetwork
+from gostore.protocol.notices import TOPICS_MAX
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.usercode.declarations import Declaration, declaration_of
 
@@ -49,7 +50,7 @@ class BrokenCondition(NamedTuple):
 
 
 class Notice(NamedTuple):
-    """The arguments of :func:`gostore.protocol.notices.notify`."""
+    """The arguments of ``me.notify``."""
 
     topic: str
     text: str
@@ -120,7 +121,8 @@ class HeldReports:
         if isinstance(report, NodeModel):
             self._models[report] = None
         elif isinstance(report, Notice):
-            self._notices.setdefault(report.topic, report)
+            if len(self._notices) < TOPICS_MAX:
+                self._notices.setdefault(report.topic, report)
         elif isinstance(report, BrokenCondition):
             if len(self._conditions) < CONDITIONS_KEPT_MAX:
                 self._conditions.setdefault((report.condition, report.if_down), report)

@@ -1,4 +1,4 @@
-"""Notices: what the code of a node has to tell the user once, however many nodes and runs find it.
+"""Notices (``me.notify``): what a node has to tell the user once, however many nodes and runs find it.
 
 A cluster turns the first notice on each topic into a warning. A *caveat* is a notice that weakens a check, such as that
 the messages of a Byzantine node have had no effect. A verdict without a violation repeats it, also that of a search.
@@ -10,34 +10,20 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final
 
-from gostore.protocol.node_models import Notice
-
 CAVEATS: Final = "caveats"
 """The key of ``checked.bounds`` that has the caveats of a run."""
+
+TOPICS_MAX: Final = 20
 
 _collected: Final[list[dict[str, str]]] = [{}]
 """The caveats of this process by their topics, and then those of each search that is running in it."""
 
 
-def notify(me: object, text: str, *, topic: str = "", is_caveat: bool = False) -> None:
-    """Tell the user ``text``, unless there has been a notice on its ``topic``, which by default is the text itself.
-
-    The call changes nothing in the run. A test's substitute for ``me`` has no cluster, and so gets no notice.
-    """
-    core = getattr(me, "_core", None)
-    if core is None or core.is_byzantine:
-        return
-    notice = Notice(topic or text, text, is_caveat)
-    if is_caveat:
-        add_caveats({notice.topic: text})
-    if core.on_model is not None:
-        core.on_model(notice)
-
-
 def add_caveats(caveats: Mapping[str, str]) -> None:
     """Keep those caveats for the running search whose topics are new."""
     for topic, text in caveats.items():
-        _collected[-1].setdefault(topic, text)
+        if len(_collected[-1]) < TOPICS_MAX:
+            _collected[-1].setdefault(topic, text)
 
 
 def caveats_so_far() -> dict[str, str]:

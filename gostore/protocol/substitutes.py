@@ -11,6 +11,7 @@ import hashlib
 import random
 import sys
 from collections.abc import Callable
+from concurrent.futures import Future
 from functools import partial
 from types import FunctionType
 from typing import Any, Final
@@ -21,6 +22,8 @@ from gostore.protocol.hashed_nodes import in_hash_order
 _METHODS: Final[dict[str, Callable[..., object]]] = {
     "explain": lambda me, *args: None,
     "report_breach": lambda me, *args, **options: None,
+    "notify": lambda me, *args, **options: None,
+    "future": lambda me, **options: Future(),
     "call_deterministic": lambda me, condition, function, *args: function(*args),
     "send_at_once": lambda me, to, message: me.send(to, message),
     "now": lambda me: 0.0,

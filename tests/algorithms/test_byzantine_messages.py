@@ -15,6 +15,8 @@ from gostore.algorithms.phase_king import Preference
 from gostore.algorithms.signed_replica import GetHistory, History, KeyedCommand
 from gostore.algorithms.state_machines import BATCH, Result
 
+pytestmark = pytest.mark.filterwarnings("ignore:.* has dropped messages of .* as ill-formed")
+
 
 @dataclass
 class Unknown:

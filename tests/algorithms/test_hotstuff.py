@@ -9,6 +9,8 @@ from gostore.algorithms import HotStuff
 from gostore.algorithms.hotstuff import GENESIS_QC, BlockProposal, QuorumCertificate, ViewBlock
 from tests.algorithms.entry import sent
 
+pytestmark = pytest.mark.filterwarnings("ignore:.* has dropped messages of .* as ill-formed")
+
 
 class GetsScript(HotStuff):
     """Receives the proposals ``(view, view of the parent)``, and trusts their certificates."""

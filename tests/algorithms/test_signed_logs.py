@@ -14,6 +14,8 @@ from gostore.core.errors import Timeout
 from gostore.protocol.assumptions import AssumptionWarning
 from tests.algorithms.entry import sent
 
+pytestmark = pytest.mark.filterwarnings("ignore:.* has dropped messages of .* as ill-formed")
+
 outside_the_model = pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
 every_log = pytest.mark.parametrize(
     "cls", [PBFT, *(pytest.param(cls, marks=pytest.mark.slow) for cls in (Streamlet, HotStuff, Nakamoto))]

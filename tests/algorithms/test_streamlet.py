@@ -12,6 +12,8 @@ from gostore.algorithms.streamlet import Propose, Vote
 from gostore.core.errors import Timeout
 from tests.algorithms.replication_bugs import StreamletNeverRelays
 
+pytestmark = pytest.mark.filterwarnings("ignore:.* has dropped messages of .* as ill-formed")
+
 
 @pytest.mark.parametrize(("cls", "is_safe"), [(Streamlet, True), (streamlet.FinalizesAtOnce, False)])
 def test_a_notarized_block_may_still_be_abandoned(cls, is_safe):

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
+from gostore.algorithms.log_members import IN_ADMISSION
 from gostore.protocol.later_names import TABLE
 from gostore.usercode.protocol_code import CALLBACKS
 from tests.formats.write_corpus import CORPUS, LIBRARY, bases_of, own_members, programs_in
@@ -33,43 +34,31 @@ CORRECTED: dict[str, Change] = {}
 CONFLICTS: dict[str, Change] = {
     "post2572/families/bellman_ford_lengths": Change("([], [0, 1, 3])", "the sender's length counts", "lengths"),
     "post2572/families/inherited_example": Change("'violated'", "the verdict names the inherited problem"),
+    "post2572/logs/byzantine_primary": Change("False", "commands are signed", "dropped messages of n1 as ill-formed"),
 }
 """The programs for post2572 that mean something else in post3022. They keep the later meaning, and are told so."""
 
-NOT_RESTORED: set[str] = {
-    "post2572/logs/raft_append",
-    "post2572/logs/multi_paxos_learn",
-    "post2572/logs/chain_store",
-    "post2572/logs/pbft_decide",
-    "post2572/logs/streamlet_notarize",
-    "post2572/logs/raft_on_message",
-    "post2572/logs/own_timers",
-    "post2572/logs/own_log_commits_alone",
-    "post2572/logs/raft_commits_alone",
-    "post2572/logs/owner_of_byzantine_logs",
-    "post2572/logs/byzantine_primary",
-    "post2572/logs/view_change_broadcast",
-}
+NOT_RESTORED: set[str] = set()
 """The programs that still differ. One that gives its stored result again must be removed from this list."""
 
 CHANGED_MEMBERS: dict[str, str] = {
-    "post2572/pbft.Prepare.__init__": "not restored",
-    "post2572/pbft.Prepare.assignment": "not restored",
-    "post2572/pbft.Commit.__init__": "not restored",
-    "post2572/pbft.Commit.assignment": "not restored",
-    "post2572/pbft.Checkpoint.__init__": "not restored",
-    "post2572/pbft.Checkpoint.commands": "not restored",
-    "post2572/pbft.ViewChange.__init__": "not restored",
-    "post2572/pbft.ViewChange.accepted": "not restored",
-    "post2572/pbft.ViewChange.low": "not restored",
-    "post2572/pbft.NewView.__init__": "not restored",
-    "post2572/pbft.NewView.replicas": "not restored",
-    "post2572/pbft.ViewChangeBroadcast": "not restored",
-    "post2572/pbft.PBFT.reliable": "not restored",
-    "post2572/streamlet.Vote.__init__": "not restored",
-    "post2572/streamlet.Vote.block": "not restored",
-    "post2572/streamlet.Echo.__init__": "not restored",
-    "post2572/streamlet.Streamlet.tally": "not restored",
+    "post3022/pbft_messages.ViewChange.__init__": "its last parameter has become optional",
+    "post2572/pbft.Prepare.__init__": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.Prepare.assignment": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.Commit.__init__": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.Commit.assignment": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.Checkpoint.__init__": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.Checkpoint.commands": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.ViewChange.__init__": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.ViewChange.accepted": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.ViewChange.low": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.NewView.__init__": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.NewView.replicas": "the messages of post3022 have digests and signatures",
+    "post2572/pbft.PBFT.reliable": "an instance has a stand-in with the method broadcast",
+    "post2572/streamlet.Vote.__init__": "the messages of post3022 have digests and signatures",
+    "post2572/streamlet.Vote.block": "the messages of post3022 have digests and signatures",
+    "post2572/streamlet.Echo.__init__": "the messages of post3022 have digests and signatures",
+    "post2572/streamlet.Streamlet.tally": "it has an optional parameter, which an override need not take",
 }
 """The members that are gone or have other parameters, as "release/module.Class.member", each with the reason."""
 
@@ -141,8 +130,12 @@ def test_members_signatures_and_fields_stay(release):
 
 
 def has_private(path, name):
-    """Return whether a class has the member ``_name``, to which the nodes connect a subclass's ``name``."""
-    return f"_{name}" in present_members(path)
+    """Return whether a class has the member ``_name``, to which the nodes connect a subclass's ``name``.
+
+    A log also forwards the members that have moved into its ``_admission``.
+    """
+    present = present_members(path)
+    return f"_{name}" in present or ("_admission" in present and name in IN_ADMISSION)
 
 
 def test_a_new_member_of_a_released_class_is_private():

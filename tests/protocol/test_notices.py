@@ -3,14 +3,13 @@
 import pytest
 
 import gostore as gs
-from gostore.protocol.notices import notify
 
 TEXT = "The read was not tested."
 
 
 class Doubtful:
     def on_request(self, request):
-        notify(self.me, TEXT, is_caveat=True)
+        self.me.notify(TEXT, is_caveat=True)
         request.reply(None)
 
 

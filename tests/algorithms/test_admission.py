@@ -1,0 +1,102 @@
+"""The adaptive window of the logs: alone, against a model of a queue, and in the logs on idle and on slow networks."""
+
+import asyncio
+import heapq
+from types import SimpleNamespace
+
+import pytest
+
+import gostore as gs
+from gostore.algorithms import PBFT, EPaxos, MultiPaxos, Raft
+from gostore.algorithms.admission import Window
+from gostore.algorithms.state_machines import Command
+from tests.algorithms.overload import offices
+
+
+def saturate(round_trip_s, service_s, seconds, size=0, is_fixed=False):
+    """Keep a window full in front of one server. Return the throughput and longest latency of the last second."""
+    now = free_at = 0.0
+    window = Window(SimpleNamespace(now=lambda: now), 0.5, 8, is_fixed)
+    due, latencies, numbers = [], [], iter(range(10**6))
+    while now < seconds:
+        window.note_wait()
+        while window.has_room():
+            window.start(command := Command(next(numbers), "n1", "write", ("x" * size,)))
+            free_at = max(free_at, now) + service_s
+            heapq.heappush(due, (free_at + round_trip_s(now), now, command.id))
+        now, began, number = heapq.heappop(due)
+        window.finish(number)
+        latencies += [now - began] * (now > seconds - 1)
+    return len(latencies), max(latencies)
+
+
+@pytest.mark.parametrize(("service_s", "size"), [(0.002, 0), (0.002, 10_000), (0.1, 10_000)])
+def test_a_window_fills_the_server_and_keeps_its_queue_short(service_s, size):
+    throughput, latency_s = saturate(lambda now: 0.1, service_s, 8, size)
+    assert throughput >= 0.95 / service_s
+    assert latency_s < 0.15 + 4 * service_s
+
+
+def test_a_window_learns_that_the_network_has_become_slower():
+    throughput, _ = saturate(lambda now: 0.02 if now < 2 else 0.3, 0.005, 16)
+    assert throughput >= 190
+
+
+def test_a_fixed_window_does_not_grow():
+    assert saturate(lambda now: 0.1, 0.0001, 3, is_fixed=True)[0] <= 81
+
+
+class OwnWindow(MultiPaxos):
+    WINDOW = 8
+
+
+@pytest.mark.parametrize(
+    ("protocol", "clients", "adapts"), [(MultiPaxos, 24, True), (PBFT, 3, True), (OwnWindow, 24, False)]
+)
+def test_further_clients_add_no_latency_on_idle_nodes(protocol, clients, adapts):
+    with gs.simulate(gs.role(protocol, leader="n1", batch_size=1), 4, seed=1, latency=0.05) as cluster:
+        alone = cluster.load_sync("n2", ("write", 1), clients=1, count=3)
+        together = cluster.load_sync("n2", ("write", 1), clients=clients, seconds=2.2, warmup_s=1.5)
+    assert (together.latency_ms.quantile(0.9) < 1.05 * alone.latency_ms.median()) == adapts
+
+
+@pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
+@pytest.mark.parametrize(("name", "per_s"), [("MultiPaxos", 6), ("PBFT", 4.5), ("HotStuff", 4.5), ("Streamlet", 1)])
+def test_large_values_on_slow_links_cause_no_collapse(name, per_s):
+    """A node can send 8.3 of these values per second to three others. Streamlet sends each value twice."""
+    with gs.simulate(getattr(gs.algorithms, name), 4, seed=1, latency=0.005, bandwidth=250_000) as cluster:
+        cluster.ask_sync("n1", "read")
+        before, began = offices(cluster), cluster.sim.now
+        table = cluster.load_sync(None, ("write", "x" * 10_000), clients=40, count=50, timeout_s=60)
+        assert set(table.outcome) == {"ok"}
+        assert offices(cluster) == before
+        assert 50 / (cluster.sim.now - began) > per_s
+
+
+def test_a_key_that_waits_for_a_recovery_delays_no_other_key():
+    async def write_to_both(cluster):
+        own = cluster.load("n1", lambda number: ("write", number, 1), rate=60, seconds=1.2)
+        return await asyncio.gather(own, cluster.load("n1", ("write", "hot", 1), rate=120, seconds=1.2))
+
+    with gs.simulate(EPaxos, 5, seed=1, latency=0.01) as cluster:
+        with pytest.raises(gs.GoStoreError):
+            cluster.ask_sync("n5", "write", "hot", 0, timeout_s=0.015)
+        cluster.faults.kill_sync("n5")
+        own, hot = cluster.run(write_to_both(cluster))
+    assert {*own.outcome, *hot.outcome} == {"ok"}
+    assert own.latency_ms.max() < 200 < 900 < hot.latency_ms.max()
+
+
+def test_raft_has_few_public_names_and_the_moved_ones_can_be_read():
+    with gs.simulate(Raft, 1, seed=1) as cluster:
+        cluster.ask_sync("n1", "write", 1)
+        node = cluster.instances()["n1"]
+        assert len([name for name in dir(node) if not name.startswith("_")]) <= 105
+        assert (node.window_size, node.replicating, node.under_way(), node.has_room()) == (8, set(), [], True)
+        assert not hasattr(node, "reliable")
+
+
+@pytest.mark.parametrize("seed", range(1, 9))
+def test_raft_makes_progress_close_to_its_declared_delay(seed):
+    with gs.simulate(Raft, 5, seed=seed, latency=0.45) as cluster:
+        cluster.ask_sync("n1", "write", 1, timeout_s=40)
