@@ -24,12 +24,13 @@ from gostore.system.gc_tuning import collection_paused
 from gostore.trace import Causality, Journal
 from gostore.viz import static_image
 from gostore.viz.messages.columns import assign_columns
+from gostore.viz.messages.documents import player_rows, rows_of, svg_of
 from gostore.viz.messages.fields import MessageFields
 from gostore.viz.messages.geometry import measure
 from gostore.viz.messages.headings import word_columns
 from gostore.viz.messages.selection import Selection, select, steps_of_nodes, steps_of_request
 from gostore.viz.messages.steps import NO_LANE, Arrow, Kind, Step, read_steps
-from gostore.viz.messages.svg import Drawing, svg_of
+from gostore.viz.messages.svg import Drawing
 from gostore.viz.saving import save
 from gostore.viz.spacetime.labels import PROTOCOL
 from gostore.viz.spacetime.model import natural_sort_key
@@ -38,8 +39,9 @@ from gostore.viz.spacetime.run import Run
 if TYPE_CHECKING:
     from gostore.public_types import Fields
 
-WIDTH_PX_MAX: Final = 1_900
-"""The default limit of the columns' total width. Across a page, the text of a wider diagram would be too small."""
+WIDTH_PX_MAX: Final = 860
+"""The default width of a row, which a notebook on a laptop shows at its full size."""
+ROWS_MAX: Final = 40
 LANES_MAX: Final = 16
 ALL_NODES_MAX: Final = 7
 """Of more nodes, the diagram of a request has only those that the request reaches."""
@@ -56,7 +58,7 @@ class UnreadableDiagram(BadRequest):
 
 
 class DrawnMessage(NamedTuple):
-    """One arrow between nodes: its ``send`` event, its lanes and its horizontal ends in pixels.
+    """One arrow between nodes: its ``send`` event, its lanes and its horizontal ends in pixels, before wrapping.
 
     ``arrives_px`` is None if the message was lost.
     """
@@ -71,8 +73,9 @@ class DrawnMessage(NamedTuple):
 class MessageDiagram:
     """The message diagram of a run. A notebook displays it; ``cluster.message_diagram()`` returns one."""
 
-    def __init__(self, drawing: Drawing) -> None:
+    def __init__(self, drawing: Drawing, width_px_max: int = WIDTH_PX_MAX) -> None:
         self._drawing = drawing
+        self._rows = rows_of(drawing, width_px_max)
 
     @property
     def phases(self) -> list[str]:
@@ -102,7 +105,7 @@ class MessageDiagram:
 
     def svg(self) -> str:
         """Return the diagram as a self-contained SVG document that follows the reader's light or dark theme."""
-        return svg_of(self._drawing)
+        return svg_of(self._drawing, self._rows)
 
     def save(self, path: str | Path) -> Path:
         """Write the diagram to a file, and return the path.
@@ -114,7 +117,7 @@ class MessageDiagram:
             ValueError: The file has another type.
             OSError: The file cannot be written.
         """
-        return save(svg_of(self._drawing, follows_reader=False), path)
+        return save(svg_of(self._drawing, self._rows, follows_reader=False), path)
 
     @html_output
     def _repr_html_(self) -> str:
@@ -123,6 +126,11 @@ class MessageDiagram:
     def __repr__(self) -> str:
         phases = short(", ".join(self.phases), 200) or "no message"
         return f"<Message diagram of {plural(len(self._drawing.lanes), 'line')}: {phases}>"
+
+
+def rows_for_player(diagram: MessageDiagram) -> str:
+    """Return the markup from which the player of a film shows the current phases."""
+    return player_rows(diagram._drawing)
 
 
 @collection_paused()
@@ -153,7 +161,7 @@ def message_diagram(
             or to a function. The default is what the class declares, or else the fields that vary.
         idle: Whether to draw the messages of timers that only repeat earlier ones, such as heartbeats.
         title: The title.
-        width_px_max: The width beyond which the diagram counts as unreadable.
+        width_px_max: The width at which the diagram wraps into another row. A row has at least 420 pixels.
 
     Returns:
         The diagram, which a notebook displays. Its ``save`` method writes a PDF, SVG or PNG file.
@@ -185,20 +193,20 @@ def message_diagram(
     selection = select(everything, steps, names, layers, shows_idle=idle)
 
     lanes = _lanes_of(selection, names)
-    _refuse_above(len(lanes), LANES_MAX, "lines", everything)
+    _refuse_above(len(lanes) - len(names), 2 * LANES_MAX, "clients", everything)
     columns = assign_columns(selection, has_clock=run.history.step_starts is None)
     densest = max(Counter(columns.of_message.values()).values(), default=0)
     _refuse_above(densest, ARROWS_PER_COLUMN_MAX, "arrows in one phase", everything)
     wording = word_columns(selection, columns, chosen_fields, lambda arrow: _read_message(run, arrow), lanes)
     geometry = measure(selection, columns, wording.headings)
-    _refuse_above(math.ceil(geometry.edges[-1]), width_px_max, "pixels of width (width_px_max)", everything)
     ordered = dict.fromkeys([*run.first_labels, *labels])
     tones = {label: index for index, label in enumerate(label for label in ordered if not layers.has_label(label))}
     drawing = Drawing(
         title, lanes, frozenset(lanes.keys() - names.keys()), selection, columns, wording, geometry, tones,
         run.facts if run.is_violation else (), _notes(run, selection), run.origin_s,
     )  # fmt: skip
-    return MessageDiagram(drawing)
+    _refuse_above(len(rows_of(drawing, width_px_max)), ROWS_MAX, "rows", everything)
+    return MessageDiagram(drawing, width_px_max)
 
 
 def _check_arguments(since_s: object, until_s: object, idle: object, title: object, width_px_max: object) -> None:

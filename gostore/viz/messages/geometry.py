@@ -15,9 +15,9 @@ from gostore.viz.messages.steps import NO_LANE, Arrow, Kind, Step
 TITLE_SIZE: Final = 13
 TEXT_SIZE: Final = 11
 TITLE_CHARACTERS_MAX: Final = 28
-FIELD_CHARACTERS_MAX: Final = 24
+FIELD_CHARACTERS_MAX: Final = 36
 
-PHASE_PX: Final = 112
+PHASE_PX: Final = 80
 """The least width of a column with messages."""
 EXPLAINED_PX: Final = 140
 """The least width of a column with reasons."""
@@ -52,11 +52,11 @@ def text_width(text: str, size: float = TEXT_SIZE, *, is_bold: bool = False) -> 
 
 
 def _ems_of(character: str) -> float:
-    if unicodedata.east_asian_width(character) in "WF" or character in "mwMW…":
+    if unicodedata.east_asian_width(character) in "WF" or character in "mwMW…→@%":
         return 1.0
     if character in " .,:;()[]⟨⟩fijlrt":
         return 0.36
-    return 0.7 if character.isupper() else 0.62
+    return 0.72 if character.isupper() or character in "=<>+#" else 0.63
 
 
 def measure(selection: Selection, columns: Columns, headings: Sequence[Heading]) -> Geometry:
@@ -107,4 +107,6 @@ def _earliest_arrival(step: Step, departures: Mapping[Arrow, float]) -> float:
 def _room_after(step: Step) -> float:
     if step.outcomes or step.lane == NO_LANE or step.kind in (Kind.TIMER, Kind.CRASH, Kind.RESTART):
         return MARK_PX
-    return SEND_PX if step.sends or step.kind is Kind.RETURN else RECEIPT_PX
+    if step.kind is Kind.RETURN:
+        return CLIENT_FLIGHT_PX  # for the reply's value
+    return SEND_PX if step.sends else RECEIPT_PX

@@ -7,38 +7,57 @@ from typing import Final
 from gostore.viz.messages.geometry import TEXT_SIZE, text_width
 
 LINE_PX: Final = 14
-ABOVE_PX: Final = -10
-BELOW_PX: Final = 19
+ABOVE_PX: Final = -9
+BELOW_PX: Final = 17
 """The distances from a lane to the baselines of its labels."""
+GAP_PX: Final = 5
+DETOUR_LINES_MAX: Final = 3
+"""A label that is needed moves at most this many lines away from its lane."""
 
 
 class LabelPlacer:
-    """Places labels beside the lanes, between ``left`` and ``right``, so that they do not overlap."""
+    """Places labels beside the lanes, so that they do not overlap. ``top`` and ``bottom`` bound their baselines."""
 
-    def __init__(self, left: float, right: float) -> None:
+    def __init__(self, left: float, right: float, top: float, bottom: float) -> None:
         self._left = left
         self._right = right
-        self._taken: dict[float, list[tuple[float, float]]] = {}
-        """The occupied intervals of each baseline."""
+        self._top = top
+        self._bottom = bottom
+        self._taken: list[tuple[float, float, float]] = []
+        """The left end, the right end and the baseline of each label."""
 
     def place(self, x: float, y: float, width: float, *, is_above: bool, is_needed: bool) -> tuple[float, float] | None:
         """Return the left end and the baseline of a label for the point (``x``, ``y``), or None if there is no room.
 
-        A label that ``is_needed`` then follows the others of its baseline.
+        A label that ``is_needed`` also takes a place further away.
         """
         baselines = [y + ABOVE_PX, y + BELOW_PX] if is_above else [y + BELOW_PX, y + ABOVE_PX]
         lefts = [max(self._left, min(x - shift, self._right - width - 2)) for shift in (width / 2, 0, width)]
         places = [(left, baseline) for baseline in baselines for left in lefts]
         found = next((place for place in places if self._is_free(*place, width)), None)
         if found is None and is_needed:
-            ends = sorted(end + 5 for _, end in self._taken[baselines[0]] if end > x - width)
-            found = next((end, baselines[0]) for end in ends if self._is_free(end, baselines[0], width))
+            found = self._nearest_place(lefts[0], y, width)
         if found is not None:
-            self._taken.setdefault(found[1], []).append((found[0], found[0] + width))
+            self._taken.append((found[0], found[0] + width, found[1]))
         return found
 
+    def _nearest_place(self, wanted: float, y: float, width: float) -> tuple[float, float] | None:
+        lefts = [wanted]
+        for begin, end, _ in self._taken:
+            lefts += [end + GAP_PX, begin - GAP_PX - width]
+        lefts.sort(key=lambda left: abs(left - wanted))
+        for line in range(DETOUR_LINES_MAX + 1):
+            baselines = y + ABOVE_PX - LINE_PX * line, y + BELOW_PX + LINE_PX * line
+            places = ((left, baseline) for left in lefts for baseline in baselines)
+            if found := next((place for place in places if self._is_free(*place, width)), None):
+                return found
+        return None
+
     def _is_free(self, left: float, baseline: float, width: float) -> bool:
-        return all(end + 4 < left or left + width + 4 < begin for begin, end in self._taken.get(baseline, ()))
+        if not (self._left <= left <= self._right - width and self._top <= baseline <= self._bottom):
+            return False
+        near = (label for label in self._taken if abs(label[2] - baseline) < LINE_PX - 1)
+        return all(end + 4 < left or left + width + 4 < begin for begin, end, _ in near)
 
 
 def wrap(text: str, width: float, size: float = TEXT_SIZE) -> list[str]:

@@ -242,10 +242,12 @@ def _index_from_end(steps: list[Step], wanted: Step) -> int:
 
 
 def _assign_clients(steps: Iterable[Step], names: Mapping[int, str]) -> None:
-    """Put each request and its reply on a client's lane. Unless two requests overlap, there is one unnamed client."""
+    """Put each request and its reply on a client's lane.
+
+    Each node has its own unnamed clients. A line that they shared would order events that are concurrent.
+    """
     lanes: dict[int, str] = {}
     waiting: set[str] = set()
-    is_concurrent = False
     unnamed = []
     for step in steps:
         if step.kind not in (Kind.CALL, Kind.RETURN):
@@ -259,12 +261,11 @@ def _assign_clients(steps: Iterable[Step], names: Mapping[int, str]) -> None:
         if operation not in names:
             unnamed.append(step)
         if step.arrival is None:
-            is_concurrent |= bool(waiting - {step.lane})
             waiting.add(step.lane)
         else:
             step.arrival.to = step.lane
             waiting.discard(step.lane)
-    if is_concurrent:
+    if len({step.lane for step in unnamed}) > 1:
         return
     for step in unnamed:
         step.lane = CLIENT

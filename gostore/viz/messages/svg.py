@@ -1,4 +1,4 @@
-"""Draws a message diagram as SVG, with only the elements that :mod:`gostore.viz.saving` can turn into PDF and PNG.
+"""Draws a row of a message diagram, with only the SVG elements that :mod:`gostore.viz.saving` turns into PDF and PNG.
 
 Colour is never the only cue: a phase has its column and title, a loss its dashes and cross, and a message without
 effect its hollow head. Each part that belongs to a moment has ``data-s``, its time, by which a film shows its progress.
@@ -6,6 +6,8 @@ effect its hollow head. Each part that belongs to a moment has ``data-s``, its t
 
 from __future__ import annotations
 
+import ast
+import contextlib
 import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -27,23 +29,25 @@ from gostore.viz.messages.geometry import (
     text_width,
 )
 from gostore.viz.messages.headings import Wording
-from gostore.viz.messages.labels import LINE_PX, LabelPlacer, wrap
+from gostore.viz.messages.labels import ABOVE_PX, BELOW_PX, LINE_PX, LabelPlacer, wrap
+from gostore.viz.messages.rows import DiagramRow, Point
 from gostore.viz.messages.selection import Selection
 from gostore.viz.messages.steps import NO_LANE, Arrow, Kind, Step
 from gostore.viz.palette import TYPE_COLORS
 from gostore.viz.spacetime.labels import describe_loss
-from gostore.viz.svg_colors import FONT, dark_style_sheet, ink, printable
+from gostore.viz.svg_colors import ink
 
-SCOPE: Final = "gsm"
 MARGIN_PX: Final = 12
-WIDTH_PX_MIN: Final = 420
-NOTE_WIDTH_PX_MAX: Final = 720
-LABEL_CHARACTERS_MAX: Final = 26
+INDENT_PX: Final = 10
+"""The length of a lane's line before the first column."""
+LANE_PX_MIN: Final = 18
+LABEL_CHARACTERS_MAX: Final = 44
+FAULT_CHARACTERS_MAX: Final = 64
 HEAD_PX: Final = 8
 LOSS_GAP_PX: Final = 13
 """The distance from the cross of a lost message to its receiver's line."""
 
-_SYMBOLS: Final = {
+SYMBOLS: Final = {
     "decision": "◆ delivery or decision",
     "timer": "◷ timer",
     "loss": "× lost",
@@ -73,63 +77,75 @@ class Drawing:
     notes: Sequence[str]
     origin_s: float
 
+    @property
+    def names_px(self) -> float:
+        """The width of the lanes' names."""
+        widths = (
+            text_width(name) if lane in self.clients else text_width(name, TITLE_SIZE, is_bold=True)
+            for lane, name in self.lanes.items()
+        )
+        return MARGIN_PX + max(widths, default=0)
 
-def svg_of(drawing: Drawing, *, follows_reader: bool = True) -> str:
-    """Return the SVG document. With ``follows_reader``, a browser in dark mode shows it in dark colours."""
-    return printable(_Painter(drawing).paint(follows_reader))
+    def span_of(self, arrow: Arrow) -> tuple[float, float]:
+        """Return the positions of an arrow's step and of its end, before the diagram is wrapped."""
+        geometry = self.geometry
+        if arrow.target is None:
+            return geometry.of_step[arrow.source], geometry.edges[self.columns.of_message[arrow] + 1] - 6
+        return geometry.of_step[arrow.source], geometry.of_step[arrow.target]
 
 
-class _Painter:
-    """Writes the elements of one drawing, from the background to the labels."""
+class RowPainter:
+    """Writes the elements of one row, from the background to the labels. It has only the clients that act in it.
 
-    def __init__(self, drawing: Drawing) -> None:
+    The lanes are at most ``lane_px`` apart, and closer if they would otherwise take more than ``lanes_px``.
+    """
+
+    def __init__(self, drawing: Drawing, row: DiagramRow, top: float, width: int, lane_px: int, lanes_px: int) -> None:
+        self.symbols: set[str] = set()
+        """The keys of :data:`SYMBOLS` that the row has used."""
         self._drawing = drawing
-        self._drawn = set(drawing.selection.arrows)
+        self._row = row
+        self._top = top
+        self._width = width
+        self._steps = [step for step in drawing.selection.steps if row.has(drawing.geometry.of_step[step])]
+        self._arrows = [arrow for arrow in drawing.selection.arrows if row.meets(*drawing.span_of(arrow))]
+        self._drawn = set(self._arrows)
+        edges = drawing.geometry.edges
+        headings = enumerate(drawing.wording.headings)
+        self._columns = {column: heading for column, heading in headings if row.meets(*edges[column : column + 2])}
         self._evidence = {id(event) for event in drawing.evidence}
-        self._symbols: set[str] = set()
         self._labels: list[str] = []
-        names_px = max((text_width(name, TITLE_SIZE, is_bold=True) for name in drawing.lanes.values()), default=0)
-        self._names_px = MARGIN_PX + names_px + 6
-        self._left = self._names_px + 18
-        self._right = self._left + drawing.geometry.edges[-1]
-        self._width = math.ceil(max(self._right + 2 * MARGIN_PX, WIDTH_PX_MIN))
-        self._title = wrap(drawing.title, self._width - 2 * MARGIN_PX, 15 * 1.12)
-        self._top = 6 + 20 * len(self._title)
-        field_lines = max((len(heading.fields) for heading in drawing.wording.headings), default=0)
-        first_y = self._top + 22 + LINE_PX * field_lines + 26
-        pitch = 48 if len(drawing.lanes) <= 7 else 38
-        self._y = {lane: first_y + pitch * index for index, lane in enumerate(drawing.lanes)}
-        self._first_y = first_y
-        self._last_y = max(self._y.values(), default=first_y)
-        self._placer = LabelPlacer(self._names_px, self._width)
+        self._names_px = drawing.names_px
+        active = {lane for arrow in self._arrows for lane in (arrow.source.lane, arrow.to)}
+        lanes = [lane for lane in drawing.lanes if lane in active or lane not in drawing.clients]
+        field_lines = max(len(heading.fields) for heading in self._columns.values())
+        self._first_y = top + 42 + LINE_PX * field_lines
+        pitch = max(min(lane_px, lanes_px // max(len(lanes) - 1, 1)), LANE_PX_MIN)
+        self._y = {lane: self._first_y + pitch * index for index, lane in enumerate(lanes)}
+        self._last_y = max(self._y.values(), default=self._first_y)
+        self._placer = LabelPlacer(self._names_px, width, self._first_y + ABOVE_PX, self._last_y + BELOW_PX)
 
-    def paint(self, follows_reader: bool) -> str:
-        drawing = self._drawing
-        faults, reasons_y = self._faults(self._last_y + 36)
-        reasons, bands_end_y = self._reasons(reasons_y)
-        marks = [self._timed(step.time_s, self._marks(step)) for step in drawing.selection.steps]
-        # Pale arrows lie below the others.
-        ordered = sorted(drawing.selection.arrows, key=lambda arrow: not self._is_pale(arrow))
-        arrows = [self._arrow(arrow) for arrow in ordered]
-        notes, height = self._notes(bands_end_y + 16)
-        about = escape(" ".join([f"{drawing.title or 'Message diagram'}.", self._phases(), *drawing.notes]))
-        parts = [
-            f'<svg xmlns="http://www.w3.org/2000/svg" class="{SCOPE}" viewBox="0 0 {self._width} {height}" '
-            f'width="{self._width}" height="{height}" {FONT} font-size="{TEXT_SIZE}" role="img" aria-label="{about}">',
-            f"<style>{_dark_style_sheet()}</style>" if follows_reader else "",
-            f'<rect {ink("paper")} width="{self._width}" height="{height}"/>',
-            *(_text(MARGIN_PX, 20 + 20 * index, line, ink("title")) for index, line in enumerate(self._title)),
-            *self._headings(bands_end_y), *self._lines(), *self._breaks(), *faults, *arrows, *marks, *self._labels,
-            *reasons, self._names(bands_end_y), *notes, "</svg>",
-        ]  # fmt: skip
-        return "".join(parts)
+    def paint(self) -> tuple[str, float]:
+        """Return the elements, and the y coordinate below them."""
+        faults, reasons_y = self._faults(self._last_y + 31)
+        reasons, end_y = self._reasons(reasons_y)
+        # The labels of clients get their places first, and then those of steps. Pale arrows lie below the others.
+        of_clients = [self._arrow(arrow) for arrow in self._arrows if not arrow.is_message]
+        marks = [self._timed(step.time_s, self._marks(step)) for step in self._steps]
+        ordered = sorted(self._arrows, key=lambda arrow: not self._is_pale(arrow))
+        messages = [self._arrow(arrow) for arrow in ordered if arrow.is_message]
+        background = [*self._headings(end_y), *self._lines(), *self._breaks(), *faults]
+        return "".join([*background, *of_clients, *messages, *marks, *self._labels, *reasons, self._names()]), end_y
+
+    def _placed(self, x: float) -> float:
+        return self._names_px + INDENT_PX + self._row.offset(x)
 
     def _x(self, step: Step) -> float:
-        return self._left + self._drawing.geometry.of_step[step]
+        return self._placed(self._drawing.geometry.of_step[step])
 
     def _edges(self, column: int) -> tuple[float, float]:
         edges = self._drawing.geometry.edges
-        return self._left + edges[column], self._left + edges[column + 1]
+        return self._placed(edges[column]), self._placed(edges[column + 1])
 
     def _timed(self, time_s: float, content: str) -> str:
         return content and f'<g data-s="{time_s - self._drawing.origin_s:.9f}">{content}</g>'
@@ -139,14 +155,10 @@ class _Painter:
         color = TYPE_COLORS["light"][index]
         return f'class="s-t{index}" stroke="{color}" fill="none"' if is_stroke else f'class="t{index}" fill="{color}"'
 
-    def _phases(self) -> str:
-        titles = [heading.title for heading in self._drawing.wording.headings if heading.label]
-        return f"Phases: {', '.join(titles)}." if titles else "No message."
-
     # columns and lanes
 
     def _headings(self, end_y: float) -> Iterator[str]:
-        phases = [(column, heading) for column, heading in enumerate(self._drawing.wording.headings) if heading.label]
+        phases = [(column, heading) for column, heading in self._columns.items() if heading.label]
         for number, (column, heading) in enumerate(phases):
             left, right = self._edges(column)
             if number % 2 == 0:
@@ -155,9 +167,9 @@ class _Painter:
             middle = (left + right) / 2
             style = f'{self._tone(heading.label)} text-anchor="middle"'
             title = short(heading.title, TITLE_CHARACTERS_MAX)
-            yield _text(middle, self._top + 17, title, f'{style} font-size="{TITLE_SIZE}" font-weight="600"')
+            yield text_element(middle, self._top + 17, title, f'{style} font-size="{TITLE_SIZE}" font-weight="600"')
             for index, text in enumerate(heading.fields, 1):
-                yield _text(middle, self._top + 18 + LINE_PX * index, short(text, FIELD_CHARACTERS_MAX), style)
+                yield text_element(middle, self._top + 18 + LINE_PX * index, short(text, FIELD_CHARACTERS_MAX), style)
 
     def _lines(self) -> Iterator[str]:
         """Yield the line of each lane, which is dotted while its node is down."""
@@ -165,28 +177,34 @@ class _Painter:
         for lane, y in self._y.items():
             x = self._names_px
             is_up = lane not in selection.down
-            changes = [step for step in selection.steps if step.lane == lane and _changes_life(step)]
-            for step in [*changes, None]:
-                end_x = self._right + MARGIN_PX if step is None else self._x(step)
-                look = "s-life" if lane in self._drawing.clients else "s-muted"
-                yield _line(x, y, end_x, y, ink(look if is_up else "s-life dots"))
-                x = end_x
-                is_up = step is not None and step.kind is Kind.RESTART and not _has_failed(step)
+            look = "s-life" if lane in self._drawing.clients else "s-muted"
+            for step in selection.steps:
+                if step.lane != lane or not _changes_life(step):
+                    continue
+                position = self._drawing.geometry.of_step[step]
+                if position >= self._row.end:
+                    break
+                if self._row.has(position):
+                    yield _line(x, y, self._x(step), y, ink(look if is_up else "s-life dots"))
+                    x = self._x(step)
+                is_up = step.kind is Kind.RESTART and not _has_failed(step)
+            yield _line(x, y, self._placed(self._row.end) + INDENT_PX, y, ink(look if is_up else "s-life dots"))
 
-    def _names(self, end_y: float) -> str:
-        parts = [
-            f'<rect {ink("paper")} y="{self._top}" width="{self._names_px:.1f}" height="{end_y - self._top:.1f}"/>'
-        ]
-        for lane, name in self._drawing.lanes.items():
-            look = ink("muted" if lane in self._drawing.clients else "name")
-            style = f'{look} font-size="{TITLE_SIZE}" text-anchor="end"'
-            parts.append(_text(self._names_px - 6, self._y[lane] + 4, name, style))
+    def _names(self) -> str:
+        parts = []
+        for lane, y in self._y.items():
+            look = ink("muted") if lane in self._drawing.clients else f'{ink("name")} font-size="{TITLE_SIZE}"'
+            parts.append(
+                text_element(self._names_px - 6, y + 4, self._drawing.lanes[lane], f'{look} text-anchor="end"')
+            )
         return f'<g data-lanes="">{"".join(parts)}</g>'
 
     def _breaks(self) -> Iterator[str]:
         for column, seconds in self._drawing.columns.breaks.items():
+            if column not in self._columns:
+                continue
             middle = sum(self._edges(column)) / 2
-            yield _text(middle, self._top + 17, _duration(seconds), f'{ink("muted")} text-anchor="middle"')
+            yield text_element(middle, self._top + 17, _duration(seconds), f'{ink("muted")} text-anchor="middle"')
             for y in self._y.values():
                 yield f'<rect {ink("paper")} x="{middle - 3:.1f}" y="{y - 2}" width="6" height="4"/>'
                 yield f'<path {ink("s-muted")} d="M{middle - 5:.1f} {y + 5}l4 -10m2 10l4 -10"/>'
@@ -195,40 +213,37 @@ class _Painter:
         """Return the lines and labels of the faults of the network, and the height below them."""
         parts = []
         row_ends: list[float] = []
-        for step in self._drawing.selection.steps:
+        for step in self._steps:
             if step.lane != NO_LANE:
                 continue
             x = self._x(step)
-            text = short(step.text, 2 * LABEL_CHARACTERS_MAX)
+            text = short(step.text, FAULT_CHARACTERS_MAX)
             left = max(min(x - 2, self._width - text_width(text) - 2), 0)
             row = next((row for row, end in enumerate(row_ends) if end < left), len(row_ends))
             row_ends[row : row + 1] = [left + text_width(text) + 8]
             y = top_y + LINE_PX * row
             line = _line(x, self._first_y - 14, x, y - TEXT_SIZE, ink("s-fault dash"))
-            parts.append(self._timed(step.time_s, line + _text(left, y, text, ink("fault"))))
+            parts.append(self._timed(step.time_s, line + text_element(left, y, text, ink("fault"))))
         return parts, top_y + (LINE_PX * len(row_ends) + 4 if row_ends else 4)
 
     def _reasons(self, top_y: float) -> tuple[list[str], float]:
         """Return the sentences below the columns, and the height at which the columns end."""
         parts = []
         end_y = top_y - 10
-        for column, heading in enumerate(self._drawing.wording.headings):
+        for column, heading in self._columns.items():
+            if not self._row.has(self._drawing.geometry.edges[column]):  # the previous row has its reasons
+                continue
             left, right = self._edges(column)
             y = top_y
             for sentence, time_s in heading.reasons:
                 lines = wrap(f"{sentence}.", right - left - 10)
-                texts = (_text(left + 5, y + LINE_PX * index, line, ink("ink")) for index, line in enumerate(lines))
+                texts = (
+                    text_element(left + 5, y + LINE_PX * index, line, ink("ink")) for index, line in enumerate(lines)
+                )
                 parts.append(self._timed(time_s, "".join(texts)))
                 y += LINE_PX * len(lines) + 6
                 end_y = max(end_y, y - LINE_PX)
         return parts, end_y
-
-    def _notes(self, top_y: float) -> tuple[list[str], int]:
-        key = "  ·  ".join(text for name, text in _SYMBOLS.items() if name in self._symbols)
-        width = min(self._width - 2 * MARGIN_PX, NOTE_WIDTH_PX_MAX)
-        lines = [line for note in (key, *self._drawing.notes) for line in wrap(note, width)]
-        parts = [_text(MARGIN_PX, top_y + LINE_PX * index, line, ink("muted")) for index, line in enumerate(lines)]
-        return parts, math.ceil(top_y + LINE_PX * len(lines))
 
     # arrows
 
@@ -239,24 +254,36 @@ class _Painter:
         return not (target.changes_state or target.sends or target.outcomes)
 
     def _arrow(self, arrow: Arrow) -> str:
-        start = self._left + self._drawing.geometry.departures[arrow], self._y[arrow.source.lane]
-        end_y = self._y[arrow.to]
+        """Return the part of an arrow that lies in this row."""
+        step_x, end_x = self._drawing.span_of(arrow)
+        start: Point = self._drawing.geometry.departures[arrow], self._y[arrow.source.lane]
+        end: Point = end_x, self._y[arrow.to]
+        if arrow.target is None:
+            end = _before(start, end, LOSS_GAP_PX)
         stroke = self._tone(arrow.label, is_stroke=True) if arrow.is_message else ink("s-muted")
         fill = self._tone(arrow.label) if arrow.is_message else ink("muted")
         parts = [f"<title>{escape(self._describe(arrow))}</title>"]
-        if start[0] > (step_x := self._x(arrow.source)):
-            self._symbols.add("stretch")
-            parts.append(_line(step_x, start[1], *start, f'{stroke} stroke-width="3.5"'))
+        if start[0] > max(step_x, self._row.begin):
+            self.symbols.add("stretch")
+            thick = f'{stroke} stroke-width="3.5"'
+            parts.append(_line(self._placed(step_x), start[1], self._placed(start[0]), start[1], thick))
+        if not self._row.meets(start[0], end[0]):
+            return self._timed(arrow.source.time_s, "".join(parts))
+        has_start = self._row.has(start[0])
+        has_end = end[0] <= self._row.end
+        start, end = ((self._placed(x), y) for x, y in self._row.clip(start, end))
         if arrow.target is None:
-            self._symbols.add("loss")
-            _, right = self._edges(self._drawing.columns.of_message[arrow])
-            end = _before(start, (right - 6, end_y), LOSS_GAP_PX)
-            parts += [_line(*start, *end, f'{stroke} stroke-dasharray="4 3"'), _cross(*end, 3.5, stroke, 1.6)]
-        else:
-            end = self._x(arrow.target), end_y
+            self.symbols.add("loss")
+            parts.append(_line(*start, *end, f'{stroke} stroke-dasharray="4 3"'))
+            parts.append(_cross(*end, 3.5, stroke, 1.6) if has_end else "")
+        elif has_end:
             parts.append(self._shaft_and_head(start, end, stroke, None if self._is_pale(arrow) else fill))
-        parts.append(f'<circle {fill} cx="{start[0]:.1f}" cy="{start[1]}" r="2.6"/>')
-        self._label_arrow(arrow, start, end, fill)
+        else:
+            parts.append(_line(*start, *end, f'{stroke} stroke-opacity="{0.5 if self._is_pale(arrow) else 1}"'))
+        if has_start:
+            parts.append(f'<circle {fill} cx="{start[0]:.1f}" cy="{start[1]}" r="2.6"/>')
+        if has_end if arrow.event.kind == "reply" else has_start:
+            self._label_arrow(arrow, start, end, fill)
         return self._timed(arrow.source.time_s, "".join(parts))
 
     def _shaft_and_head(
@@ -265,7 +292,7 @@ class _Painter:
         """Return an arrow that arrives. It is pale and hollow without a ``fill``, and bent if it stays on its lane."""
         style = f'{stroke} stroke-width="1.3"'
         if fill is None:
-            self._symbols.add("pale")
+            self.symbols.add("pale")
             style = f'{stroke} stroke-opacity="0.5"'
         x0, y0 = start
         x1, y1 = end
@@ -306,26 +333,26 @@ class _Painter:
     def _label(
         self, time_s: float, x: float, y: float, text: str, style: str, *, is_above: bool, is_needed: bool = False
     ) -> None:
-        """Write a text beside a point of a lane. If there is no room, it is left out unless it ``is_needed``."""
+        """Write a text beside a point of a lane. Without room there, it is left out or, if it ``is_needed``, moved."""
         text = short(text, LABEL_CHARACTERS_MAX)
         width = text_width(text, is_bold="font-weight" in style)
         place = self._placer.place(x, y, width, is_above=is_above, is_needed=is_needed)
         if place is not None:
             left, baseline = place
             box = f'x="{left - 1:.1f}" y="{baseline - 10:.1f}" width="{width + 2:.1f}" height="13" rx="2"'
-            label = _text(left + width / 2, baseline, text, f'{style} text-anchor="middle"')
+            label = text_element(left + width / 2, baseline, text, f'{style} text-anchor="middle"')
             self._labels.append(self._timed(time_s, f'<rect {ink("paper")} fill-opacity="0.8" {box}/>{label}'))
 
     # steps
 
     def _marks(self, step: Step) -> str:
-        if step.lane == NO_LANE:
+        if step.lane not in self._y:
             return ""
         x = self._x(step)
         y = self._y[step.lane]
         parts = []
         if step.kind is Kind.TIMER:
-            self._symbols.add("timer")
+            self.symbols.add("timer")
             circle = f'cx="{x:.1f}" cy="{y}" r="6.5"'
             parts.append(f"<circle {ink('paper')} {circle}/><circle {ink('s-ink')} {circle}/>")
             parts.append(f'<path {ink("s-ink")} d="M{x:.1f} {y - 4}v4h3.5"/>')
@@ -346,7 +373,7 @@ class _Painter:
         delivered = [event for event in step.outcomes if event.kind == "deliver"]
         if not delivered:
             return ""
-        self._symbols.add("decision")
+        self.symbols.add("decision")
         is_evidence = any(id(event) in self._evidence for event in delivered)
         look = ink("fault" if is_evidence else "ink")
         text = _delivered_text(step) + " !" * is_evidence
@@ -358,7 +385,7 @@ class _Painter:
     def _shares_label(self, step: Step) -> bool:
         """Return whether all deliveries of a step's column are equal, and the label of a lower one serves for it."""
         of_step = self._drawing.columns.of_step
-        beside = [other for other, column in of_step.items() if column == of_step[step] and other.outcomes]
+        beside = [other for other in self._steps if of_step[other] == of_step[step] and other.outcomes]
         are_equal = len(set(map(_delivered_text, beside))) == 1
         return are_equal and any(self._y[other.lane] > self._y[step.lane] for other in beside)
 
@@ -384,7 +411,10 @@ def _client_text(event: Event) -> str:
     value = data["value"]
     if _RECORD.match(value):  # the journal has only its repr
         value = _FIELD_NAME.sub("", _RECORD.sub("(", value))
-    return "ok" if value == "None" else f"returns {value}"
+    if value.startswith(("(", "[", "{")):  # a collection is written as in the reasons, unless its repr was shortened
+        with contextlib.suppress(ValueError, SyntaxError, TypeError):
+            value = plain_text(ast.literal_eval(value))
+    return f"returns {value}"
 
 
 def _duration(seconds: float) -> str:
@@ -401,7 +431,7 @@ def _before(start: tuple[float, float], end: tuple[float, float], gap: float) ->
     return start[0] + (end[0] - start[0]) * share, start[1] + (end[1] - start[1]) * share
 
 
-def _text(x: float, y: float, text: str, style: str) -> str:
+def text_element(x: float, y: float, text: str, style: str) -> str:
     return f'<text {style} x="{x:.1f}" y="{y:.1f}">{escape(text)}</text>'
 
 
@@ -413,7 +443,3 @@ def _cross(x: float, y: float, radius: float, stroke: str, width: float) -> str:
     size = 2 * radius
     outline = f"M{x - radius:.1f} {y - radius:.1f}l{size} {size}m0 {-size}l{-size} {size}"
     return f'<path {stroke} stroke-width="{width}" d="{outline}"/>'
-
-
-def _dark_style_sheet() -> str:
-    return dark_style_sheet(SCOPE, tuple((f"t{index}", color) for index, color in enumerate(TYPE_COLORS["dark"])))

@@ -7,6 +7,7 @@ import contextlib
 import re
 from collections import Counter
 from dataclasses import dataclass, replace
+from itertools import groupby
 from random import Random
 from xml.etree import ElementTree
 
@@ -80,16 +81,20 @@ def name_of(send, field="name"):
     return name and ("/" in send.data["function"], *name)
 
 
+def lanes_in(root):
+    """Return the name of the lane at each height, in all rows."""
+    return {float(text.get("y")) - 4: text.text for text in root.findall(f"{SVG}g[@data-lanes]/{SVG}text")}
+
+
 def arrows_in(svg):
     """Read the sender, receiver and horizontal ends of each arrow with a head from the picture itself."""
     root = ElementTree.fromstring(svg)
-    names = root.find(f"{SVG}g[@data-lanes]")
-    lanes = {float(text.get("y")) - 4: text.text for text in names.iter(f"{SVG}text")}
+    lanes = lanes_in(root)
     for group in root.iter(f"{SVG}g"):
         paths = [re.match(r"M([\d.]+) ([\d.]+)(.)", path.get("d")) for path in group.findall(f"{SVG}path")]
         if [path[3] for path in paths] == ["Q", "L"]:
             shaft, head = paths
-            yield lanes[float(shaft[2])], lanes[float(head[2])], float(shaft[1]), float(head[1])
+            yield lanes.get(float(shaft[2])), lanes[float(head[2])], float(shaft[1]), float(head[1])
 
 
 def run_chatter(seed, channels, actions, pause_s=0):
@@ -156,6 +161,11 @@ def test_arrows_are_true_and_every_message_is_drawn_or_counted(seed):
     between_nodes = Counter(arrow[:2] for arrow in in_picture if "client" not in arrow[0] + arrow[1])
     assert between_nodes == Counter(message[1:3] for message in drawn if message.arrives_px is not None)
 
+    wrapped = message_diagram(drawn_from, width_px_max=500, **options).svg()
+    assert int(ElementTree.fromstring(wrapped).get("width")) <= 500
+    assert Counter(arrow[1] for arrow in arrows_in(wrapped)) == Counter(arrow[1] for arrow in in_picture)
+    assert all(0 < leaves_px <= arrives_px < 500 for *_, leaves_px, arrives_px in arrows_in(wrapped))
+
 
 @pytest.mark.parametrize("seed", range(10))
 def test_a_reaction_names_the_callback_of_its_trigger(seed):
@@ -198,7 +208,8 @@ def test_one_request_can_be_selected(raft):
         assert raft.message_diagram(request=request).phases == ["AppendEntries", "AppendReply"]
 
 
-def test_an_unreadable_diagram_asks_for_a_selection(raft):
+def test_an_unreadable_diagram_asks_for_a_selection(raft, monkeypatch):
+    monkeypatch.setattr("gostore.viz.messages.diagram.ROWS_MAX", 3)
     with pytest.raises(UnreadableDiagram, match=r"request= \(0 for write at n\d\), since_s="):
         raft.message_diagram(idle=True)
     with gs.simulate(gs.algorithms.ChangRoberts, 30) as ring, pytest.raises(UnreadableDiagram, match="30 nodes"):
@@ -363,3 +374,34 @@ def test_the_reasons_continue_after_an_oracle_has_reported_a_crash():
     diagram = cluster.message_diagram()
     assert diagram.phases.count("Election") == 2
     assert any("suspects the leader n3" in reason for reason in diagram.reasons)
+
+
+@pytest.mark.parametrize("width_px", [420, WIDE])
+def test_a_node_is_dotted_from_its_crash_to_its_restart_and_then_runs_again(width_px):
+    with gs.simulate(Seller, 2, latency=0.1) as cluster:
+        for action in (cluster.faults.kill_sync, cluster.faults.restart_sync):
+            action("n2")
+            for price in range(1, 5):
+                cluster.ask_sync("n1", "sell", price)
+                cluster.wait_settled_sync()
+
+    def dotted_parts(**options):
+        root = ElementTree.fromstring(cluster.message_diagram(width_px_max=width_px, **options).svg())
+        lines = [line for line in root.findall(f"{SVG}line") if lanes_in(root)[float(line.get("y1"))] == "n2"]
+        return [is_dotted for is_dotted, _ in groupby("stroke-dasharray" in line.attrib for line in lines)]
+
+    assert dotted_parts() == [False, True, False]
+    assert dotted_parts(request=1) == [True]
+    assert dotted_parts(request=-1) == [False]
+
+
+def test_each_node_has_its_own_client_and_each_reply_its_value():
+    class Parrot:
+        def on_request(self, request):
+            request.reply(*request.args)
+
+    with gs.simulate(Parrot, 2) as cluster:
+        cluster.ask_sync("n1", "say", None)
+        assert {"client", "returns None"} <= set(texts_in(cluster.message_diagram()))
+        cluster.ask_sync("n2", "say", {"n2": 1})
+        assert {"client of n1", "client of n2", "returns {n2: 1}"} <= set(texts_in(cluster.message_diagram()))
