@@ -47,7 +47,8 @@ from gostore.viz.film.playback import player_data, shots_of
 from gostore.viz.live.counterexample_films import FilmColors
 from gostore.viz.live.film_player import FilmPlayer
 from gostore.viz.live.widget import ClusterView, film_of
-from gostore.viz.messages.diagram import MessageDiagram, message_diagram
+from gostore.viz.messages.diagram import MessageDiagram, message_diagram, rows_for_player
+from gostore.viz.static_image import can_be_replaced
 
 if TYPE_CHECKING:
     from gostore.public_types import MessageDiagramOptions
@@ -56,12 +57,6 @@ NODES_MAX: Final = 100
 """Nobody could follow the steps of more nodes."""
 DIAGRAM_NODES_MAX: Final = 7
 """The diagram of more nodes would not fit beside the film."""
-DIAGRAM_WIDTH_PX_MAX: Final = 12_000
-"""The diagram scrolls with the film, so it may be much wider than a figure."""
-NO_DIAGRAM: Final = (
-    "A message diagram of these {} nodes would not fit here. In your own run, select some of them with the "
-    "argument nodes of cluster.message_diagram()."
-)
 
 LATENCY_S: Final = 0.005
 """The latency of an undeclared simulation. It is constant, so that the messages of a phase arrive together."""
@@ -87,8 +82,10 @@ class Demonstration(FilmPlayer):
     screen shows: ``headlines``, ``diagram`` and ``caption`` belong to the film that ``gs.demo`` was asked for.
     """
 
-    figure = traitlets.Unicode().tag(sync=True)
+    diagram_rows = traitlets.Unicode().tag(sync=True)
     autoplay = traitlets.Bool(default_value=True).tag(sync=True)
+    continuous = traitlets.Bool().tag(sync=True)
+    """Whether the film plays on at each caption. Set it before the player is displayed."""
     rules: Any = traitlets.Dict().tag(sync=True)
     films: Any = traitlets.Dict().tag(sync=True)
 
@@ -103,7 +100,11 @@ class Demonstration(FilmPlayer):
     ) -> None:
         """``rules`` has the mistakes of the switch, and ``first`` names the one that ``film`` shows, if any."""
         super().__init__(_narrated(film, diagram))
-        self.figure = film.figure
+        self.diagram_rows = film.figure
+        self.figure = "" if diagram is None else diagram.svg()
+        """The SVG of the whole diagram."""
+        self._correct_film: Film | None = None
+        """The film of the script, if the switch has made it."""
         self.diagram: MessageDiagram | None = diagram
         """The message diagram of the run, or None if it would be unreadable."""
         self._draw_diagram = draw
@@ -113,12 +114,16 @@ class Demonstration(FilmPlayer):
             self._other_films = [name for name in ("", *rules.mistakes) if name != first]
             mistakes = [{"name": one.name, "rule": one.rule, "summary": one.summary} for one in rules.mistakes.values()]
             self.rules = {"texts": rules.texts, "mistakes": mistakes, "first": first}
-            self.on_msg(self._on_message)
+            self.can_take_over = can_be_replaced()
 
     def _on_message(self, _widget: object, content: Any, _buffers: object) -> None:
         match content:
             case {"type": "film", "name": name} if name in self._other_films:
                 self._add_film(name)
+            case {"type": "take_over", "frame": int(frame), "film": ""} if self._correct_film is not None:
+                self._take_over(self._correct_film, frame)
+            case _:
+                super()._on_message(_widget, content, _buffers)
 
     def _add_film(self, name: str) -> None:
         """Give the switch the film of a mistake or, for "", that of the correct algorithm."""
@@ -127,6 +132,8 @@ class Demonstration(FilmPlayer):
         correct = None if self.rules["first"] else self._film
         played = _play_mistake(self._rules.mistakes[name], correct) if name else _play_script(self._rules.entry)
         film = _narrated(played.film, played.diagram)
+        if not name:
+            self._correct_film = film
         self.films = self.films | {name: {"playback": player_data(shots_of(film)), "figure": film.figure}}
 
     def film(self) -> Self:
@@ -165,13 +172,13 @@ class Demonstration(FilmPlayer):
         for name in self._other_films:
             self._add_film(name)
         mistakes = () if self._rules is None else self._rules.mistakes
-        write_page(self._shots, path, self.figure, anchors=mistakes, rules=self.rules, films=self.films)
+        write_page(self._shots, path, self.diagram_rows, anchors=mistakes, rules=self.rules, films=self.films)
         return path
 
 
 def _narrated(film: Film, diagram: MessageDiagram | None) -> Film:
     film.is_narrated = True
-    film.figure = "" if diagram is None else diagram.svg()
+    film.figure = "" if diagram is None else rows_for_player(diagram)
     return film
 
 
@@ -304,12 +311,14 @@ def _play_mistake(mistake: ClassicMistake, correct: Film | None = None) -> _Play
 def _play_script(cls: type, size: Size | None = None, declared: Presentation | None = None) -> _Played:
     """Film the script. If it does not fit the ``size`` that the user has chosen, film the default workload."""
     declared = declared or presentation_of(cls)
-    scenario = None if declared.simulation or declared.script or declared.requests else _scenario_of(cls, size)
+    scenario = None if declared.simulation or declared.script else _scenario_of(cls, size)
     simulation = declared.simulation(cls) if declared.simulation else _simulate(cls, scenario, size)
     if not isinstance(simulation, SimProtocolCluster):
         raise BadRequest(f"the simulation of {cls.__name__} must return gs.simulate(cls, ...), got {simulation!r:.60}")
     if declared.script is not None:  # it may break an assumption in order to show what happens then
         simulation.model_watch.may_warn = False
+    # An inherited script may name figures that the subclass has replaced.
+    is_own_story = all(presentation_of(base).script is not declared.script for base in cls.__bases__)
     with simulation as cluster:
         if declared.simulation and size is not None and not _has_size(cluster, size):
             return _play_script(cls, size, _without_script(cls, declared))
@@ -322,11 +331,12 @@ def _play_script(cls: type, size: Size | None = None, declared: Presentation | N
                 if not isinstance(error, AssertionError | GoStoreError):
                     raise
                 _report_deviation(cls, view, error)
+                is_own_story = False
             draw = partial(message_diagram, cluster.events)
             diagram = _diagram_of(cluster, draw)
-            if diagram is None and len(cluster.nodes) > DIAGRAM_NODES_MAX:
-                view.caption(NO_DIAGRAM.format(len(cluster.nodes)))
-            return _Played(film_of(view), diagram, draw)
+            film = film_of(view, checks_figures=is_own_story)
+            film.is_abridged = declared.cls is not None
+            return _Played(film, diagram, draw)
 
 
 def _has_size(cluster: SimProtocolCluster, size: Size) -> bool:
@@ -363,7 +373,7 @@ def _send_requests(
     """The script of a class that declares none."""
     names = list(cluster.nodes)
     requests = [(names[0], kind, args) for kind, *args in declared.requests]
-    if scenario is not None:
+    if scenario is not None and not requests:
         clients = parse_client_requests(scenario.ask, cluster.topology or names)
         requests = [(names[request.node], request.kind, list(request.args)) for client in clients for request in client]
     for node, kind, args in requests:
@@ -390,7 +400,7 @@ def _diagram_of(cluster: SimProtocolCluster, draw: Callable[..., MessageDiagram]
             return None
         draw = partial(draw, request=0, title="Only the first request, and the nodes that it reaches")
     try:
-        diagram = draw(width_px_max=DIAGRAM_WIDTH_PX_MAX)
+        diagram = draw()
     except BadRequest:  # it is unreadable, or the request has reached no node
         return None
     nodes = {node for message in diagram.messages for node in (message.sender, message.receiver)}

@@ -40,10 +40,10 @@ def test_pbft_plays_a_write_with_its_reasons_beside_the_diagram_of_its_paper():
     assert {node["role"] for node in frames_in(played.playback)[1]["picture"]["nodes"]} == {"primary", "backup"}
 
 
-def test_a_demonstration_of_many_nodes_draws_its_first_request_or_says_that_it_has_no_diagram():
+def test_a_demonstration_of_many_nodes_draws_its_first_request_or_has_no_diagram():
     lookup = gs.demo(gs.algorithms.Chord).diagram.messages
     assert {message.sender for message in lookup} == {"n1", "n11", "n12", "n15", "n2"}
-    assert "cluster.message_diagram()" in gs.demo(gs.algorithms.ColeVishkin).headlines[-1]
+    assert gs.demo(gs.algorithms.ColeVishkin).diagram is None
 
 
 def test_a_subclass_with_a_mistake_plays_the_same_story_until_it_departs():

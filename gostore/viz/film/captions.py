@@ -29,6 +29,8 @@ class Caption(NamedTuple):
     pause_s: float
     waits: bool
     """Whether a page stops here until the reader presses Play."""
+    figures: tuple[str, ...] = ()
+    """The beginnings of the titles of the figures that it is about."""
 
 
 class Captions:
@@ -58,11 +60,25 @@ class Captions:
         """Return the caption that is shown at a position, or ""."""
         return next((entry.text for entry in reversed(self.entries) if entry.position <= position), "")
 
+    def figures_at(self, position: Position) -> tuple[str, ...]:
+        """Return the figures of the caption that is shown at a position."""
+        return next((entry.figures for entry in reversed(self.entries) if entry.position <= position), ())
+
     def until(self, position: Position) -> Captions:
         """Return a copy without the captions after a position."""
         earlier = Captions()
         earlier.entries = [entry for entry in self.entries if entry.position <= position]
         return earlier
+
+
+def figure_names(figure: object) -> tuple[str, ...]:
+    """Validate a caption's argument ``figure``. Raises :class:`BadRequest`."""
+    if figure is None:
+        return ()
+    names = figure if isinstance(figure, list | tuple) else [figure]
+    if not all(isinstance(name, str) and name for name in names):
+        raise BadRequest(f'figure must be the beginning of a title, such as "Votes", or a list, got {figure!r:.60}')
+    return tuple(names)
 
 
 def check_seconds(name: str, value: object, most: float) -> None:

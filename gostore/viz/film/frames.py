@@ -97,8 +97,12 @@ class Film:
         self.is_stepwise = is_stepwise
         self.is_narrated = False
         """Whether the steps are the headlines even during a caption, as in a demonstration."""
+        self.is_abridged = False
+        """Whether the player leaves out the frames of heartbeats and machinery."""
+        self.resume: Callable[[Position], Any] | None = None
+        """Opens a live view that continues the filmed simulation from a position."""
         self.figure = ""
-        """The SVG of the message diagram that stands beside the film, or ""."""
+        """The rows of the message diagram that stands beside the film, or ""."""
         self.thinned_until_s = -math.inf
         """The time up to which frames have been left out."""
 

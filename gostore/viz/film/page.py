@@ -38,7 +38,7 @@ showFilmPage("{data}", document.getElementById("film"));
 def write_page(
     shots: Sequence[Shot], path: Path, figure: str = "", anchors: Iterable[str] = (), **traits: object
 ) -> None:
-    """Write the player, the shots and the SVG ``figure`` beside them to ``path``. Raises ``OSError``.
+    """Write the player, the shots and the rows of the diagram ``figure`` beside them to ``path``. Raises ``OSError``.
 
     ``anchors`` are the fragments of an address that the player acts on. ``traits`` are further data for the player, as
     a widget would have them.
@@ -50,6 +50,6 @@ def write_page(
         anchors="".join(f'<a id="{escape(name)}"></a>' for name in anchors),
         style=style(),
         script=script(),
-        data=packed({"playback": player_data(shots), "figure": figure, **traits}, level=6),
+        data=packed({"playback": player_data(shots), "diagram_rows": figure, **traits}, level=6),
     )
     write_output(path, _SAVED_FILM, page)

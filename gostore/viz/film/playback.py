@@ -9,15 +9,17 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from gostore.trace.export import TESTBED
 from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import Picture
+from gostore.viz.film.abridging import abridge, is_mostly_explained
 from gostore.viz.film.captions import PAUSE_S, Caption
 from gostore.viz.film.deltas import Delta, deltas_of
+from gostore.viz.film.focus import FocusChooser
 from gostore.viz.film.frames import FINISHED, Film, Frame, frame_signature, thin_out
 from gostore.viz.film.waves import merge_waves
 
@@ -58,6 +60,16 @@ class Shot:
     """The caption that begins with this shot."""
     hop: int = 0
 
+    @property
+    def is_stop(self) -> bool:
+        """Whether the player waits here unless it plays continuously. A caption with a pause of its own does not."""
+        if self.caption is None:
+            return bool(self.frame.picture.get("is_marked"))
+        return bool(self.frame.picture.get("chapter")) and self.caption.pause_s == PAUSE_S
+
+    def with_picture(self, picture: Picture) -> Shot:
+        return replace(self, frame=replace(self.frame, picture=picture))
+
     def svg(self) -> str:
         """Return the shot as a still."""
         frame = self.frame
@@ -90,7 +102,24 @@ def shots_of(film: Film) -> list[Shot]:
             if text or caption.waits or not shots:
                 still = replace(_for_playback(frame, text), pulses=(), walkthrough={})
                 shots.append(Shot(still, max(caption.pause_s, FRAME_S_MIN), caption))
-    return list(_narrated(shots)) if film.is_narrated else shots
+    if film.is_abridged:
+        shots = _abridged(shots)
+    return list(_focused(_narrated(shots) if film.is_narrated else shots))
+
+
+def _abridged(shots: list[Shot]) -> list[Shot]:
+    pictures = [shot.frame.picture for shot in shots]
+    if not is_mostly_explained(pictures):
+        return shots
+    kept = abridge(pictures, [shot.caption is not None for shot in shots])
+    return [shot.with_picture(picture) for shot, picture in zip(shots, kept, strict=True) if picture is not None]
+
+
+def _focused(shots: Iterable[Shot]) -> Iterator[Shot]:
+    chooser = FocusChooser()
+    for shot in shots:
+        picture = shot.frame.picture
+        yield shot.with_picture(picture | {"focus": chooser.focus_of(picture, shot.caption)})
 
 
 def _narrated(shots: Sequence[Shot]) -> Iterator[Shot]:
@@ -104,6 +133,12 @@ def _narrated(shots: Sequence[Shot]) -> Iterator[Shot]:
             if shot.caption.pause_s == PAUSE_S:
                 duration_s = max(PAUSE_S, len(shot.caption.text) / CAPTION_CHARACTERS_PER_S)
             picture["story"] = {"head": "", "more": ""}
+        elif picture.get("is_marked"):
+            head = picture["story"]["head"]
+            duration_s = len(head + picture["story"]["more"]) / CAPTION_CHARACTERS_PER_S
+            picture["caption"] = ""
+        elif not picture["story"]["head"]:
+            head = ""
         elif not head and picture["caption"] and picture.get("is_routine"):
             duration_s = ROUTINE_S  # the caption stays until a step has something to say
             picture["story"] = {"head": "", "more": ""}
@@ -113,7 +148,7 @@ def _narrated(shots: Sequence[Shot]) -> Iterator[Shot]:
             head = own_head
             more = "" if _begins_next_chapter(shots, index) else picture["caption"] or picture["story"]["more"]
             picture |= {"caption": "", "story": {"head": head, "more": more}}
-        yield replace(shot, frame=replace(shot.frame, picture=picture), duration_s=duration_s)
+        yield replace(shot.with_picture(picture), duration_s=duration_s)
 
 
 def _begins_next_chapter(shots: Sequence[Shot], index: int) -> bool:
@@ -167,6 +202,7 @@ def player_data(shots: Sequence[Shot]) -> list[Delta]:
             data = _frame_data(shot.frame, round(time_s, 3))
             data["pulses"] = [[*pulse[:4], data["t"]] for pulse in shot.frame.pulses]
             data["waits"] = shot.caption is not None and shot.caption.waits
+            data["is_stop"] = shot.is_stop
             yield data | {"walkthrough": shot.frame.walkthrough, "hop": shot.hop}
             time_s += shot.duration_s
 
@@ -228,6 +264,7 @@ def excerpt(film: Film, since_s: float = 0.0, until_s: float = math.inf) -> Film
     """Return the part of a film between two times. It begins with the frame and caption that hold at ``since_s``."""
     part = Film(is_stepwise=film.is_stepwise)
     part.thinned_until_s = film.thinned_until_s
+    part.resume = film.resume
     earlier = [frame for frame in film.frames if frame.position.time_s < since_s]
     part.frames = [*earlier[-1:], *(frame for frame in film.frames if since_s <= frame.position.time_s <= until_s)]
     part.frames = part.frames or film.frames[:1]

@@ -4,38 +4,79 @@ from __future__ import annotations
 
 import math
 import warnings
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
 import traitlets
 
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.core.usage_hints import FinishedResult
 from gostore.core.user_arguments import is_exact_int
 from gostore.protocol.layer_views import Hide
-from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds
+from gostore.sim.rerun import discard
+from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds, figure_names
 from gostore.viz.film.export import is_film_path, save_film
+from gostore.viz.film.focus import describe_missing_figure
 from gostore.viz.film.frames import Film
 from gostore.viz.film.picture_view import PictureView
 from gostore.viz.film.playback import Shot, player_data, shots_of, stored_animation
 from gostore.viz.live.counterexample_films import StepNotes, film_counterexample
 from gostore.viz.live.journal_film import film_of_journal
 from gostore.viz.protocol_state.encodings import Encodings
+from gostore.viz.static_image import can_be_replaced
 
 
 class FilmPlayer(PictureView, FinishedResult):
     """A widget that plays a film from its start. ``view.film()`` and ``gs.explore(...).film()`` return one."""
 
     playback: Any = traitlets.List().tag(sync=True)
+    can_take_over = traitlets.Bool().tag(sync=True)
+    _taken_over: tuple[Any, Any] | None = None
+    """The live view that the button "Take over" has opened, and its cluster."""
 
     def __init__(self, film: Film) -> None:
         self._film = film
         self._shots = shots_of(film)
         first = self._shots[0].frame
         super().__init__(picture=first.picture, ring=first.ring, playback=player_data(self._shots))
+        self.can_take_over = film.resume is not None and can_be_replaced()
+        self.on_msg(self._on_message)
+
+    def _on_message(self, _widget: object, content: Any, _buffers: object) -> None:
+        match content:
+            case {"type": "take_over", "frame": int(frame)}:
+                self._take_over(self._film, frame)
+            case {"type": "hand_back"}:
+                self._hand_back()
+
+    def _take_over(self, film: Film, frame: int) -> None:
+        """Open a live view that continues the simulation from a frame, and tell the page where it is."""
+        self._hand_back()
+        shots = shots_of(film)
+        try:
+            if film.resume is None or not 0 <= frame < len(shots):
+                raise BadRequest("this frame is not part of a simulation")
+            view = film.resume(shots[frame].frame.position)
+        except GoStoreError as error:
+            self.send({"type": "taken_over", "error": f"The simulation cannot continue: {error.message}"})
+            return
+        self._taken_over = view, view.cluster
+        self.send({"type": "taken_over", "place": view.place})
+
+    def _hand_back(self) -> None:
+        if self._taken_over is not None:
+            view, cluster = self._taken_over
+            self._taken_over = None
+            view.close()
+            discard(cluster)
+
+    def close(self) -> None:
+        """Close the player, and the simulation that its reader has taken over."""
+        self._hand_back()
+        super().close()
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} of {plural(len(self.picture['nodes']), 'node')}>"
@@ -53,6 +94,7 @@ class FilmPlayer(PictureView, FinishedResult):
         wait: bool = False,
         step: int | None = None,
         time_s: float | None = None,
+        figure: str | Sequence[str] | None = None,
     ) -> None:
         """Add a caption at a step or a time, by default at the start.
 
@@ -62,6 +104,8 @@ class FilmPlayer(PictureView, FinishedResult):
             wait: Whether a saved page stops here until its reader presses Play.
             step: The step at which the caption begins.
             time_s: The time at which it begins instead.
+            figure: The title of the figure that the text is about, or its beginning; or a list of these. The default
+                is the figure that has changed last. "Messages" is the message diagram of a demonstration.
 
         Raises:
             BadRequest: An argument is invalid, or both ``step`` and ``time_s`` are given.
@@ -75,7 +119,10 @@ class FilmPlayer(PictureView, FinishedResult):
             position = Position(time_s, math.inf)
         if step is not None:
             position = self._position_of(step)
-        self._film.captions.add(Caption(text, position, pause_s, wait))
+        caption = Caption(text, position, pause_s, wait, figure_names(figure))
+        if problem := describe_missing_figure([caption], (frame.picture for frame in frames)):
+            raise BadRequest(problem)
+        self._film.captions.add(caption)
         self._shots = shots_of(self._film)
         self.playback = player_data(self._shots)
         self._keep()

@@ -5,14 +5,18 @@ from __future__ import annotations
 import contextlib
 import math
 import warnings
+from collections.abc import Sequence
+from functools import partial
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.protocol.class_loading import Program
 from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.rerun import StepIndex, discard
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds
+from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds, figure_names
+from gostore.viz.film.focus import describe_missing_figure
 from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
 from gostore.viz.film.playback import excerpt, rewind_data
 from gostore.viz.live.journal_film import film_before_view
@@ -41,6 +45,7 @@ class Filming(Steering):
     _drawings = 0
     _shows_past = False
     _has_time_bar = True
+    _checks_figures = True
     _had_steps = False
     """Whether the view has shown a simulated protocol, whose film is made by repeating its steps."""
 
@@ -52,6 +57,7 @@ class Filming(Steering):
         wait: bool = False,
         step: int | None = None,
         time_s: float | None = None,
+        figure: str | Sequence[str] | None = None,
     ) -> None:
         """Make a text the headline, from the moment that is shown until the next caption. A saved film pauses there.
 
@@ -61,6 +67,8 @@ class Filming(Steering):
             wait: Whether a saved page stops here until its reader presses Play.
             step: Attach the caption to this earlier step of a simulated protocol instead.
             time_s: Attach the caption to this earlier time instead.
+            figure: The title of the figure that the text is about, or its beginning; or a list of these. The default
+                is the figure that has changed last. "Messages" is the message diagram of a demonstration.
 
         Raises:
             BadRequest: An argument is invalid, or the run has not reached that step or time.
@@ -78,7 +86,7 @@ class Filming(Steering):
             with self._exclusive():
                 position = Position(*self._runs().index().position_of(step))
         with self._drawing:
-            self._film.captions.add(Caption(text, position, pause_s, wait))
+            self._film.captions.add(Caption(text, position, pause_s, wait, figure_names(figure)))
         self._show_now()
 
     def _present_s(self) -> float:
@@ -179,6 +187,10 @@ class Filming(Steering):
                 f"film leaves out some of those up to {thinned_until_s:.1f} s. The part from "
                 f"since_s={math.ceil(thinned_until_s)} on is complete; in a long run, save each part soon after it ends"
             )
+        if self._checks_figures and (since_s, until_s) == (0, math.inf):
+            pictures = (frame.picture for frame in film.frames)
+            if problem := describe_missing_figure(film.captions.entries, pictures):
+                _warn(problem)
         if len(film.frames) == 1:
             _warn("this film has one frame, because nothing has happened yet; let time pass, as with view.step(1)")
         return film
@@ -192,12 +204,30 @@ class Filming(Steering):
             waves = None if every_step else film_waves(index, steps, self._watch(), self._film.captions)
             film = waves or film_steps(index, steps, self._watch())[0]
         film.captions = self._film.captions
+        film.resume = partial(_resume, index, self._watch())
         if waves is None and steps.stride > 1:
             _warn(
                 f"this run is too long for a film of every step, so the film shows one in {steps.stride:,} of its "
                 f"{steps.last - steps.first:,} steps. To show all of them, choose a part with since_s= and until_s="
             )
         return film
+
+
+def _resume(index: StepIndex, encodings: Encodings, position: Position) -> Any:
+    """Repeat a run up to a position, and return a live view of it. The caller must stop the view's cluster."""
+    rerun = index.rerun()
+    try:
+        while position_of(rerun.cluster).order < position.order:
+            if not rerun.run_to_fault_or_step(rerun.steps + 1):
+                break
+        rerun.begin_branch()
+        view = rerun.cluster.view()
+    except BaseException:
+        discard(rerun.cluster)
+        raise
+    view._watch().encode(encodings)
+    view._show_now()
+    return view
 
 
 def _warn(text: str) -> None:

@@ -250,8 +250,12 @@ def film_cluster(
         return view.film(since_s=since_s, until_s=until_s, every_step=every_step)
 
 
-def film_of(view: ClusterView) -> Film:
-    """Return the film of a view's whole run, for a player of another kind than that of :meth:`ClusterView.film`."""
+def film_of(view: ClusterView, *, checks_figures: bool = True) -> Film:
+    """Return the film of a view's whole run, for a player of another kind than that of :meth:`ClusterView.film`.
+
+    With ``checks_figures``, it warns of a caption that names a figure which the film lacks.
+    """
+    view._checks_figures = checks_figures
     return view._final_film(None, None)
 
 

@@ -7,13 +7,11 @@ from typing import Any, Final
 
 from gostore.figures import Element, Ring, Row, Tally, Tree
 from gostore.viz.state_figures.ring import draw_ring
-from gostore.viz.state_figures.shapes import Drawing, Part
+from gostore.viz.state_figures.shapes import WIDE_PX, WIDTH_PX, Drawing, Part
 from gostore.viz.state_figures.tables import draw_table, draw_tallies
 from gostore.viz.state_figures.tree import draw_tree
 
 FIGURES_MAX: Final = 8
-STRIP_ROWS_MAX: Final = 5
-"""A figure with more rows is tall: it needs a column beside the message diagram, instead of a strip above it."""
 
 _LAYOUTS: Final[dict[type, Callable[[Drawing, Any, Mapping[str, str]], None]]] = {
     Ring: draw_ring,
@@ -29,7 +27,8 @@ def figures_of(
 ) -> list[dict[str, Any]]:
     """Return the figures for a picture. ``elements`` has those of each node, and ``labels`` the nodes' shown names.
 
-    A node that is ``down`` keeps its last row, tree and place, but collects no votes.
+    A node that is ``down`` keeps its last row, tree and place, but collects no votes. A figure whose texts do not
+    fit also has a ``wide`` layout.
     """
     groups: dict[type, dict[str, list[Part[Element]]]] = {kind: {} for kind in _LAYOUTS}
     for node, own in elements.items():
@@ -38,13 +37,17 @@ def figures_of(
             if kind is not Tally or node not in down:
                 groups[kind].setdefault(element.title, []).append(Part(node, element, node in down))
     listed = [(kind, title, parts) for kind, titles in groups.items() for title, parts in titles.items()]
-    drawings = []
-    for kind, title, parts in listed[:FIGURES_MAX]:
-        drawing = Drawing(title)
-        _LAYOUTS[kind](drawing, parts, labels)
-        drawing.paragraph(next((part.element.note for part in parts if part.element.note), ""), "muted")
-        drawings.append(drawing)
-    if len(listed) > FIGURES_MAX:
-        drawings[-1].paragraph(f"figures not drawn: {len(listed) - FIGURES_MAX:,}", "muted")
-    are_tall = (kind in (Ring, Tree) or len(parts) > STRIP_ROWS_MAX for kind, _, parts in listed)
-    return [drawing.to_picture() | {"is_tall": is_tall} for drawing, is_tall in zip(drawings, are_tall, strict=False)]
+    figures = []
+    for number, (kind, title, parts) in enumerate(listed[:FIGURES_MAX], 1):
+        layouts = []
+        for width in (WIDTH_PX, *WIDE_PX):
+            drawing = Drawing(title, width)
+            _LAYOUTS[kind](drawing, parts, labels)
+            drawing.paragraph(next((part.element.note for part in parts if part.element.note), ""), "muted")
+            if number == FIGURES_MAX < len(listed):
+                drawing.paragraph(f"figures not drawn: {len(listed) - FIGURES_MAX:,}", "muted")
+            layouts.append(drawing.to_picture())
+            if not drawing.is_cut:
+                break
+        figures.append(layouts[0] | {"wide": layouts[-1]} if len(layouts) > 1 else layouts[0])
+    return figures

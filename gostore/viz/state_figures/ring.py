@@ -9,10 +9,9 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from gostore.figures import Ring
-from gostore.viz.state_figures.shapes import LINE_PX, WIDTH_PX, Drawing, Part, fitted
+from gostore.viz.state_figures.shapes import LINE_PX, Drawing, Part
 
 RADIUS_PX: Final = 68
-LABEL_PX: Final = WIDTH_PX / 2 - RADIUS_PX - 6
 NAMED_MAX: Final = 24
 """Of more nodes and keys, only the keys and the nodes on paths are named."""
 DOTS_MAX: Final = 200
@@ -34,7 +33,7 @@ def draw_ring(drawing: Drawing, parts: Sequence[Part[Ring]], labels: Mapping[str
     keys = dict([key for part in parts if not part.is_down for key in part.element.keys.items()][:LOOKUPS_MAX])
     visited = {node for part in lookups for node in (part.node, *part.element.path)}
     half_height = RADIUS_PX + 2.5 * LINE_PX
-    centre = complex(WIDTH_PX / 2, drawing.bottom + half_height)
+    centre = complex(drawing.width / 2, drawing.bottom + half_height)
     points = {node: _point(centre, turn) for node, (turn, _) in places.items()}
     drawing.circle(centre, RADIUS_PX, "line")
     drawing.line([_point(centre, 0, -4), _point(centre, 0, 4)])
@@ -86,9 +85,9 @@ def _draw_labels(drawing: Drawing, names: Sequence[Label], centre: complex) -> N
             aside = math.sqrt(max((RADIUS_PX + 9) ** 2 - (y - centre.imag) ** 2, 0))
             x = centre.real + side * max(aside, abs(on_ring.real - centre.real) + 4)
             drawing.line([on_ring, complex(x, y)])
-            room = WIDTH_PX / 2 - abs(x - centre.real) + 6
+            room = drawing.width / 2 - abs(x - centre.real) + 6
             at = complex(x + 2 * side, y + 4)
-            drawing.text(at, fitted(name.text, max(room, LABEL_PX)), name.look, "start" if side == 1 else "end")
+            drawing.text(at, drawing.fitted(name.text, room), name.look, "start" if side == 1 else "end")
             drawing.sentences.append(name.text)
 
 

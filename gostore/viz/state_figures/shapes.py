@@ -16,6 +16,8 @@ from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.palette import GONE, INK, MUTED, PAPER, TYPE_COLORS
 
 WIDTH_PX: Final = 276
+WIDE_PX: Final = (330, 390, 444)
+"""The further widths that are tried for a figure whose texts do not fit. The player has room for them."""
 LETTER_PX: Final = 6.6
 LINE_PX: Final = 14
 BOX_PX: Final = 18
@@ -48,7 +50,10 @@ class Part(NamedTuple, Generic[E]):
 class Drawing:
     """The shapes of one figure, from its title downwards. ``bottom`` is the height that is in use."""
 
-    def __init__(self, title: str) -> None:
+    def __init__(self, title: str, width: int = WIDTH_PX) -> None:
+        self.width = width
+        self.is_cut = False
+        """Whether the width has forced it to shorten or leave out a text."""
         self.title = title
         self.shapes: list[list[Any]] = []
         self.sentences: list[str] = []
@@ -58,7 +63,7 @@ class Drawing:
         self.bottom += 4
 
     def paragraph(self, text: str, look: str, letter_px: float = 6.0) -> None:
-        for line in textwrap.wrap(text, int(WIDTH_PX / letter_px)):
+        for line in textwrap.wrap(text, int(self.width / letter_px)):
             self.bottom += LINE_PX
             self.text(complex(0, self.bottom - 3), line, look)
 
@@ -79,7 +84,7 @@ class Drawing:
         self.line(corners, look, is_closed=True)
         for row, line in enumerate(lines):
             at = corner + complex(width / 2, 13 + LINE_PX * row)
-            self.text(at, fitted(line, width), "inverse" if look == "full" else "ink", "middle")
+            self.text(at, self.fitted(line, width), "inverse" if look == "full" else "ink", "middle")
 
     def arrow(self, start: complex, end: complex) -> None:
         unit = cmath.rect(1, cmath.phase(end - start))
@@ -89,12 +94,14 @@ class Drawing:
 
     def to_picture(self) -> dict[str, Any]:
         text = f"{self.title}. {'. '.join(self.sentences)}"
-        return {"title": self.title, "text": text, "height": round(self.bottom + 3), "shapes": self.shapes}
+        size = {"width": self.width, "height": round(self.bottom + 3)}
+        return {"title": self.title, "text": text, **size, "shapes": self.shapes}
 
-
-def fitted(text: str, width_px: float) -> str:
-    """Shorten a text to the letters that fit into a width."""
-    return short(text, max(int(width_px / LETTER_PX), 2))
+    def fitted(self, text: str, width_px: float) -> str:
+        """Shorten a text to the letters that fit into a width."""
+        letters = max(int(width_px / LETTER_PX), 2)
+        self.is_cut |= len(text) > letters
+        return short(text, letters)
 
 
 def draw_figures(

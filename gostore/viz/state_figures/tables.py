@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from gostore.figures import Row, Tally
-from gostore.viz.state_figures.shapes import BOX_PX, LETTER_PX, LINE_PX, ROWS_MAX, WIDTH_PX, Drawing, Part, fitted
+from gostore.viz.state_figures.shapes import BOX_PX, LETTER_PX, LINE_PX, ROWS_MAX, Drawing, Part
 
-NAME_PX_MAX: Final = 90
+NAME_SHARE_MAX: Final = 1 / 3
 COUNT_PX: Final = 62
 """The room for "3 needed" behind a tally."""
 VOTE_PX: Final = (22, 56)
-"""The least and the greatest width of a vote's box. More votes than fit are drawn as one bar."""
+"""The least and the usual width of a vote's box. More votes than fit are drawn as one bar."""
 CELL_PX_MIN: Final = 26
 CELL_PX_SHORTENED: Final = 60
 """Columns are shortened down to this width, before the first ones are left out."""
@@ -21,11 +21,12 @@ CELL_PX_SHORTENED: Final = 60
 def draw_tallies(drawing: Drawing, parts: Sequence[Part[Tally]], labels: Mapping[str, str]) -> None:
     """Draw a row of boxes for each node, with a bar behind the box that completes the quorum."""
     names = [labels.get(part.node, part.node) for part in parts[:ROWS_MAX]]
-    left = _width_of_names(names)
+    left = _width_of_names(drawing, names)
     for name, (_, tally, _) in zip(names, parts, strict=False):
         top = drawing.bottom + 3
-        room = WIDTH_PX - left - COUNT_PX
-        pitch = min(room / max(tally.among, 1), VOTE_PX[1])
+        room = drawing.width - left - COUNT_PX
+        letters = max((len(text) for vote in tally.votes.items() for text in vote), default=0)
+        pitch = min(room / max(tally.among, 1), max(VOTE_PX[1], LETTER_PX * letters + 8))
         has_boxes = pitch >= VOTE_PX[0]
         height = BOX_PX + LINE_PX * (has_boxes and any(tally.votes.values()))
         if has_boxes:
@@ -37,11 +38,11 @@ def draw_tallies(drawing: Drawing, parts: Sequence[Part[Tally]], labels: Mapping
         drawing.line([quorum - 3j, quorum + 1j * (height + 3)], "bar")
         count = f"{tally.count} of {tally.needed}"
         remark = f"{tally.needed} needed" if has_boxes else count
-        drawing.text(complex(0, top + 13), fitted(name, left))
+        drawing.text(complex(0, top + 13), drawing.fitted(name, left))
         if tally.is_quorum:
-            drawing.text(complex(WIDTH_PX, top + 13), "✓ quorum", "accent", "end")
+            drawing.text(complex(drawing.width, top + 13), "✓ quorum", "accent", "end")
         else:
-            drawing.text(complex(WIDTH_PX, top + 13), remark, "ink", "end")
+            drawing.text(complex(drawing.width, top + 13), remark, "ink", "end")
         drawing.sentences.append(f"{name} has {count} needed")
         drawing.bottom = top + height + 5
     _count_omitted(drawing, len(parts) - ROWS_MAX, "rows")
@@ -60,19 +61,20 @@ def draw_table(drawing: Drawing, parts: Sequence[Part[Row]], labels: Mapping[str
     """Draw the rows with aligned columns. If these do not fit, the first are left out."""
     rows = [part.element for part in parts[:ROWS_MAX]]
     names = [_name_of_row(part, labels) for part in parts[:ROWS_MAX]]
-    left = _width_of_names(names)
+    left = _width_of_names(drawing, names)
     has_headings = any(row.has_headings for row in rows)
     wanted = _wanted_widths(rows, has_headings=has_headings)
-    widths = _fitted_widths(wanted, WIDTH_PX - left)
+    widths = _fitted_widths(wanted, drawing.width - left)
+    drawing.is_cut |= len(widths) < len(wanted)
     if has_headings and widths:
         x = left
         for heading, width in widths.items():
             at = complex(x + width / 2 - 1, drawing.bottom + 10)
-            drawing.text(at, fitted(labels.get(heading, heading), width), "muted", "middle")
+            drawing.text(at, drawing.fitted(labels.get(heading, heading), width), "muted", "middle")
             x += width
         drawing.bottom += LINE_PX
     for name, (_, row, is_down) in zip(names, parts, strict=False):
-        drawing.text(complex(0, drawing.bottom + 13), fitted(name, left), "muted" if is_down else "ink")
+        drawing.text(complex(0, drawing.bottom + 13), drawing.fitted(name, left), "muted" if is_down else "ink")
         x = left
         for heading, width in widths.items():
             text = row.cells.get(heading)
@@ -103,8 +105,8 @@ def _words_of(row: Row) -> str:
     return ", ".join(cells) or "empty"
 
 
-def _width_of_names(names: Sequence[str]) -> float:
-    return min(LETTER_PX * max(map(len, names)) + 8, NAME_PX_MAX)
+def _width_of_names(drawing: Drawing, names: Sequence[str]) -> float:
+    return min(LETTER_PX * max(map(len, names)) + 8, NAME_SHARE_MAX * drawing.width)
 
 
 def _wanted_widths(rows: Sequence[Row], *, has_headings: bool) -> dict[str, float]:

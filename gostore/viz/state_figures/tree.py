@@ -6,11 +6,11 @@ from collections.abc import Hashable, Mapping, Sequence
 from typing import Final
 
 from gostore.figures import Tree
-from gostore.viz.state_figures.shapes import BOX_PX, LETTER_PX, LINE_PX, WIDTH_PX, Drawing, Part
+from gostore.viz.state_figures.shapes import BOX_PX, LETTER_PX, LINE_PX, Drawing, Part
 
 LEVELS_MAX: Final = 10
 LANES_MAX: Final = 4
-LANE_PX_MAX: Final = 170
+LANE_SHARE_MAX: Final = 0.62
 LINK_PX: Final = 10
 """The space between a vertex and its children."""
 
@@ -29,7 +29,7 @@ def draw_tree(drawing: Drawing, parts: Sequence[Part[Tree]], labels: Mapping[str
         if tree.tip is not None and not is_down:
             tips.setdefault(tree.tip, []).append(labels.get(node, node))
     levels, lanes = _levels_of(parents, texts)
-    pitch = min(WIDTH_PX / max(lanes, 1), LANE_PX_MAX)
+    pitch = min(drawing.width / max(lanes, 1), LANE_SHARE_MAX * drawing.width)
     width = pitch - 8
     feet: dict[Hashable, complex] = {}
     for level in levels:

@@ -30,6 +30,21 @@ export function overlap(a, b) {
   return a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height;
 }
 
+/** @param {Point} centre @param {number} width @param {number} height @returns {Box} */
+export function boxAround({ x, y }, width, height) {
+  return { x: x - width / 2, y: y - height / 2, width, height };
+}
+
+/**
+ * Return the box for a line of text around the first of some centres at which it covers nothing.
+ * @param {Point[]} centres @param {number} width @param {Box[]} taken @param {{ width: number, height: number }} stage
+ */
+export function freeBox(centres, width, taken, stage) {
+  return centres
+    .map(({ x, y }) => boxAround({ x: Math.max(width / 2, Math.min(x, stage.width - width / 2)), y }, width, LINE_PX))
+    .find((box) => box.y >= 0 && box.y + LINE_PX <= stage.height && !taken.some((other) => overlap(box, other)));
+}
+
 /** @param {Point[]} positions @param {Frame} frame @param {Demand} demand */
 export function arrange(positions, frame, demand) {
   const none = { lines: 0, letters: 0, isBare: true };

@@ -1,51 +1,64 @@
-// The message diagram beside the film of a demonstration. It fades what has not happened yet, and scrolls along.
+// The message diagram beside the film of a demonstration. It shows the row with the current phases, and fades what has
+// not happened yet.
 
-import { html, put } from "./dom.js";
+import { button, html, put, say } from "./dom.js";
 
 const TOLERANCE_S = 2e-9; // the diagram rounds its times
-const ARROW_PX = 160; // the panel follows only this much of a slow message's arrow
-const LEAD = 0.7; // the latest step stays left of this part of the panel's width
+const HEADER_PX = 22;
 
 export class FigurePanel {
-  /** @param {string} markup An SVG document from gostore.viz.messages, whose texts are escaped. */
-  constructor(markup) {
-    const root = new DOMParser().parseFromString(markup, "image/svg+xml").documentElement;
-    this.svg = /** @type {SVGSVGElement} */ (/** @type {Element} */ (document.importNode(root, true)));
-    this.svg.style.setProperty("--height", `${this.svg.viewBox.baseVal.height}px`);
-    this.element = html("section", { class: "gs-figure", tabindex: 0, "aria-label": "Message diagram" }, this.svg);
-    this.parts = [...this.svg.querySelectorAll("g[data-s]")].map((part) => ({
-      part,
-      time: Number(part.getAttribute("data-s")),
-    }));
-    this.time = 0;
-    this.isFirst = true;
-    this.element.addEventListener("scroll", () => this.keepNamesInSight());
+  /**
+   * @param {string} markup The SVG documents of the rows, from gostore.viz.messages, whose texts are escaped.
+   * @param {() => void} onTurn is called when the reader has chosen another row
+   */
+  constructor(markup, onTurn) {
+    const root = new DOMParser().parseFromString(markup, "application/xml").documentElement;
+    this.rows = [...root.querySelectorAll("svg")].map((row) => document.importNode(row, true));
+    this.parts = this.rows.flatMap((element, row) =>
+      [...element.querySelectorAll("g[data-s]")].map((part) => ({
+        part,
+        row,
+        time: Number(part.getAttribute("data-s")),
+      })),
+    );
+    this.title = "Messages";
+    this.current = 0;
+    this.position = html("span");
+    /** @param {number} by */
+    const turn = (by) => {
+      this.current = Math.max(0, Math.min(this.current + by, this.rows.length - 1));
+      onTurn();
+    };
+    const pager = [
+      button("", "◂", () => turn(-1), { "aria-label": "Earlier phases" }),
+      this.position,
+      button("", "▸", () => turn(1), { "aria-label": "Later phases" }),
+    ];
+    this.header = html("header", {}, html("b", {}, this.title), ...(this.rows.length > 1 ? pager : []));
+    this.body = html("div");
+    this.element = html("div", { class: "gs-figure" }, this.header, this.body);
   }
 
-  /** Show the run up to a time. The first frame shows all of it. @param {number} time @param {boolean} isFirst */
-  show(time, isFirst) {
-    this.time = time;
-    this.isFirst = isFirst;
-    const past = new Set(this.parts.filter((one) => one.time <= time + TOLERANCE_S));
-    for (const one of this.parts) put(one.part, { "data-future": !isFirst && !past.has(one) });
-    const boxes = [...past].map(({ part }) => part.getBoundingClientRect());
-    const rights = boxes.map(({ left, right }) => Math.min(right, left + ARROW_PX));
-    const origin = this.svg.getBoundingClientRect().left;
-    const reached = isFirst ? 0 : Math.max(origin, ...rights) - origin;
-    const { clientWidth, scrollLeft } = this.element;
-    const isInSight = reached > scrollLeft + clientWidth / 4 && reached < scrollLeft + clientWidth;
-    if (!isInSight) this.element.scrollLeft = reached - LEAD * clientWidth;
+  /** Show the run up to a time. @param {number} time */
+  show(time) {
+    let latest = { row: 0, time: -Infinity };
+    for (const one of this.parts) {
+      const isPast = one.time <= time + TOLERANCE_S;
+      put(one.part, { "data-future": !isPast });
+      if (isPast && one.time >= latest.time) latest = one;
+    }
+    this.current = latest.row;
   }
 
-  /** Scroll to the present step again. An element that moves within the page loses its scroll position. */
-  restoreScroll() {
-    this.show(this.time, this.isFirst);
-    this.keepNamesInSight();
-  }
-
-  keepNamesInSight() {
-    const scale = this.svg.getBoundingClientRect().width / this.svg.viewBox.baseVal.width;
-    const names = this.svg.querySelector("[data-lanes]");
-    if (names && scale) put(names, { transform: `translate(${this.element.scrollLeft / scale})` });
+  /** Draw the current row, and return the panel's height. @param {number} widthPx @param {number} scale */
+  fit(widthPx, scale) {
+    const row = this.rows[this.current];
+    const { width, height } = row.viewBox.baseVal;
+    const fitted = Math.min(scale, widthPx / width);
+    row.style.width = `${width * fitted}px`;
+    this.header.style.zoom = String(Math.max(fitted, 1));
+    if (this.body.firstChild !== row) this.body.replaceChildren(row);
+    say(this.position, `${this.current + 1} / ${this.rows.length}`);
+    return height * fitted + HEADER_PX * Math.max(fitted, 1);
   }
 }

@@ -1,6 +1,6 @@
-// The controls that only a recorded film has: one frame back or forward, by button or by key.
+// The controls that only a recorded film has: one frame back or forward, by button or by key, and the pace.
 
-import { button, put } from "./dom.js";
+import { button, html, put } from "./dom.js";
 
 /** @type {Record<string, number>} */
 const KEY_FRAMES = { ArrowLeft: -1, ArrowRight: 1, PageUp: -10, PageDown: 10, Home: -Infinity, End: Infinity };
@@ -10,6 +10,9 @@ const KEY_FRAMES = { ArrowLeft: -1, ArrowRight: 1, PageUp: -10, PageDown: 10, Ho
  * @property {HTMLButtonElement} playButton
  * @property {HTMLInputElement} range
  * @property {{ frames: { t: number }[] }} film
+ * @property {HTMLElement} element
+ * @property {boolean} isContinuous
+ * @property {() => void} draw
  * @property {number} index
  * @property {() => void} halt
  * @property {() => number} place
@@ -31,6 +34,15 @@ export class FilmControls {
       button("gs-film-back", "◂", () => this.move(-1), backAbout),
       button("gs-film-next", "▸", () => this.move(1), nextAbout),
     );
+    const box = html("input", { type: "checkbox" });
+    box.checked = bar.isContinuous;
+    box.addEventListener("change", () => {
+      bar.isContinuous = box.checked;
+      bar.draw();
+    });
+    const about = { class: "gs-continuous", title: "Play on without waiting at each caption" };
+    this.choices = html("div", { class: "gs-film-choices" }, html("label", about, box, "Continuous"));
+    bar.element.append(this.choices);
     root.addEventListener("keydown", (event) => this.onKey(event), { capture: true });
   }
 
@@ -40,7 +52,7 @@ export class FilmControls {
     const hasModifier = event.altKey || event.metaKey || event.ctrlKey;
     if (hasModifier || target.closest(".gs-node, .gs-side, .gs-mistakes")) return;
     if (event.key in KEY_FRAMES) this.move(KEY_FRAMES[event.key]);
-    else if (event.key === " " && !target.closest("button, [role=button]")) this.bar.playButton.click();
+    else if (event.key === " " && !target.closest("button, [role=button], label")) this.bar.playButton.click();
     else return;
     event.preventDefault();
     event.stopPropagation();

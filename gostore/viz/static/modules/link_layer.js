@@ -1,7 +1,8 @@
 // What lies between the nodes: the links of the graph, their faults, the arrows of attributes, and partitions.
 
-/** @import { Link, Picture, Point, Topology } from "./types" */
+/** @import { Box, Link, Picture, Point, Topology } from "./types" */
 /** @import { Arrangement } from "./arrangement.js" */
+import { LINE_PX, boxAround, overlap } from "./arrangement.js";
 import { put, rebuild, svg } from "./dom.js";
 import { px } from "./format.js";
 import { arrow, between, distance, distanceToSegment, polyline } from "./geometry.js";
@@ -41,25 +42,32 @@ export class LinkLayer {
       ...this.faults(picture, radius),
       ...picture.walls.map(([start, width]) => svg("path", { class: "gs-wall", d: wall(start, width, project) })),
     ]);
-    rebuild(this.labels, [points, radius, this.topology], () => this.weights(radius));
     rebuild(this.arrows, [points, radius, picture.arrows], () =>
       picture.arrows.map(({ name, pairs }, index) => this.arrowGroup(name, pairs, index, radius)).reverse(),
     );
   }
 
-  /** @param {number} radius */
-  weights(radius) {
+  /** Write each weight on a free part of its link, and return their boxes. @param {number} radius @param {Box[]} taken */
+  drawWeights(radius, taken) {
     const weighted = this.topology?.links.filter(([, , hasFailed, label]) => label && !hasFailed) ?? [];
-    return weighted.flatMap((link) =>
-      this.endsOf([link]).flatMap((pair) => {
-        const { x, y } = between(...pair, radius, this.topology?.directed ? 0.65 : 0.5);
-        const width = 7 * link[3].length + 4;
-        return [
-          svg("rect", { x: px(x - width / 2), y: px(y - 7), width, height: 14, rx: 4, fill: "var(--gs-paper)" }),
-          svg("text", { class: "gs-edge-label", x: px(x), y: px(y + 4), "text-anchor": "middle" }, link[3]),
-        ];
-      }),
+    const fractions = this.topology?.directed ? [0.65, 0.78, 0.55] : [0.5, 0.35, 0.65, 0.2, 0.8];
+    /** @type {(Box & { text: string })[]} */
+    const placed = [];
+    for (const link of weighted) {
+      for (const pair of this.endsOf([link])) {
+        const boxes = fractions.map((part) => boxAround(between(...pair, radius, part), 7 * link[3].length + 4, LINE_PX));
+        const others = weighted.length > DETAILED_MAX ? [] : [...taken, ...placed];
+        const free = boxes.find((box) => !others.some((other) => overlap(box, other)));
+        placed.push({ ...(free ?? boxes[0]), text: link[3] });
+      }
+    }
+    rebuild(this.labels, placed, () =>
+      placed.flatMap(({ x, y, width, height, text }) => [
+        svg("rect", { x: px(x), y: px(y), width, height, rx: 4, fill: "var(--gs-paper)" }),
+        svg("text", { class: "gs-edge-label", x: px(x + width / 2), y: px(y + 11), "text-anchor": "middle" }, text),
+      ]),
     );
+    return placed;
   }
 
   /** @param {Picture} picture @param {number} radius */

@@ -2,8 +2,8 @@
 // animations of messages that were too fast to be seen in flight.
 
 /** @import { Box, Flight, Motion, Point } from "./types" */
-import { LETTER_PX, LINE_PX, overlap } from "./arrangement.js";
-import { html, put, svg } from "./dom.js";
+import { boxAround, freeBox, overlap } from "./arrangement.js";
+import { html, put, say, svg } from "./dom.js";
 import { clip, px, tone } from "./format.js";
 import { between, distance } from "./geometry.js";
 
@@ -13,20 +13,16 @@ const NAMED_MAX = 10; // of more messages in flight, only one of each type is na
 const PULSES_MAX = 240;
 const PULSE_MS = 450;
 const FRAME_MS = 40; // without a GPU, each frame costs CPU time
-const NAME_OFFSETS = [-16, 17, -30, 31, -44, 45]; // from a message to the middle of its name
+const NAME_OFFSETS = [-17, 17, 0, -31, 31, -45, 45]; // from a message to the middle of its name
+const DETOURS = [0, 0.08, -0.08, 0.16, -0.16, 0.24, -0.24, 0.32, -0.32]; // along its link, to pass a node's labels
 
 /** @param {Flight} flight */
 function nameOf({ type, fields }) {
   return clip(type.replace(LAYERS, ""), 20) + (fields ? ` · ${fields}` : "");
 }
 
-/** @param {Point} centre @param {number} width @param {number} height */
-function boxAround({ x, y }, width, height) {
-  return { x: x - width / 2, y: y - height / 2, width, height };
-}
-
 export class MessageLayer {
-  /** @param {Map<string, Point & { labelBox: Box | null }>} nodes @param {(id: string) => void} onOpen */
+  /** @param {Map<string, Point>} nodes @param {(id: string) => void} onOpen */
   constructor(nodes, onOpen) {
     this.nodes = nodes;
     this.onOpen = onOpen;
@@ -42,6 +38,8 @@ export class MessageLayer {
     /** @type {{ from: string, to: string, kind: string, startMs: number, lastsMs: number }[]} */
     this.pulses = [];
     this.isBlank = true;
+    /** @type {{ discs: Box[], texts: Box[] }} What the nodes and links have taken. */
+    this.obstacles = { discs: [], texts: [] };
     this.canvas = html("canvas", { class: "gs-canvas", "aria-hidden": true });
     this.pen = /** @type {CanvasRenderingContext2D} */ (this.canvas.getContext("2d"));
     this.clients = svg(
@@ -83,24 +81,30 @@ export class MessageLayer {
     put(this.clients, { visibility: flights.some(({ from }) => !from) ? "visible" : "hidden" });
     /** @param {Flight} flight */
     const lengthOf = ({ from, to }) => distance(this.pointOf(from), this.pointOf(to));
-    const reach = this.radius;
-    const nodes = flights.length ? [...this.nodes.values()] : [];
-    const taken = nodes.map((node) => boxAround(node, 2 * reach, 2 * reach));
-    taken.push(...nodes.flatMap((node) => node.labelBox ?? []));
+    const taken = [...this.obstacles.discs, ...this.obstacles.texts];
+    if (flights.some(({ from }) => !from)) taken.push(boxAround(CLIENTS, 60, 24));
+    /** @type {[SVGGElement, Flight, Point][]} */
+    const toName = [];
     flights.forEach((flight, index) => {
       const { from, to, progress } = flight;
-      // Messages that travel together are drawn side by side. Of a broadcast, only the longest way is named.
+      // Messages that travel together are drawn side by side. Of equal messages, only the longest way is named.
       const earlier = flights.slice(0, index).filter((other) => other.from === from && other.to === to);
       const lane = earlier.filter((other) => Math.abs(other.progress - progress) < 0.15).length;
       const ofType = flights.filter((other) => other.type === flight.type);
       const isCrowded = flights.length > NAMED_MAX;
-      const broadcast = ofType.filter((other) => isCrowded || (other.from === from && other.fields === flight.fields));
+      const broadcast = ofType.filter((other) => isCrowded || other.fields === flight.fields);
       const named = broadcast.reduce((best, other) => (lengthOf(other) > lengthOf(best) + 1 ? other : best));
       const element = this.flights.get(flight.id) ?? this.addFlight(flight);
       const at = this.placeFlight(element, flight, lane);
-      if (named === flight) this.placeName(element.children[2], at, taken);
-      put(element, { "aria-pressed": flight.id === selected, "data-named": named === flight });
+      taken.push(boxAround(at, 16 * this.scale, 16 * this.scale));
+      if (named === flight) toName.push([element, flight, at]);
+      else put(element, { "data-named": false });
+      put(element, { "aria-pressed": flight.id === selected, "data-lost": Boolean(flight.is_lost) });
     });
+    if (toName.length) this.pen.font = `600 11px ${getComputedStyle(this.element).fontFamily}`;
+    for (const [element, flight, at] of toName) {
+      put(element, { "data-named": this.placeName(element.children[2], flight, at, taken) });
+    }
     this.dots = dots;
     this.paint();
   }
@@ -109,7 +113,12 @@ export class MessageLayer {
   placeFlight(element, flight, lane) {
     const [from, to] = [this.pointOf(flight.from), this.pointOf(flight.to)];
     const aside = (6 * this.scale + 14 * lane) * this.scale;
-    let at = between(from, to, this.radius, 0.15 + 0.7 * flight.progress, aside);
+    const fractions = DETOURS.map((detour) => Math.max(0.1, Math.min(0.15 + 0.7 * flight.progress + detour, 0.9)));
+    const places = fractions.map((fraction) => between(from, to, this.radius, fraction, aside));
+    const size = 16 * this.scale;
+    /** @param {Point} place */
+    const isFree = (place) => !this.obstacles.texts.some((text) => overlap(boxAround(place, size, size), text));
+    let at = places.find(isFree) ?? places[0];
     if (from === to) at = { x: to.x - 1.4 * this.radius - aside, y: to.y };
     const degrees = (Math.atan2(to.y - from.y, to.x - from.x) * 180) / Math.PI;
     const color = tone(flight.from ? this.types.indexOf(flight.type) : -1);
@@ -120,17 +129,22 @@ export class MessageLayer {
   }
 
   /**
-   * Put a message's name at the first place near it that no node and no other name has taken.
-   * @param {Element} text @param {Point} at @param {Box[]} taken
+   * Put a message's name, or else only its type, at a free place near it. Return whether there is one.
+   * @param {Element} text @param {Flight} flight @param {Point} at @param {Box[]} taken
    */
-  placeName(text, at, taken) {
-    const width = LETTER_PX * (text.textContent ?? "").length;
-    const x = Math.max(width / 2, Math.min(at.x, this.width - width / 2));
-    const boxes = NAME_OFFSETS.map((offset) => boxAround({ x, y: at.y + offset }, width, LINE_PX - 1));
-    const inside = boxes.filter((one) => one.y >= 0 && one.y + one.height <= this.height);
-    const box = inside.find((one) => !taken.some((other) => overlap(one, other))) ?? inside[0] ?? boxes[0];
-    taken.push(box);
-    put(text, { x: px(x - at.x), y: px(box.y - at.y + 10) });
+  placeName(text, flight, at, taken) {
+    for (const name of [nameOf(flight), nameOf({ ...flight, fields: "" })]) {
+      const width = this.pen.measureText(name).width + 4;
+      const shifts = [0, width / 4, -width / 4, width / 2 + 12, -width / 2 - 12];
+      const centres = NAME_OFFSETS.flatMap((offset) => shifts.map((shift) => ({ x: at.x + shift, y: at.y + offset })));
+      const box = freeBox(centres, width, taken, this);
+      if (!box) continue;
+      taken.push(box);
+      say(text, name);
+      put(text, { x: px(box.x + width / 2 - at.x), y: px(box.y - at.y + 11) });
+      return true;
+    }
+    return false;
   }
 
   /** @param {Flight} flight */

@@ -45,8 +45,8 @@ export class MistakeSwitch {
 
   /** @param {string} name @returns {Variant | undefined} */
   variant(name) {
-    if (name === this.rules.first) return { playback: this.model.get("playback"), figure: this.model.get("figure") };
-    return this.model.get("films")[name];
+    if (name !== this.rules.first) return this.model.get("films")[name];
+    return { playback: this.model.get("playback"), figure: this.model.get("diagram_rows") };
   }
 
   /** Set the switch, if it has a mistake of this name. @param {string} name */

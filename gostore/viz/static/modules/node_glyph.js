@@ -1,8 +1,8 @@
 // One node of a protocol: its disc, name, role, labels, timers and unanswered requests.
 
-/** @import { Label, NodeData, Timer } from "./types" */
+/** @import { Box, Label, NodeData, Timer } from "./types" */
 /** @import { Arrangement, LabelBox, Plan } from "./arrangement.js" */
-import { LETTER_PX, LINE_PX } from "./arrangement.js";
+import { LETTER_PX, LINE_PX, freeBox } from "./arrangement.js";
 import { put, rebuild, svg } from "./dom.js";
 import { clip, fitLabel, px } from "./format.js";
 
@@ -30,8 +30,9 @@ export class NodeGlyph {
     this.timers = svg("g", { class: "gs-timers" });
     this.texts = svg("g");
     this.labels = svg("g", { class: "gs-node-labels" });
+    this.requests = svg("g");
     const attributes = { class: "gs-node", role: "button", "data-node": data.id };
-    this.element = svg("g", attributes, this.disc, this.timers, this.texts, this.labels);
+    this.element = svg("g", attributes, this.disc, this.timers, this.texts, this.requests, this.labels);
   }
 
   describe() {
@@ -52,8 +53,8 @@ export class NodeGlyph {
       "data-plain": data.plain,
     });
     put(this.disc, { r: px(radius) });
-    const isLabelAbove = (boxes[index]?.y ?? Infinity) < this.y;
-    rebuild(this.texts, [data.state, data.role, data.requests, radius, isLabelAbove], () => this.words(isLabelAbove));
+    rebuild(this.texts, [data.state, data.role, radius], () => this.words());
+    this.requests.replaceChildren();
     const isNamed = nameFits(data.label, radius);
     const withoutName = labels.filter(([name]) => name || !isNamed);
     const lines = Math.max(plan.lines - (labels.length - withoutName.length), 0);
@@ -63,8 +64,7 @@ export class NodeGlyph {
     put(this.element, { "aria-label": hasText ? "" : description, "aria-description": hasText ? description : "" });
   }
 
-  /** @param {boolean} isLabelAbove */
-  words(isLabelAbove) {
+  words() {
     const { data, radius } = this;
     const word = ["gone", "paused"].includes(data.look) ? data.state : data.role;
     const hasWord = word && radius >= ROOMY_PX && word.length * 5.8 < 2 * radius;
@@ -79,13 +79,28 @@ export class NodeGlyph {
       const transform = `translate(${px(0.9 * radius)} ${px(-0.9 * radius)})`;
       parts.push(svg("g", { class: "gs-exception", transform }, ...sign));
     }
-    if (data.requests.length && radius >= NAMED_PX) {
-      const text = `${clip(data.requests[0], 12)}…${data.requests.length > 1 ? ` ×${data.requests.length}` : ""}`;
-      parts.push(
-        svg("text", { class: "gs-requests", y: px(isLabelAbove ? 1.3 * radius + 12 : -1.3 * radius - 4) }, text),
-      );
-    }
     return parts;
+  }
+
+  get hasRequests() {
+    return this.data.requests.length > 0 && this.radius >= NAMED_PX;
+  }
+
+  /**
+   * Write the unanswered requests beside the node, if there is room, and return the box that they take.
+   * @param {Box[]} taken @param {{ width: number, height: number }} stage
+   */
+  drawRequests(taken, stage) {
+    const { x, y, radius, data } = this;
+    const text = `${clip(data.requests[0], 12)}…${data.requests.length > 1 ? ` ×${data.requests.length}` : ""}`;
+    const width = LETTER_PX * (text.length + 1);
+    const vertical = [-1, 1].map((side) => ({ x, y: y + side * (1.3 * radius + 9) }));
+    const horizontal = [-1, 1].map((side) => ({ x: x + side * (1.3 * radius + width / 2), y }));
+    const box = freeBox([...vertical, ...horizontal], width, taken, stage);
+    if (!box) return [];
+    const place = { x: px(box.x + width / 2 - x), y: px(box.y + 11 - y) };
+    this.requests.append(svg("text", { class: "gs-requests", ...place }, text));
+    return [box];
   }
 
   /** @param {Label[]} labels @param {LabelBox | null} box @param {Plan} plan */

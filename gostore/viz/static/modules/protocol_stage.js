@@ -5,7 +5,7 @@
 
 /** @import { Demand } from "./arrangement.js" */
 /** @import { Label, Link, Motion, NodeData, Picture, Point, Topology } from "./types" */
-import { arrange } from "./arrangement.js";
+import { arrange, boxAround } from "./arrangement.js";
 import { html, put, say, svg } from "./dom.js";
 import { actorsOf } from "./film_data.js";
 import { formatSeconds } from "./format.js";
@@ -83,7 +83,14 @@ export class ProtocolStage {
     }
     for (const data of picture.nodes) (this.nodes.get(data.id) ?? this.addNode(data)).data = data;
     if (this.width) this.draw();
-    else this.layout();
+    // The key above the stage may have gained a line.
+    if (!this.width || this.element.clientHeight / this.zoom !== this.height) this.layout();
+  }
+
+  /** Make room for the labels of a whole film, so that its nodes never move. @param {Picture[]} pictures */
+  reserveFor(pictures) {
+    Object.assign(this.demand, { letters: [], nodeLetters: [], valueLetters: 0 });
+    for (const picture of pictures) this.measureLabels(picture);
   }
 
   /** @param {Motion} motion */
@@ -145,6 +152,12 @@ export class ProtocolStage {
     this.element.style.setProperty("--rim", String(Math.min(2, arrangement.radius / 9)));
     this.links.draw(picture, arrangement);
     this.messages.radius = arrangement.radius;
+    const glyphs = [...this.nodes.values()];
+    const discs = glyphs.map((node) => boxAround(node, 2 * arrangement.radius + 4, 2 * arrangement.radius + 4));
+    const texts = glyphs.flatMap((node) => node.labelBox ?? []);
+    texts.push(...this.links.drawWeights(arrangement.radius, [...discs, ...texts]));
+    for (const node of glyphs) if (node.hasRequests) texts.push(...node.drawRequests([...discs, ...texts], frame));
+    this.messages.obstacles = { discs, texts };
     this.drawMarks();
     this.drawMotion();
     this.listener.onDrawn();

@@ -1,30 +1,27 @@
 // The figures of an algorithm's state, such as a tally of votes. gostore.viz.state_figures has laid out their shapes.
 
 /** @import { FigureShape, StateFigure } from "./types" */
-import { html, rebuild, svg } from "./dom.js";
+/** @import { Card } from "./figure_deck.js" */
+import { put, rebuild, svg } from "./dom.js";
 
-const WIDTH = 276; // as in shapes.py
+const MARGIN = 6;
 
-export class StateFigures {
-  constructor() {
-    this.element = html("section", { class: "gs-state-figures", "aria-label": "Figures", tabindex: 0, hidden: "" });
-    this.height = 0;
-  }
-
-  /** The panel never shrinks, so that nothing else moves. @param {StateFigure[] | null} [figures] */
-  apply(figures) {
-    this.element.hidden = !figures;
-    this.height = Math.max(this.height, ...(figures ?? []).map(({ height }) => height));
-    this.element.style.setProperty("--tallest", `${this.height}px`);
-    if (figures?.some((figure) => figure.is_tall)) this.element.dataset.tall = "true";
-    rebuild(this.element, figures ?? [], () => (figures ?? []).map(drawFigure));
-  }
-}
-
-/** @param {StateFigure} figure */
-function drawFigure({ title, text, height, shapes }) {
-  const viewBox = `-2 0 ${WIDTH + 8} ${height}`;
-  return svg("svg", { viewBox, role: "img", "aria-label": text, "data-title": title }, ...shapes.map(drawShape));
+/** Return a figure's card. It has the wide layout, if there is one and it fits. @param {StateFigure} figure @returns {Card} */
+export function stateCard(figure) {
+  const { title, text, wide } = figure;
+  const element = svg("svg", { class: "gs-state-figure", role: "img", "aria-label": text, "data-title": title });
+  return {
+    title,
+    element,
+    fit(widthPx, scale) {
+      const { width, height, shapes } = wide && wide.width + 2 * MARGIN <= widthPx ? wide : figure;
+      const outer = width + 2 * MARGIN;
+      const fitted = Math.min(scale, widthPx / outer);
+      put(element, { viewBox: `${-MARGIN} 0 ${outer} ${height}`, style: `width: ${outer * fitted}px` });
+      rebuild(element, width, () => shapes.map(drawShape));
+      return height * fitted;
+    },
+  };
 }
 
 /** @param {FigureShape} shape */

@@ -34,6 +34,7 @@ export interface Flight {
   /** The fields that its class has declared, such as "term 2". */
   fields?: string;
   progress: number;
+  is_lost?: boolean;
 }
 
 export interface Motion {
@@ -75,7 +76,9 @@ export interface StateFigure {
   /** The figure in words, for screen readers. */
   text: string;
   height: number;
-  is_tall: boolean;
+  width: number;
+  /** A wider layout, if this one has shortened a text. */
+  wide?: StateFigure;
   shapes: FigureShape[];
 }
 
@@ -97,6 +100,11 @@ export interface Picture {
   logs: unknown[];
   chart: Series | null;
   figures: StateFigure[] | null;
+  /** The titles of the figures, the most important first. */
+  focus?: string[];
+  caption?: string;
+  /** In a demonstration, the caption under which the frame stands. */
+  chapter?: string;
   menu: { channel: string; chosen: string[] | null; options: string[] }[];
   notices: { kind: string; text: string; actions: [label: string, message: Message][] }[];
   cursor: Cursor | null;

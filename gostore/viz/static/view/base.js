@@ -29,6 +29,7 @@ import { clip, formatSeconds, px, tone } from "../modules/format.js";
 import { ProtocolStage } from "../modules/protocol_stage.js";
 import { chunkMarks, tokenMarks, walkMarks } from "../modules/ring_annotations.js";
 import { StatePanels, toggleLink } from "../modules/state_panels.js";
+import { TakeOver } from "../modules/take_over.js";
 import { StepCursor } from "../modules/step_cursor.js";
 
 const BAND = 13; // width of the ring, pixels

@@ -38,7 +38,8 @@ function render({ model, el }) {
 async function showFilmPage(data, element) {
   const traits = await unpack(data);
   const [first] = decodeFrames(traits.playback.slice(0, 1));
-  Object.assign(traits, { picture: first.picture, ring: first.ring, autoplay: new URLSearchParams(location.search).has("play") });
+  const plays = new URLSearchParams(location.search).has("play");
+  Object.assign(traits, { picture: first.picture, ring: first.ring, autoplay: plays, continuous: plays });
   const ignore = () => {};
   element.replaceChildren();
   const view = new View({ get: (name) => traits[name], on: ignore, off: ignore, send: ignore }, element);

@@ -1,8 +1,9 @@
 // -- a protocol's panels and controls: invariants, logs, the selected message or node's timers, requests, the debugger
 
-import { StateFigures } from "../modules/state_figures.js";
+import { FigureDeck, elementCard } from "../modules/figure_deck.js";
 
 const CELL = 50; // minimum width of a log's cell, in pixels
+const CELL_LETTERS_MAX = 18; // a longer entry of a log takes several lines
 const OUTCOMES = { holds: "✓", violated: "✗", inconclusive: "?" };
 
 class ProtocolPanels {
@@ -14,7 +15,7 @@ class ProtocolPanels {
     this.buildMessage();
     this.timers = html("div", { class: "gs-timer-list" });
     view.detail.body.prepend(this.timers);
-    this.figures = new StateFigures();
+    this.figures = new FigureDeck(view.recorded, () => view.stage.zoom);
     this.sections = [this.invariants, this.logs, this.figures.element, this.message];
     this.buildTools();
     const close = html("button", { class: "gs-button gs-close-debugger" }, "Back to the live view");
@@ -74,11 +75,21 @@ class ProtocolPanels {
     if (this.kinds.children.length !== kinds.length) this.kinds.replaceChildren(...kinds.map((kind) => html("option", { value: kind })));
     put(this.input, { placeholder: kinds.join(", ") || "request" });
     this.drawInvariants(picture.invariants);
-    this.figures.apply(picture.figures);
     this.tables = picture.logs;
     this.logs.hidden = !picture.logs.length;
     this.drawLogs();
     this.drawControls();
+  }
+
+  // In a demonstration, the logs, the chart and the message diagram take turns with the other figures.
+  drawFigures(picture) {
+    const { figure: diagram, state } = this.view;
+    if (!("chapter" in picture)) return this.figures.apply(picture, [], []);
+    for (const element of [this.logs, state.chart]) if (element.parentElement !== this.figures.body) element.remove();
+    diagram?.show(picture.motion.time_s);
+    const logs = picture.logs.slice(0, 1).map(({ name }) => elementCard(name, this.logs, () => this.drawLogs()));
+    const chart = picture.chart && elementCard(picture.chart.name, state.chart);
+    this.figures.apply(picture, logs, [chart, diagram].filter(Boolean));
   }
 
   selectNode() {
@@ -145,9 +156,13 @@ class ProtocolPanels {
 
   // Draw as many of the last positions as fit.
   drawLogs() {
-    const count = Math.max(3, Math.floor((this.logs.clientWidth - 80 * this.view.stage.zoom) / (CELL * this.view.stage.zoom)));
+    if (!this.tables || !this.logs.isConnected) return;
+    const lengths = this.tables.flatMap(({ rows }) => rows.flatMap(([, cells]) => cells.map((cell) => (cell ? cell[0].length + cell[1].length : 0))));
+    const unit = parseFloat(getComputedStyle(this.logs).fontSize) / 12;
+    const cell = Math.max(CELL, 6.6 * Math.min(Math.max(0, ...lengths), CELL_LETTERS_MAX) + 14);
+    const count = Math.max(3, Math.floor((this.logs.clientWidth - 50 * unit) / (cell * unit)));
     const text = JSON.stringify([this.tables, count]);
-    if (!this.tables || text === this.logText) return;
+    if (text === this.logText) return;
     this.logText = text;
     this.logs.replaceChildren(...this.tables.map(({ name, note, columns, rows, conflicts }) => {
       const first = Math.max(0, columns.length - count);

@@ -12,6 +12,7 @@ const STEP_MS = 60; // interval between two playback steps
 const SPEEDS = [1, 0.1];
 const FILM_SPEEDS = [1, 2, 4, 16, 0.5];
 const PACES = [0.1, 0.2, 0.5, 1];
+const RESUME_S = 0.4; // a caption that the reader has read lasts this much longer
 const MARKS_MAX = 40; // maximum number of event markers on the bar
 const AFTER_MS = 2000; // playback ends this long after the last marked event
 
@@ -173,13 +174,30 @@ class TimeBar {
 
   // Start playback. `within_s` limits its duration, but it never runs faster than real time.
   play(within_s = 0) {
+    const isReplay = this.recorded && this.t >= this.film.end;
     if (this.t === null || this.t >= this.film.end) this.seek(this.recorded ? this.film.start : this.lastFault() - 0.5);
+    if (this.isAtCaption) {
+      if (isReplay) return;
+      const next = this.film.frames[this.index + 1];
+      if (next.is_stop && next.picture.step === this.film.frames[this.index].picture.step) return this.seek(next.t);
+      this.t = Math.max(this.t, next.t - RESUME_S);
+    }
     const last = Math.max(this.t, ...[...this.film.marks.values()].map((mark) => mark.t));
     this.until = this.recorded ? Infinity : last + (AFTER_MS / 1000) * this.speed;
     const needed = within_s ? (this.until - this.t) / within_s : 0;
     this.pace = needed > this.speed ? (PACES.find((pace) => pace >= needed) ?? 1) : this.speed;
     this.timer = setInterval(() => this.step(), STEP_MS);
     this.draw();
+  }
+
+  // Whether a demonstration waits here for its reader.
+  get isAtCaption() {
+    return !this.isContinuous && this.t < this.film.end && Boolean(this.film.frames[this.index]?.is_stop);
+  }
+
+  // Play a film that has just been loaded, unless its first caption waits.
+  begin() {
+    if (!this.isAtCaption && !matchMedia("(prefers-reduced-motion: reduce)").matches) this.playButton.click();
   }
 
   // Return the time of the latest injected fault. Playback starts just before it.
@@ -199,7 +217,7 @@ class TimeBar {
     const from = this.t;
     const before = this.film.at(from); // look it up again: old frames may have been trimmed since the last step
     this.t += (STEP_MS / 1000) * this.pace;
-    const waiting = this.film.frames.slice(before + 1, this.film.at(this.t) + 1).find((frame) => frame.waits);
+    const waiting = this.film.frames.slice(before + 1, this.film.at(this.t) + 1).find((frame) => frame.waits || (frame.is_stop && !this.isContinuous));
     if (waiting) {
       this.halt();
       return this.seek(waiting.t);
@@ -238,6 +256,7 @@ class TimeBar {
   playLabel() {
     if (!this.recorded) return this.timer ? ["❚❚", "Pause playback"] : ["▶", "Replay the latest fault in slow motion"];
     if (this.timer) return ["Pause", "Pause"];
+    if (this.isAtCaption) return ["Continue", "Continue"];
     return this.t >= this.film.end ? ["Replay", "Replay"] : ["Play", "Play"];
   }
 

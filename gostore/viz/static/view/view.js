@@ -72,12 +72,12 @@ class View {
     const tools = html("div", { class: "gs-tools" }, this.ask, this.protocol.tools, this.actions);
     this.frame = html("div", { class: "gs-frame" }, this.head, this.bar.element, this.story, main, side, this.legend.element, tools, this.consensus.element, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
     this.root.append(this.frame);
-    this.setFigure(model.get("figure"));
+    this.setFigure(model.get("diagram_rows"));
     if (model.get("rules")?.mistakes) {
       this.mistakes = new MistakeSwitch(model, (variant) => this.playVariant(variant));
       this.chips.after(this.mistakes.element);
     }
-    if (this.recorded) new FilmControls(this.bar, this.root);
+    if (this.recorded) this.buildFilmControls();
     this.root.addEventListener("keydown", (event) => this.key(event));
     this.root.addEventListener("click", (event) => this.explain(event.target.closest("[data-term]")));
     // Remember the focus: updating the cell's output detaches the view from the page, which loses it.
@@ -89,33 +89,45 @@ class View {
     el.append(this.root);
   }
 
+  buildFilmControls() {
+    this.bar.isContinuous = Boolean(this.model.get("continuous"));
+    const controls = new FilmControls(this.bar, this.root);
+    if (!this.model.get("can_take_over")) return;
+    this.takeOver = new TakeOver(this.root, (message) => this.model.send(message), () => {
+      this.bar.halt();
+      this.setLayout("page");
+      return { frame: this.bar.index, film: this.mistakes?.shown };
+    });
+    this.takeOver.setEnabled(!this.mistakes?.shown);
+    controls.choices.append(this.takeOver.button);
+  }
+
   // Show a demonstration's message diagram beside the stage, in place of an earlier one. Without markup, there is none.
   setFigure(markup) {
-    if (this.figure) {
-      this.figure.element.remove();
-      this.logsPlace.replaceWith(this.protocol.logs);
-      delete this.root.dataset.figure;
-    }
-    this.figure = markup ? new FigurePanel(markup) : null;
-    if (!this.figure) return;
-    this.frame.querySelector(".gs-side").append(this.figure.element);
-    this.logsPlace = document.createComment("");
-    this.protocol.logs.replaceWith(this.logsPlace);
-    this.frame.querySelector(".gs-main").append(this.protocol.logs);
-    this.root.dataset.figure = "true";
+    this.figure = markup ? new FigurePanel(markup, () => this.protocol.figures.pick(this.figure.title)) : null;
+  }
+
+  loadFilm(playback) {
+    const frames = decodeFrames(playback);
+    const isWide = Boolean(this.figure) || frames.some(({ picture }) => picture.figures?.some(({ wide }) => wide));
+    put(this.root, { "data-wide-figures": isWide, "data-stops": frames.some((frame) => frame.is_stop) });
+    this.film.load(frames);
+    this.stage.reserveFor?.(frames.map(({ picture }) => picture));
+    this.bar.live();
   }
 
   // Play another film of a demonstration from its start.
   playVariant({ playback, figure }) {
     this.select(null);
     this.setFigure(figure);
-    this.film.load(decodeFrames(playback));
-    this.bar.live();
-    if (!matchMedia("(prefers-reduced-motion: reduce)").matches) this.bar.playButton.click();
+    this.takeOver?.setEnabled(!this.mistakes.shown);
+    this.loadFilm(playback);
+    this.bar.begin();
   }
 
   // Move the view into another element of the page, keeping its state.
   moveTo(element) {
+    this.takeOver?.close();
     this.home = element;
     this.outputs = element.closest(".jp-OutputArea");
     if (this.layout !== "page") return element.replaceChildren(this.away());
@@ -206,7 +218,7 @@ class View {
     if (layout === "lecture") this.root.requestFullscreen?.().catch(() => {}); // if this fails, the view still fills the window
     else if (document.fullscreenElement === this.root) document.exitFullscreen();
     this.resize();
-    this.figure?.restoreScroll();
+    this.protocol.figures.layout();
     this.bar.dotText = ""; // force a redraw, as the font size has changed
     this.bar.draw();
   }
@@ -281,14 +293,11 @@ class View {
     this.onRing();
     this.onPicture();
     onWalk();
-    const onPlayback = () => {
-      this.film.load(decodeFrames(this.model.get("playback")));
-      this.bar.live();
-    };
+    const onPlayback = () => this.loadFilm(this.model.get("playback"));
     if (this.recorded) {
       this.model.on("change:playback", onPlayback);
       onPlayback();
-      if (this.model.get("autoplay") && !matchMedia("(prefers-reduced-motion: reduce)").matches) this.bar.playButton.click();
+      if (this.model.get("autoplay")) this.bar.begin();
     }
     this.look();
     return () => {
@@ -344,6 +353,7 @@ class View {
     if (message.type === "closed") this.onClosed();
     else if (message.type === "done") this.onDone(message);
     else if (message.type === "debugger") this.protocol.openDebugger(message);
+    else if (message.type === "taken_over") this.takeOver?.open(message);
     else if (message.type === "film") this.film.merge(decodeFrames(message.frames));
     else if (message.type === "tick") this.onTick(message);
   }
@@ -403,6 +413,7 @@ class View {
     put(this.root, { "data-walking": Boolean(walkthrough) });
     if (walkthrough && !this.stage.walking) this.why.hide();
     this.stage.walk?.(walkthrough, index);
+    this.showStatus();
   }
 
   // Draw the frame that the time bar has selected.
@@ -420,7 +431,6 @@ class View {
     const [frame, next] = this.film.frames.slice(this.bar.index, this.bar.index + 2);
     if (isNew && frame.walkthrough.id !== this.walk.data?.id) this.walk.apply(frame.walkthrough);
     if (isNew && this.walk.data) this.walk.pick(frame.hop);
-    if (isNew) this.figure?.show(frame.picture.motion.time_s, this.bar.index === 0);
     const { motion } = frame.picture;
     if (motion && next && !isStill) this.showMotion(motionTowards(motion, next.picture, (this.bar.t - frame.t) / (next.t - frame.t)));
   }
@@ -439,7 +449,7 @@ class View {
     this.speak(before, picture);
     this.root.dataset.mode = picture.mode;
     this.root.dataset.kind = picture.kind ?? "store";
-    put(this.root, { "data-narrated": "chapter" in picture });
+    put(this.root, { "data-narrated": "chapter" in picture, "data-marked": Boolean(picture.is_marked) });
     say(this.title, picture.title);
     put(this.title, { title: picture.name });
     this.showFacts([...picture.facts, picture.uptime ? `${picture.clock || this.recorded ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
@@ -448,6 +458,7 @@ class View {
     if (picture.motion) this.ticker.labels = new Map(picture.nodes.map(({ id, label }) => [id, label]));
     this.protocol.apply(picture);
     this.stage.apply(picture);
+    if (picture.motion) this.protocol.drawFigures(picture);
     if (picture.motion) this.showMotion(picture.motion);
     this.gauges.apply(picture.gauges);
     this.consensus.apply(picture.consensus);
@@ -506,7 +517,8 @@ class View {
     const { head, more } = this.storyOf(this.picture);
     say(this.storyHead, head && status === "lost" && !this.picture.note ? `Disconnected. Last update: ${head}` : head);
     const waits = this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed && !this.picture.is_finished;
-    say(this.storyMore, waits ? `${more} Press Play to let time pass.` : more);
+    const hasPlay = !(this.layout === "beside" && this.walk.data); // a docked walkthrough hides the time bar
+    say(this.storyMore, waits && hasPlay ? `${more} Press Play to let time pass.` : more);
     put(this.storyHead, { title: head }); // a long sentence is cut
     this.replay.hidden = !(this.picture.is_finished && this.picture.cursor && this.bar.t === null);
     this.pause.disabled = status === "stopped" || this.recorded;
