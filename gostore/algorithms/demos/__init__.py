@@ -4,9 +4,10 @@ A module has the name of its entry's module, so the package is as flat as the li
 the description for the website's gallery. ``picture`` must suit every run of the entry; a ``script`` adds what suits
 only its own story with ``view.encode``.
 
-A script's captions state the goal, and then each rule just before the nodes apply it. The story includes the situation
-for which the key rule exists. A script asserts what its captions tell, and the comment ``# thumbnail`` marks the
-caption under which the gallery takes its thumbnail.
+A script's captions state the problem and the roles, then each rule just before the nodes apply it, and last the result.
+Each has one idea, and names its figure unless that is the one that changes. The story includes the situation for which
+the key rule exists. A script asserts what its captions tell, and the comment ``# thumbnail`` marks the caption under
+which the gallery takes its thumbnail.
 """
 
 import asyncio
@@ -32,11 +33,11 @@ def expire(cluster: Cluster, node: str, timer: str) -> None:
     ProtocolControl(cluster).expire(node, timer)
 
 
-def lose(cluster: Cluster, sender: str) -> None:
-    """Lose the messages of a node that are in flight now."""
+def lose(cluster: Cluster, sender: str, receiver: str | None = None) -> None:
+    """Lose the messages of a node that are in flight now, or only those to one receiver."""
     control = ProtocolControl(cluster)
     for message in control.in_flight():
-        if message.sender == sender:
+        if message.sender == sender and receiver in (None, message.receiver):
             control.drop(message.id)
 
 

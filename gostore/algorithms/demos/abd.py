@@ -49,23 +49,18 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Without a leader, the nodes emulate an atomic register: one variable, of which no read returns an older "
-        "value than an earlier read or write. Each keeps a value with a timestamp."
-    )
+    view.caption("The nodes emulate an atomic register, one shared variable, without any leader.")
+    view.caption("Atomic means that no read returns an older value than an earlier read or write.")
+    view.caption("Every node keeps a value with a timestamp, and can serve any client.")
     view.caption("A write first asks all nodes for their timestamps, and waits for the answers of a majority.")
     send(cluster, "n1", "write", "pear")
     view.step(0.03)
-    view.caption(
-        "It takes the highest, adds 1, and sends its value to all, until a majority has stored it. A node keeps "
-        "the version with the higher timestamp; the writer's identity breaks ties."
-    )
+    view.caption("The writer adds 1 to the highest timestamp; its own identity breaks ties.")
+    view.caption("It sends its value to all, and waits for a majority. A node keeps the higher timestamp.")
     view.step(0.07)
     cluster.faults.partition_sync(["n3"])
-    view.caption(
-        "n3 is cut off, but a majority suffices. The next write gets the timestamp 2. Its messages are lost, so "
-        "only n1 has plum, and the write is unfinished until n1 tries again."
-    )
+    view.caption("n3 is cut off, but a majority suffices.")
+    view.caption("The next write gets the timestamp 2. Its value is lost on the way, so only n1 has plum.")
     send(cluster, "n1", "write", "plum")
     view.step(0.05)
     lose(cluster, "n1")
@@ -74,15 +69,11 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("A read awaits a majority too, and picks the value with the highest timestamp.")  # thumbnail
     send(cluster, "n2", "read")
     view.step(0.03)
-    view.caption(
-        "It may not return plum yet, because another majority would still see only pear. So it first writes plum "
-        "back to a majority."
-    )
+    view.caption("It may not return plum yet, because another majority would still see only pear.")
+    view.caption("So it first writes plum back to a majority.")
     view.step(0.07)
     cluster.faults.kill_sync("n1")
     cluster.faults.heal_sync()
-    view.caption(
-        "n1 crashes, and n3 reads. Any two majorities overlap, so it finds plum. Without the write-back, it would "
-        "return the older pear after a read of plum."
-    )
+    view.caption("n1 has crashed, and n3 reads. Any two majorities overlap, so it will find plum.")
     assert cluster.ask_sync("n3", "read") == "plum"
+    view.caption("n3 has read plum. Without the write-back, it would have returned the older pear.")

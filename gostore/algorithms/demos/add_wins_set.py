@@ -43,13 +43,13 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Each replica changes its set at once, and sends the update to the others. An addition gives its element a "
-        "unique tag. An element is present while it has a tag."
-    )
+    view.caption("The replicas share a set, and must end up equal without ever waiting for each other.")
+    view.caption("An element is present while it has a tag, such as 1·n1: the first update of n1.")
+    view.caption("A replica adds an element at once, with a new tag, and sends the update to the others.")
     cluster.ask_sync("n1", "add", "milk")
     cluster.ask_sync("n1", "add", "tea")
     view.step(0.3)
+    view.caption("Each ◆ shows a replica's count of updates by origin, and its set.", figure="Messages")
     view.caption("n3 is cut off, and adds milk again, with a new tag.")
     cluster.faults.partition_sync(["n3"])
     cluster.ask_sync("n3", "add", "milk")
@@ -58,10 +58,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.ask_sync("n1", "remove", "tea")
     view.step(0.3)
     cluster.faults.heal_sync()
-    view.caption(
-        "The replicas exchange the missing updates, and apply them in causal order. The removal of milk has not "
-        "observed the new tag, which therefore stays."
-    )
+    view.caption("The replicas exchange the missing updates, and apply them in causal order.")
+    view.caption("The removal of milk has not observed the new tag, which therefore stays.")
     view.step(0.8)
-    view.caption("All agree without any coordination. The concurrent addition has won, and the tea is gone.")
+    view.caption("All agree without coordination: the concurrent addition has won, and the tea is gone.")
     assert all(node.value == {"milk"} for node in cluster.instances().values())

@@ -35,23 +35,17 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.encode(layout="left-to-right")
-    view.caption(
-        "The nodes simulate synchronous rounds on an asynchronous network. A node sends its values of a round, and "
-        "each is acknowledged. Here only n0 has one, on a slow link."
-    )
+    view.caption("The nodes simulate synchronous rounds on an asynchronous network.")
+    view.caption("A node sends its values of a round, and each is acknowledged. Here only n0 has one, on a slow link.")
     cluster.faults.delay_sync(3, source="n0", target="n1")
     cluster.ask_sync(0, "round", {"n1": "a"})
-    view.caption(
-        "A node is safe once all its values of the round are acknowledged, and tells its neighbours. The others "
-        "are safe at once."
-    )
+    view.caption("A node is safe once all its values of the round are acknowledged, and tells its neighbours.")
+    view.caption("The others are safe at once.")
     for node in (1, 2, 3, 0, 1, 2, 3):
         cluster.ask_sync(node, "round", {})
     view.step(0.5)
-    view.caption(
-        "A node ends a round when it and all its neighbours are safe, because no value of that round can still be "
-        "on its way to it."
-    )
+    view.caption("A node ends a round when it and all its neighbours are safe.")
+    view.caption("No value of that round can then still be on its way to it.")
     view.step(2)
     view.caption("n1 waits for n0. Distant nodes run ahead, but neighbours differ by one round at most.")  # thumbnail
     view.step(1)
@@ -59,3 +53,4 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("The value arrives, and is acknowledged. n0 is then safe, and the rest can follow.")
     cluster.wait_settled_sync()
     assert cluster.delivered(1) == [(1, {"n0": "a"}), (2, {})]
+    view.caption("All have completed two rounds, and n1 has got the slow value in the right one.")

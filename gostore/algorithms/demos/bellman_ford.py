@@ -35,23 +35,17 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Each node seeks its shortest path to the root n0. All begin with an infinite distance, except the root, "
-        "which sends its distance 0 to its neighbours."
-    )
+    view.caption("Each node seeks its shortest path to the root n0.")
+    view.caption("All begin with an infinite distance, except the root, which sends its distance 0 to its neighbours.")
     view.step(0.5)
-    view.caption(
-        "A receiver adds the weight of the edge. If the sum is below its own distance, it adopts it, takes the "
-        "sender as its parent, and tells its other neighbours."
-    )
+    view.caption("A receiver adds the weight of the edge to the distance that it is offered.")
+    view.caption("If the sum beats its own distance, it takes the sender as its parent, and tells the others.")
     view.step(1)
     view.caption("A detour can be shorter than a direct edge. Offers that are no better are ignored.")  # thumbnail
     view.step(1)
     view.caption("Each improvement spreads again, so a node may change its parent several times.")
     cluster.wait_settled_sync()
-    view.caption(
-        "No message is left, so no edge offers a shortcut: all paths are the shortest. But no node knows that the "
-        "run has ended."
-    )
+    view.caption("No node knows that the run has ended, but no message is left.")
+    view.caption("So no edge offers a shortcut: all paths are the shortest.")
     distances = dict(cluster.graph().nodes(data="distance"))
     assert distances == nx.shortest_path_length(graph, 0, weight="weight")

@@ -35,28 +35,24 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes agree on a bit without any timeout, while f = 1 of 4 may crash. Step 1 of a round: each reports "
-        "its bit to all, and waits for n − f reports."
-    )
+    view.caption("The nodes must agree on a bit without any timeout, while f = 1 of n = 4 may crash.", figure="States")
+    view.caption("Step 1 of a round: each reports its bit to all, and waits for n − f reports.", figure="States")
     for node, proposal in {"n1": 0, "n2": 1, "n3": 0, "n4": 1}.items():
         cluster.ask_sync(node, "propose", proposal)
     view.step(0.5)
-    view.caption("Step 2: a node ratifies a bit that more than n / 2 have reported, and else none.")  # thumbnail
+    view.caption("Step 2: a node ratifies a bit with over n / 2 reports, or none.", figure="Reports")  # thumbnail
     view.step(1)
+    view.caption("A node waits for n − f such messages.", figure="Ratifications")
     view.caption(
-        "It waits for n − f such messages. If none ratifies a bit, it flips a coin for the next round. The coins "
-        "break the tie that could otherwise last for ever."
+        "If none ratifies a bit, it flips a coin. That breaks a tie which could last for ever.", figure="States"
     )
     view.step(1)
+    view.caption("At most one bit is ratified in a round. A node that sees it once adopts it.", figure="States")
     view.caption(
-        "At most one bit is ratified in a round. A node that sees it once adopts it. A node that sees it f + 1 "
-        "times decides, because all others then see it at least once."
+        "A node that sees it f + 1 times decides, because all others then see it at least once.", figure="States"
     )
     cluster.wait_settled_sync()
-    view.caption(
-        "The coins have produced a majority, which happens with probability 1. A node that decides tells all, and "
-        "stops."
-    )
+    view.caption("The coins have produced a majority, which happens with probability 1.", figure="States")
+    view.caption("All nodes have decided the same bit. Each has told the others, and stopped.", figure="States")
     assert len(cluster.deliveries) == 4
     assert len({delivery.value for delivery in cluster.deliveries}) == 1

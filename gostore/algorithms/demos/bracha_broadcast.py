@@ -39,20 +39,19 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Of n = 4 nodes, f = 1 may be Byzantine. The correct ones must deliver the same value or none. The origin "
-        "n1 lies: it sends a to n2 and n3, but b to n4."
-    )
+    view.caption("Of n = 4 nodes, f = 1 may be Byzantine: it may lie.")
+    view.caption("All correct nodes must deliver the same value of the origin n1, or none.")
+    view.caption("The origin lies: it sends a to n2 and n3, but b to n4.")
     view.step(0.5)
     view.caption("A node echoes the first value that it gets from the origin to all, and never a second one.")
     view.step(1)
-    view.caption("More than (n + f) / 2 echoes, here 3, make a node ready. Only one value gets them.")  # thumbnail
+    view.caption("More than (n + f) / 2 echoes, here 3, make a node ready.", figure="Echoes of a")  # thumbnail
     view.step(1)
-    view.caption("n4 has too few echoes. But f + 1 Ready messages include a correct node's, so they make it ready too.")
+    view.caption("n4 has too few echoes. Only one value can ever get enough.", figure="Echoes of a")
+    view.caption("But f + 1 Ready messages include a correct node's, so they make n4 ready too.", figure="Ready")
     view.step(0.51)
-    view.caption(
-        "A node delivers at 2f + 1 Ready messages. Then f + 1 correct nodes are ready, so all correct nodes will "
-        "follow."
-    )
+    view.caption("A node delivers at 2f + 1 Ready messages.", figure="Ready")
+    view.caption("Then f + 1 correct nodes are ready, so all correct nodes will follow.", figure="Ready")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == [("n1", "a")] for node in ("n2", "n3", "n4"))
+    view.caption("All correct nodes have delivered a, although the origin has told n4 b.")

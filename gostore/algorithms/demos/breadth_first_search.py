@@ -26,20 +26,15 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes build a tree of paths with the fewest hops, in synchronous rounds. The root has depth 0, and "
-        "invites its neighbours."
-    )
-    view.caption(
-        "A node that gets its first invitation takes the sender as its parent, and that depth plus 1. It invites "
-        "its other neighbours in the next round."
-    )
+    view.caption("The nodes build a tree of paths with the fewest hops, in synchronous rounds.")
+    view.caption("The root has depth 0, and invites its neighbours.")
+    view.caption("A node that gets its first invitation takes the sender as its parent, and that depth plus 1.")
+    view.caption("It invites its other neighbours in the next round.")
     cluster.wait_rounds_sync(1)
     view.caption("A node that is in the tree ignores all further invitations.")  # thumbnail
     cluster.wait_settled_sync()
-    view.caption(
-        "Round d reaches exactly the nodes at distance d, so the first invitation is always a shortest one. "
-        "Without rounds, that would not hold."
-    )
+    view.caption("Round d reaches exactly the nodes at distance d, so the first invitation is always a shortest one.")
+    view.caption("Without rounds, that would not hold.")
     depths = dict(cluster.graph().nodes(data="depth"))
     assert depths == nx.shortest_path_length(graph, 0)
+    view.caption("Every node has a path to the root with the fewest hops.")

@@ -46,35 +46,32 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The replicas stand in a line. Every write enters at the head, which numbers it. Each node stores it, and "
-        "passes it to its successor in order."
-    )
+    view.caption("The replicas keep one log, despite crashes. They stand in a line, from head to tail.")
+    view.caption("The head numbers each write. Each node stores it, and passes it on in order.", figure="log")
     send(cluster, "n1", "write", 1)
     view.step(0.1)
     view.caption("At the tail, all have the write, so it is committed. The tail sends the result.")  # thumbnail
     view.step(0.04)
-    view.caption(
-        "An acknowledgement passes back. Until it arrives, a node keeps the write, in case it must send it again."
-    )
+    view.caption("An acknowledgement passes back.", figure="Passed")
+    view.caption("Until it arrives, a node keeps the write, in case it must send it again.", figure="Passed")
     cluster.wait_settled_sync()
+    view.caption("Only the tail answers reads.", figure="log")
     view.caption(
-        "Only the tail answers reads. While the next write is on its way, it returns the old value, and so never "
-        "one that could still be lost."
+        "While the next write is on its way, it returns the old value, and so never one that could still be lost.",
+        figure="log",
     )
     send(cluster, "n1", "write", 2)
     view.step(0.06)
     assert cluster.ask_sync("n4", "read") == 1
     cluster.faults.kill_sync("n3")
-    view.caption(
-        "n3 crashes before the write reaches it. A failure detector that never errs tells all. n4 reports what it "
-        "has, and its new predecessor sends the rest."
-    )
+    view.caption("n3 crashes before the write reaches it. A failure detector that never errs tells all.", figure="log")
+    view.caption("n4 reports what it has, and its new predecessor sends the rest.", figure="log")
     cluster.wait_settled_sync()
     cluster.faults.kill_sync("n4")
     view.caption(
-        "If the tail crashes, its predecessor becomes the tail. It has all that the tail had, and commits its "
-        "pending writes. A crashed head is likewise replaced by its successor."
+        "The tail crashes too. Its predecessor has all that the tail had, and takes its place.", figure="The chain"
     )
+    view.caption("The new tail commits its pending writes. A crashed head is likewise replaced by its successor.")
     cluster.wait_settled_sync()
     assert cluster.ask_sync("n2", "read") == 2
+    view.caption("Two of four replicas are gone, and a read still returns the latest write.", figure="log")

@@ -33,24 +33,23 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "A write enters at the head, passes down the chain, and is committed at the tail. A master, which the "
-        "nodes replicate by consensus, decides who is in the chain."
-    )
+    view.caption("A chain of replicas keeps one log, although a running node may be taken for crashed.")
+    view.caption("A master, which the nodes replicate by consensus, decides who is in the chain.", figure="The chain")
+    view.caption("A write enters at the head, passes down the chain, and is committed at the tail.", figure="log")
     cluster.ask_sync("n1", "write", 1)
     cluster.faults.isolate_sync("n3")
     view.caption("The tail n3 is cut off. The master removes it, and the next write ends at n2.")  # thumbnail
     cluster.ask_sync("n1", "write", 2)
-    view.caption(
-        "Each change begins an epoch, and nodes ignore messages of other epochs. n3 still takes itself for the "
-        "tail, but reads pass down the chain too, so it cannot answer one."
-    )
+    view.caption("Each change begins an epoch, and nodes ignore messages of other epochs.", figure="The chain")
+    view.caption("n3 still takes itself for the tail.", figure="The chain")
+    view.caption("But reads pass down the chain too, so n3 cannot answer one.", figure="The chain")
     with suppress(gs.GoStoreError):
         cluster.ask_sync("n3", "read", timeout_s=0.3)
     cluster.faults.heal_sync()
+    view.caption("n3 learns of its removal, and asks the master to append it.", figure="The chain")
     view.caption(
-        "n3 learns of its removal, and asks the master to append it. It fetches what it has missed from its "
-        "predecessor, before the master relies on it."
+        "It fetches what it has missed from its predecessor, before the master relies on it.", figure="The chain"
     )
     cluster.eventually_sync(lambda nodes: nodes["n3"].decided.epoch == 2 and nodes["n3"].is_synchronized, within_s=20)
     assert cluster.ask_sync("n3", "read") == 2
+    view.caption("n3 is the tail again, and has never returned a stale value.", figure="log")

@@ -25,17 +25,14 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes of a one-way ring elect the one with the largest label. Each sends its own label to its successor."
-    )
+    view.caption("The nodes of a one-way ring elect the one with the largest label.")
+    view.caption("Each sends its own label to its successor.")
     view.step(0.5)
     view.caption("A node passes on a label that is larger than its own, and swallows a smaller one.")  # thumbnail
     view.step(3)
     view.caption("Only the largest label is never swallowed. A node that gets its own label back has therefore won.")
     view.step(2)
-    view.caption(
-        "Its announcement goes round once, and stops at the leader. In the worst order of labels, the election "
-        "takes O(n²) messages."
-    )
+    view.caption("The winner's announcement goes round once, and stops at the leader.")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == ["n5"] for node in ring)
+    view.caption("All know the leader n5. In the worst order of labels, that takes O(n²) messages.")

@@ -56,50 +56,37 @@ def simulation(cls: type) -> Cluster:
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     fingers = {"fingers of n1": lambda node: node.fingers if node.me.name == "n1" else None}
     view.encode(edges={"successor": lambda node: node.successors[:1], **fingers})
-    view.caption(
-        "Nodes and keys are hashed onto one ring of identifiers. A key belongs to its successor: the first node at "
-        "or after it, clockwise."
-    )
-    view.caption(
-        "A node knows its next successors, and has fingers: the first nodes beyond half of the ring from itself, "
-        "a quarter, an eighth, and so on."
-    )
+    view.caption("Any node shall find the owner of any key in a few hops, although it knows only a few nodes.")
+    view.caption("Nodes and keys are hashed onto one ring of identifiers.")
+    view.caption("A key belongs to its successor: the first node at or after it, clockwise.")
+    view.caption("A node knows its next successors, and some distant nodes, its fingers.")
+    view.caption("They are the first nodes beyond half of the ring from it, a quarter, an eighth, and so on.")
     send(cluster, "n1", "lookup", "pear")
     view.step(0.05)
-    view.caption(
-        "n1 looks up a key. It asks its closest finger before the key, which names its own closest finger before "
-        "the key, and so on."
-    )
+    view.caption("n1 looks up a key. It asks its closest finger before the key.", figure="Identifiers")
+    view.caption("That node names its own closest finger before the key, and so on.", figure="Identifiers")
     view.step(0.4)
     view.caption("Each hop about halves the distance or better, so a lookup takes O(log n) hops.")  # thumbnail
     view.step(0.2)
     view.caption(
-        "A node that finds the key between itself and its successor names that successor as the owner. n1 checks "
-        "that the owner answers."
+        "A node that finds the key between itself and its successor names that successor as the owner.",
+        figure="Identifiers",
     )
+    view.caption("n1 checks that the owner answers.", figure="Identifiers")
     view.step(0.2)
     assert cluster.history.operations[0].result == "n2"
     cluster.add_node_sync("n17")
     view.step(0.05)
     successor = cluster.instances()["n17"].successors[0]
     predecessor = cluster.instances()[successor].predecessor
-    view.caption(
-        "n17 joins. A new node finds its successor by a lookup of its own identifier, and owns that node's keys up "
-        f"to this identifier. Here that is {successor}."
-    )
-    view.caption(
-        "Nobody knows n17 yet. Every node stabilizes periodically: it asks its successor for that node's "
-        "predecessor, notifies the successor, and refreshes one finger by a lookup."
-    )
+    view.caption(f"n17 joins. It finds its successor, {successor}, by a lookup of its own identifier.")
+    view.caption("It owns that node's keys up to this identifier. But nobody knows n17 yet.")
+    view.caption("So every node stabilizes periodically: it asks its successor for that node's predecessor.")
+    view.caption("It also notifies the successor of itself, and refreshes one finger by a lookup.")
     run_stabilization(cluster, view, "n17")
     cluster.eventually_sync(lambda nodes: nodes[successor].predecessor == "n17")
-    view.caption(
-        f"When {predecessor} stabilizes, it so learns of n17, which is closer, and takes it as its successor. A "
-        "silent successor would be replaced by the next in its list."
-    )
+    view.caption("A silent successor would be replaced by the next in the node's list.")
+    view.caption(f"When {predecessor} stabilizes, it learns of the closer n17, and takes it as its successor.")
     run_stabilization(cluster, view, predecessor)
     cluster.eventually_sync(lambda nodes: nodes[predecessor].successors[0] == "n17")
-    view.caption(
-        "The ring is whole again. Nodes also refresh their fingers by lookups. Correct successors suffice for "
-        "correct results; fingers only add speed."
-    )
+    view.caption("The ring is whole again. Correct successors give correct results; fingers only add speed.")

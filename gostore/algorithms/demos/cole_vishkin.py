@@ -11,7 +11,7 @@ import gostore as gs
 from gostore.algorithms.demos import Cluster
 
 ring = nx.empty_graph(12, nx.DiGraph)
-nx.add_cycle(ring, [0, 8, 4, 6, 2, 10, 11, 3, 7, 5, 1, 9])
+nx.add_cycle(ring, [0, 4, 11, 9, 1, 3, 8, 5, 7, 10, 6, 2])
 
 
 def colour(node: Any) -> Any:
@@ -27,25 +27,20 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.encode(label={"is": colour})
-    view.caption(
-        "A directed ring shall get three colours, so that neighbours differ. Each node begins with its unique "
-        "number as its colour, and sends it to its successor in every round."
-    )
-    view.caption(
-        "A node finds the lowest bit i in which its colour differs from its predecessor's. Its new colour is 2i "
-        "plus its own bit i."
-    )
+    view.caption("A directed ring shall get three colours, so that neighbours differ.")
+    view.caption("Each node begins with its unique number as its colour, and sends it to its successor in every round.")
+    view.caption("A node finds the lowest bit i in which its colour differs from its predecessor's.")
+    view.caption("Its new colour is 2i plus its own bit i.")
     cluster.wait_rounds_sync(1)
-    view.caption(
-        "Neighbours still differ: either their i differ, or their bits at i do. Each round shrinks colours of b "
-        "bits to about log b + 1 bits."
-    )
+    view.caption("Neighbours still differ: either their i differ, or their bits at i do.")
+    view.caption("Each round shrinks colours of b bits to about log b + 1 bits.")
     cluster.wait_rounds_sync(1)
-    view.caption(
-        "After O(log* n) rounds, at most six colours are left. Now every node takes its predecessor's colour, and "
-        "those of colour 5 pick one of 0, 1, 2 that neither neighbour has."
-    )
-    cluster.wait_rounds_sync(2)
+    view.caption("After O(log* n) rounds, at most six colours are left.")
+    assert {3, 4, 5} <= {node.colour for node in cluster.instances().values()}
+    view.caption("Now every node takes its predecessor's colour, and so knows that of its successor.")
+    cluster.wait_rounds_sync(1)
+    view.caption("Then those of colour 5 pick one of 0, 1, 2 that neither neighbour has.")
+    cluster.wait_rounds_sync(1)
     view.caption("The colours 4 and 3 are removed in the same way.")
     cluster.wait_settled_sync()
     view.caption("Three colours remain, and all neighbours differ.")  # thumbnail

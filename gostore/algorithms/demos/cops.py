@@ -42,27 +42,23 @@ def simulation(cls: type) -> Cluster:
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     node = cluster.instances()["n1"]
     source, target = (node.owner(repr(PICTURE), datacentre) for datacentre in (0, 1))
-    view.caption(
-        "Each data centre has all keys, spread over its nodes. A write commits in the client's own data centre at "
-        "once, and is replicated in the background."
-    )
+    view.caption("Two data centres replicate a store. No reader may see a write before its causes.", figure="Visible")
+    view.caption("Each data centre has all keys, spread over its nodes.", figure="Visible")
+    view.caption("A write commits in the client's data centre at once, and is replicated later.", figure="Visible")
     cluster.faults.partition_sync([source], [target])
     cluster.ask_sync("n1", "write", PICTURE, "cat")
-    view.caption(
-        "The picture's link to the other data centre is down. The client adds the picture to an album. A write "
-        "carries what its client has read or written, as its dependencies."
-    )
+    view.caption("The picture's link to the other data centre is down.", figure="Visible")
+    view.caption("A write carries what its client has read or written, as its dependencies.", figure="Visible")
+    view.caption("The client adds the picture to an album, which therefore depends on the picture.", figure="Visible")
     cluster.ask_sync("n1", "write", ALBUM, "[cat]")
-    view.caption(
-        "A node that gets a replicated write first asks the local owners of its dependencies whether these are visible."
-    )
+    view.caption("The receiver of a write asks the local owners of its dependencies if these are visible.")
     view.step(0.15)
-    view.caption("The other data centre hides the album, which would name a missing picture.")  # thumbnail
+    view.caption("DC 1 hides the album, which would name a missing picture.", figure="Hidden")  # thumbnail
     assert cluster.ask_sync("n3", "read", ALBUM) is None
     cluster.faults.heal_sync()
-    view.caption(
-        "The picture is sent again, and the check returns. The album becomes visible after its cause. Of "
-        "concurrent writes to one key, the highest version would win."
-    )
+    view.caption("So the read has returned nothing. Now the link works again.", figure="Messages")
+    view.caption("The picture is sent again, and the check returns.", figure="Visible")
     cluster.wait_settled_sync()
     assert [cluster.ask_sync("n3", "read", key) for key in (ALBUM, PICTURE)] == ["[cat]", "cat"]
+    view.caption("Of concurrent writes to one key, the highest version would win.", figure="Visible")
+    view.caption("The album has become visible only after its cause, the picture.", figure="Visible")

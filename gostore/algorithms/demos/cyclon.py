@@ -33,15 +33,11 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Each node keeps a small view of other nodes, which should be a random sample. At first, every node knows "
-        "only n1."
-    )
+    view.caption("Each node keeps a small view of other nodes, which should be a random sample.")
+    view.caption("At first, every node knows only n1.")
     view.step(0.2)
-    view.caption(
-        "In each period, a node ages its entries, and removes the oldest. It sends that node a fresh entry for "
-        "itself, and some random others."
-    )
+    view.caption("In each period, a node ages its entries, and removes the oldest.")
+    view.caption("It sends that node a fresh entry for itself, and some random others.")
     view.step(0.2)
     view.caption("The partner answers with random entries. Both fill free places, then those sent.")  # thumbnail
     view.step(0.2)

@@ -25,23 +25,19 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Exactly one node of a ring shall be privileged, from any initial state. Each has a value modulo K, which "
-        "it sends to its successor periodically. Here the values are corrupted."
-    )
+    view.caption("Exactly one node of a ring shall be privileged, from any initial state.")
+    view.caption("Each has a value modulo K, which it sends to its successor periodically.")
+    view.caption("Here the values are corrupted.")
     for node, value in {"n2": 7, "n3": 3, "n4": 5}.items():
         cluster.ask_sync(node, "corrupt", value)
     view.step(0.9)
     view.caption("A node whose value differs from its predecessor's is privileged, and copies it.")  # thumbnail
     view.step(1)
-    view.caption(
-        "Only n1 has another rule: it is privileged when the two values are equal, and then adds 1. Until then, "
-        "its value flushes the others out."
-    )
+    view.caption("Only n1 has another rule: it is privileged when the two values are equal, and then adds 1.")
+    view.caption("Until then, its value flushes the others out.")
     cluster.eventually_sync(one_is_privileged)
-    view.caption(
-        "One privilege is left, and it circulates for ever. K exceeds the number of values on the ring, so n1 "
-        "always reaches one that nobody has."
-    )
+    view.caption("K exceeds the number of values on the ring, so n1 always reaches one that nobody has.")
+    view.caption("One privilege is left, and passes from node to node.")
     view.step(4)
     assert one_is_privileged(cluster.instances())
+    view.caption("The ring has repaired itself: exactly one node is privileged, and that stays so.")

@@ -34,22 +34,16 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The correct nodes must agree on the sender's value, although f = 2 nodes lie. They have signatures, and f "
-        "+ 1 synchronous rounds. The sender n1 signs its value for all."
-    )
-    view.caption(
-        "In round r, a node extracts a new value that has r signatures, the sender's among them. It adds its own, "
-        "and relays the value. But n1 gives n2 a second value in secret."
-    )
+    view.caption("The correct nodes must agree on the sender's value, although f = 2 nodes lie.")
+    view.caption("They have signatures, and f + 1 synchronous rounds. The sender n1 signs its value for all.")
+    view.caption("In round r, a node extracts a new value that has r signatures, the sender's among them.")
+    view.caption("It adds its own, and relays the value. But n1 gives n2 a second value in secret.")
     cluster.wait_rounds_sync(1)
     view.caption("n2 adds its signature, and reveals the second value only to n3.")  # thumbnail
     cluster.wait_rounds_sync(1)
     assert [len(cluster.instances()[node].extracted) for node in ("n3", "n4")] == [2, 1]
-    view.caption(
-        "After f rounds, n3 and n4 would disagree. In round f + 1, a new value needs f + 1 signatures, so a "
-        "correct node has signed it, and relayed it to all."
-    )
+    view.caption("After f rounds, n3 and n4 would disagree. So there is one more.")
+    view.caption("A value that is new then has f + 1 signatures, so a correct node has relayed it to all.")
     cluster.wait_settled_sync()
     view.caption("A node with exactly one value decides it. Both have two, and decide that the sender is faulty.")
     assert [cluster.delivered(node) for node in ("n3", "n4")] == [[None], [None]]

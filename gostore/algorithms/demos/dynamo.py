@@ -58,30 +58,28 @@ def simulation(cls: type) -> Cluster:
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.encode(color=stored, label=stored, figure=figure_of_x)
     first, second, third = cluster.instances()["n1"].replicas(KEY)
-    view.caption(
-        "Keys and nodes are hashed onto a ring. The next N = 3 nodes own a key. Any node coordinates a write: it "
-        "sends it to all owners, and waits for W = 2."
-    )
+    view.caption("The store shall accept writes even while nodes are down, so it has no leader.", figure="The ring")
+    view.caption("Keys and nodes are hashed onto a ring. The next N = 3 nodes own a key.", figure="The ring")
+    view.caption("Any node coordinates a write: it sends it to all owners, and waits for W = 2.", figure="Versions")
     cluster.ask_sync(first, "put", "x", "a", None)
     cluster.faults.kill_sync(third)
-    view.caption(
-        "A version has a vector clock. Another client writes b without having read a. Neither clock includes the "
-        "other, so the owners keep both as siblings. One owner is down."
-    )
+    view.caption("One owner is down. Another client writes b without having read a.", figure="Versions")
+    view.caption("Each version has a vector clock, in brackets.", figure="Versions")
+    view.caption("Neither clock includes the other, so the owners keep both as siblings.", figure="Versions")
     cluster.ask_sync(second, "put", "x", "b", None)
     view.caption("A read waits for R = 2 owners, and returns all siblings with their clocks.")  # thumbnail
     values, context = cluster.ask_sync(first, "get", "x")
     assert sorted(values) == ["a", "b"]
-    view.caption(
-        "The client merges them, and writes with that context. The new clock includes both old ones, so this "
-        "version replaces them."
-    )
+    view.caption("The client merges them, and writes with that context.", figure="Versions")
+    view.caption("The new clock includes both old ones, so this version replaces them.", figure="Versions")
     cluster.ask_sync(first, "put", "x", "ab", context)
     cluster.faults.restart_sync(third)
+    view.caption(f"{third} is back, and stale.", figure="Versions")
     view.caption(
-        f"{third} is back, and stale. Since R + W > N, a read still finds the latest version, and it repairs each "
-        "stale owner that it sees."
+        "Since R + W > N, a read still finds the latest version, and it repairs each stale owner that it sees.",
+        figure="Versions",
     )
     assert cluster.ask_sync(third, "read", "x") == "ab"
     cluster.wait_settled_sync()
     assert stored(cluster.instances()[third]) == "ab"
+    view.caption("All three owners have the merged version, and no write was lost.", figure="Versions")

@@ -33,28 +33,20 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "If one correct node delivers a value, all must, even if its origin crashes. n1 gives its value a unique "
-        "number, and sends it to all."
-    )
+    view.caption("If one correct node delivers a value, all must, even if its origin crashes.")
+    view.caption("n1 gives its value a unique number, and sends it to all.")
     cluster.faults.loss_sync(1.0, source="n1", target=["n3", "n4"])
     cluster.ask_sync("n1", "broadcast", "a")
     view.step(0.05)
     cluster.faults.kill_sync("n1")
     view.caption("n1 crashes, and has reached only n2. A node relays each new value to all.")  # thumbnail
     view.step(0.1)
-    view.caption(
-        "n2 has delivered at once, without waiting for anybody. n3 and n4 get the value from n2, deliver it, and "
-        "relay it too."
-    )
+    view.caption("n2 has delivered at once, without waiting for anybody.")
+    view.caption("n3 and n4 get the value from n2, deliver it, and relay it too.")
     view.step(0.1)
-    view.caption(
-        "A node remembers the numbers that it has delivered, and ignores further copies. So the relaying ends, "
-        "after about n² messages."
-    )
+    view.caption("A node remembers the numbers that it has delivered, and ignores further copies.")
+    view.caption("So the relaying ends, after about n² messages.")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == [("n1", "a")] for node in ("n2", "n3", "n4"))
-    view.caption(
-        "All survivors agree. But had n2 crashed too, right after its delivery, the value could have been lost: "
-        "the agreement is not uniform."
-    )
+    view.caption("Had n2 crashed right after its delivery, the value could have been lost.")
+    view.caption("So the agreement is not uniform: it covers only survivors. All of these have delivered a.")

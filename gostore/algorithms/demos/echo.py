@@ -34,21 +34,16 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The root n0 wants to reach all nodes, and to know when it has. It sends an explorer to each neighbour."
-    )
+    view.caption("The root n0 wants to reach all nodes, and to know when it has.")
+    view.caption("It sends an explorer to each neighbour.")
     view.step(0.5)
     view.caption("A node's first explorer makes the sender its parent. It sends explorers to all its other neighbours.")
     view.step(1)
     view.caption("A later explorer only counts as that neighbour's answer, and is not passed on.")  # thumbnail
     view.step(1)
-    view.caption(
-        "A node that has heard from all neighbours, by explorers or echoes, sends an echo to its parent. Here it "
-        "carries the size of its subtree."
-    )
+    view.caption("A node that has heard from all neighbours, by explorers or echoes, sends an echo to its parent.")
+    view.caption("Here it carries the size of its subtree.")
     cluster.wait_settled_sync()
-    view.caption(
-        "The root has heard from all neighbours, so the wave is over. The parents form a spanning tree, and each "
-        "edge has carried two messages."
-    )
+    view.caption("The root has heard from all neighbours, so the wave is over.")
+    view.caption("The parents form a spanning tree, and each edge has carried two messages.")
     assert cluster.delivered(0) == [len(graph)]

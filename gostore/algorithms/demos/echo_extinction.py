@@ -36,23 +36,18 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes of any connected graph elect the largest label. Each starts a wave with its own label, by "
-        "sending it to all neighbours."
-    )
+    view.caption("The nodes of any connected graph elect the largest label.")
+    view.caption("Each starts a wave with its own label, by sending it to all neighbours.")
     view.step(0.5)
     view.caption("A node joins a larger wave and passes it on. It extinguishes a smaller one.")  # thumbnail
     view.step(1)
-    view.caption(
-        "The sender of a wave's first message is the parent. A node that has its wave from all neighbours echoes "
-        "it to the parent."
-    )
+    view.caption("The sender of a wave's first message is the parent.")
+    view.caption("A node that has its wave from all neighbours echoes it to the parent.")
     cluster.eventually_sync(lambda nodes: all(node.wave == 5 for node in nodes.values()))
-    view.caption(
-        "Smaller waves never complete, because some node does not answer them. Only wave 5 returns to its origin "
-        "from all neighbours."
-    )
+    view.caption("Smaller waves never complete, because some node does not answer them.")
+    view.caption("Only wave 5 returns to its origin from all neighbours.")
     cluster.eventually_sync(lambda nodes: any(node.leader for node in nodes.values()))
     view.caption("That origin is the leader, and floods the news.")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == ["n5"] for node in graph)
+    view.caption("All nodes know the leader n5, which has the largest label.")

@@ -66,35 +66,27 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "There is no fixed leader. A replica leads its clients' commands in instances of its own, and proposes "
-        "each with its dependencies: the conflicting commands that it knows."
-    )
+    view.caption("The replicas must execute conflicting commands in one order, without a fixed leader.")
+    view.caption("A replica leads its clients' commands in instances of its own, such as n1.1.")
+    view.caption("It proposes each with its dependencies: the conflicting commands that it knows.")
     cluster.run(write_at_once(cluster, {"n1": ("x", 1), "n3": ("x", 2)}))
     view.caption("n1 and n3 write x at once. A replica adds the conflicts that it knows.", time_s=0.015)  # thumbnail
+    view.caption("Fast path: a fast quorum returns the dependencies of n1 unchanged.", time_s=0.035)
+    view.caption("So its command is committed after one round trip.", time_s=0.035)
+    view.caption("Slow path: n3 gets more dependencies, and takes their union.", time_s=0.055)
+    view.caption("It needs a second round trip, in which a majority accepts that.", time_s=0.055)
+    view.caption("Of two conflicting commands, one always depends on the other.", figure="Dependencies")
     view.caption(
-        "Fast path: if a fast quorum returns the dependencies unchanged, the command is committed after one round "
-        "trip.",
-        time_s=0.035,
-    )
-    view.caption(
-        "Slow path: n3 gets more dependencies. It takes their union, and needs a second round trip, in which a "
-        "majority accepts it.",
-        time_s=0.055,
-    )
-    view.caption(
-        "Of two conflicting commands, one always depends on the other. A replica executes a command after its "
-        "dependencies, and a cycle in a fixed order."
+        "A replica executes a command after its dependencies, and a cycle in a fixed order.", figure="Dependencies"
     )
     view.step(0.06)
     assert all([command.args[1] for command in cluster.delivered(node)] == [1, 2] for node in cluster.nodes)
     view.caption("n1 proposes another write, and crashes before it gets a reply.")
     cluster.run(write_at_once(cluster, {"n1": ("y", 3)}, timeout_s=0.03))
     cluster.faults.kill_sync("n1")
-    view.caption(
-        "Another replica recovers the instance with a higher ballot. n1 may have committed it on the fast path, so "
-        "it checks for rivals, and then finishes it unchanged."
-    )
+    view.caption("Another replica recovers the instance with a higher ballot.")
+    view.caption("n1 may have committed it on the fast path, so it checks for rivals, and then finishes it unchanged.")
     cluster.eventually_sync(lambda nodes: all(len(node.results) == 3 for node in nodes.values()), within_s=5)
     view.step(0.01)
     assert cluster.delivered("n2")[-1].args == ("y", 3)
+    view.caption("The survivors have executed all three writes in the same order.", figure="delivered")

@@ -24,10 +24,8 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Eventually, all correct nodes shall trust the same correct leader. Each trusts the first node that its "
-        "failure detector does not suspect."
-    )
+    view.caption("Eventually, all correct nodes shall trust the same correct leader.")
+    view.caption("Each trusts the first node that its failure detector does not suspect.")
     view.step(0.5)
     cluster.faults.kill_sync("n1")
     view.caption("n1 crashes. Its heartbeats stop, so the others suspect it, and turn to n2.")
@@ -37,9 +35,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.step(2)
     assert [cluster.instances()[node].leader for node in ("n2", "n3")] == ["n2", "n3"]
     cluster.faults.heal_sync()
-    view.caption(
-        "That is allowed for a while. When the network is timely again, the suspicion ends, and the nodes agree "
-        "for good."
-    )
+    view.caption("That is allowed for a while.")
+    view.caption("When the network is timely again, the suspicion ends, and the nodes agree for good.")
     view.step(1)
     assert cluster.ask_sync("n3", "leader") == "n2"
+    view.caption("Both running nodes trust n2.")

@@ -32,17 +32,16 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The values of each origin must be delivered in the order of their sending. So an origin numbers its "
-        "broadcasts: 0, 1, 2, and so on."
-    )
+    view.caption("The values of each origin must be delivered in the order of their sending.", figure="Next")
+    view.caption("So an origin numbers its broadcasts: 0, 1, 2, and so on.", figure="Next")
     cluster.faults.delay_sync(3, source="n1", target="n3")
     cluster.ask_sync("n1", "broadcast", "a")
     view.step(0.5)
     view.caption(
-        "A receiver keeps the next number that it expects from each origin, and delivers a value with that number. "
-        "The message to n3 is slow."
+        "A receiver keeps the next number that it expects from each origin, and delivers a value with that number.",
+        figure="Next",
     )
+    view.caption("The message to n3 is slow.", figure="Next")
     view.step(0.7)
     cluster.faults.heal_sync()
     view.caption("b overtakes a. Its number is higher than n3 expects, so n3 holds it back.")  # thumbnail
@@ -54,6 +53,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     cluster.ask_sync("n2", "broadcast", "c")
     view.step(1.2)
-    view.caption("When a arrives, n3 delivers it, and then every held value that has become the next.")
+    view.caption("When a arrives, n3 delivers it, and then every held value that has become the next.", figure="Held")
     cluster.wait_settled_sync()
     assert cluster.delivered("n3") == [("n2", "c"), ("n1", "a"), ("n1", "b")]
+    view.caption("Every node has delivered a before b, as n1 has sent them.", figure="delivered")

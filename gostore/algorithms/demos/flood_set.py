@@ -31,18 +31,14 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes agree on a proposal, here a name, in synchronous rounds. Up to f = 1 may crash. In each round, "
-        "a node sends all proposals that it knows to all."
-    )
+    view.caption("The nodes agree on a proposal, here a name, in synchronous rounds. Up to f = 1 may crash.")
+    view.caption("In each round, a node sends all proposals that it knows to all.")
     cluster.faults.kill_sync("n1")
     view.caption("n1 crashes while it sends, so its proposal reaches only some nodes.")  # thumbnail
     cluster.wait_rounds_sync(1)
     assert len({node.known[0] for node in cluster.instances().values()}) == 2
-    view.caption(
-        "A decision now would split the nodes. So they run f + 1 rounds: one of these has no crash, and after it "
-        "all know the same set."
-    )
+    view.caption("A decision now would split the nodes.")
+    view.caption("So they run f + 1 rounds: one of these has no crash, and after it all know the same set.")
     cluster.wait_settled_sync()
     view.caption("Each node has decided the smallest proposal in its set, which is the same everywhere.")
     assert len({delivery.value for delivery in cluster.deliveries}) == 1

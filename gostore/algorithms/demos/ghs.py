@@ -54,48 +54,32 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
-        "The nodes seek the minimum spanning tree: the lightest set of edges that connects them. All weights "
-        "differ. A fragment is a part of that tree, and the lightest edge that leaves it belongs to the tree."
+        "The nodes seek the minimum spanning tree: the lightest set of edges that connects them. All weights differ."
     )
-    view.caption(
-        "Each node begins as a fragment of level 0, and connects over its lightest edge. A Connect waits until the "
-        "other side has chosen the same edge, or has a higher level."
-    )
+    view.caption("A fragment is a part of that tree, and the lightest edge that leaves it belongs to the tree.")
+    view.caption("Each node begins as a fragment of level 0, and connects over its lightest edge.")
+    view.caption("A Connect waits until the other side has chosen the same edge, or has a higher level.")
     view.step(0.5)
-    view.caption(
-        "Two fragments of one level that choose the same edge merge into the next level. That edge is the core, "
-        "and its weight names the new fragment, such as F1. Arrows mark its edges, the branches."
-    )
+    view.caption("Two fragments of one level that choose the same edge merge into the next level.")
+    view.caption("That edge is the core, and its weight names the new fragment, such as F1.")
+    view.caption("Arrows mark its edges, the branches.")
     view.step(1)
     view.caption("A fragment of a lower level is absorbed, and takes the other's name and level.")  # thumbnail
     view.step(1)
-    view.caption(
-        "Each node tests its lightest unused edge: one that is neither a branch nor rejected. The neighbour rejects "
-        "it if it is in the same fragment, and else accepts."
-    )
-    view.caption(
-        "While the neighbour's level is lower, its fragment's name may be out of date, so it delays the answer. "
-        "Here n5 tests n3, which it then absorbs, so that test is rejected."
-    )
+    view.caption("Each node tests its lightest unused edge: one that is neither a branch nor rejected.")
+    view.caption("The neighbour rejects the edge if it is in the same fragment, and else accepts.")
+    view.caption("A neighbour of a lower level delays its answer, because its name may be out of date.")
+    view.caption("Here n5 tests n3, which it then absorbs, so that test is rejected.")
     cluster.eventually_sync(lambda nodes: nodes["n2"].best_weight[0] == 5)
-    view.caption(
-        "Reports carry the lightest outgoing edge of each subtree to the core, which so learns that of the whole "
-        "fragment."
-    )
+    view.caption("Reports carry the lightest outgoing edge of each subtree to the core, which picks the best.")
     cluster.eventually_sync(lambda nodes: not any(node.is_searching for node in nodes.values()))
-    view.caption(
-        "The core sends ChangeRoot to the node at that edge, which connects over it. Both fragments have level 1 and "
-        "choose edge 5, so they merge into level 2."
-    )
+    view.caption("The core sends ChangeRoot to the node at that edge, which connects over it.")
+    view.caption("Both fragments have level 1 and choose edge 5, so they merge into level 2.")
     cluster.eventually_sync(lambda nodes: any(node.level == 2 for node in nodes.values()))
-    view.caption(
-        "The new name spreads along the branches, and the search begins again. The tests on the remaining edges "
-        "cross with equal names, so both ends give these edges up."
-    )
+    view.caption("The new name spreads along the branches, and the search begins again.")
+    view.caption("The tests on the remaining edges cross with equal names, so both ends give these edges up.")
     cluster.wait_settled_sync()
-    view.caption(
-        "No outgoing edge is left, so the fragment is the whole tree, and the core reports its level, 2. A level "
-        "at least doubles a fragment's size, so there are at most log n levels."
-    )
+    view.caption("A level at least doubles a fragment's size, so there are at most log n levels.")
+    view.caption("No outgoing edge is left, so this fragment of level 2 is the minimum spanning tree.")
     tree = cluster.graph(edges="branches").to_undirected()
     assert nx.utils.edges_equal(tree.edges, nx.minimum_spanning_tree(graph).edges)

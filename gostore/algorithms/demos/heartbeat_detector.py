@@ -27,23 +27,20 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes find out who has crashed. Each sends a heartbeat to all in every period, and counts the periods "
-        "since it has last heard from each peer."
-    )
+    view.caption("The nodes shall find out who has crashed, although they can only observe silence.")
+    view.caption("Each sends a heartbeat to all in every period, and counts the silent periods of each peer.")
     view.step(1.5)
     cluster.faults.isolate_sync("n3")
     view.caption("n3 is cut off. After too many silent periods, the others suspect it, and it them.")  # thumbnail
     view.step(3)
     assert cluster.instances()["n1"].suspected == {"n3"}
     cluster.faults.heal_sync()
-    view.caption(
-        "Silence does not prove a crash. A heartbeat ends the suspicion, and raises the timeout for that peer, so "
-        "such mistakes eventually stop."
-    )
+    view.caption("Silence does not prove a crash, so a heartbeat ends the suspicion.")
+    view.caption("It also raises the timeout for that peer, so such mistakes eventually stop.")
     view.step(1)
     assert cluster.instances()["n1"].suspected == set()
     cluster.faults.kill_sync("n3")
     view.caption("Now n3 really crashes. It is suspected one period later than before, and for ever.")
     view.step(4)
     assert cluster.instances()["n1"].suspected == {"n3"}
+    view.caption("Both running nodes suspect exactly the crashed one.")

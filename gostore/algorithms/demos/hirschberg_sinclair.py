@@ -38,34 +38,27 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes of a ring elect the one with the largest label. In phase k, each remaining candidate sends a "
-        "probe with its label 2^k hops in both directions."
-    )
+    view.caption("The nodes of a ring elect the one with the largest label.")
+    view.caption("In phase k, each remaining candidate sends a probe with its label 2^k hops in both directions.")
     view.step(0.5)
-    view.caption(
-        "A node swallows a probe that is smaller than its own label. A probe that completes its hops turns into a "
-        "reply."
-    )
+    view.caption("A node swallows a probe that is smaller than its own label.")
+    view.caption("A probe that completes its hops turns into a reply.")
     view.step(1)
-    view.caption(
-        "Only a candidate with both replies enters the next phase, and doubles its reach. Here, these are the "
-        "local maxima 4, 5 and 6."
-    )
+    view.caption("Only a candidate with both replies enters the next phase, and doubles its reach.")
+    view.caption("Here, these are the local maxima 4, 5 and 6.")
     view.step(1)
     view.caption("Smaller nodes pass probes and replies on. The probes of 4 and 5 meet larger labels.")  # thumbnail
     view.step(3)
     view.caption(
-        "Only 6 survives. A survivor is the largest within its reach, so their number about halves in each phase. "
-        "That makes O(n log n) messages."
+        "Only 6 survives. A survivor is the largest within its reach, so their number about halves in each phase."
     )
+    view.caption("That makes O(n log n) messages.")
     view.step(8)
     assert [name for name, node in cluster.instances().items() if node.reach > 2] == ["n6"]
-    view.caption(
-        "Nobody knows the size of the ring. But a candidate whose probe comes all the way round has beaten all "
-        "others, and is the leader."
-    )
+    view.caption("Nobody knows the size of the ring.")
+    view.caption("But a candidate whose probe comes all the way round has beaten all others, and is the leader.")
     view.step(7)
     view.caption("The leader's announcement goes round the ring.")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == ["n6"] for node in ring)
+    view.caption("All nodes know the leader n6, which has the largest label.")

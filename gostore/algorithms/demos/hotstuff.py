@@ -47,34 +47,28 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Of 3f + 1 = 4 replicas, f = 1 may lie. In each view, a leader proposes one block. A replica signs one "
-        "vote per view, and sends it only to the next leader."
-    )
+    view.caption("The replicas agree on a chain of blocks, although f = 1 of 3f + 1 = 4 may lie.")
+    view.caption("In each view, the leader proposes one block. A leader serves for four views.")
+    view.caption("A replica signs one vote per view, and sends it only to the leader of the next view.")
     send(cluster, "n1", "write", 1)
     view.step(0.075)
     view.caption("2f + 1 votes are a certificate. The next block extends that block, and carries it.")  # thumbnail
     view.step(0.1)
-    view.caption(
-        "A replica that sees two certified blocks in a row locks the first. It votes only for blocks that extend "
-        "its lock, or carry a newer certificate."
-    )
+    view.caption("A replica that sees two certified blocks in a row locks the first.", figure="Blocks")
+    view.caption("It votes only for blocks that extend its lock, or carry a newer certificate.", figure="Blocks")
     view.step(0.1)
-    view.caption(
-        "Three certified blocks of consecutive views commit the first. A quorum has locked it by then, so no "
-        "conflicting block can be certified."
-    )
+    view.caption("Three certified blocks of consecutive views commit the first.", figure="Blocks")
+    view.caption("A quorum has locked it by then, so no conflicting block can be certified.", figure="Blocks")
     cluster.wait_settled_sync()
     assert all(node.final.view == 1 for node in cluster.instances().values())
     cluster.faults.kill_sync("n2")
-    view.caption(
-        "The next leader, n2, fails. A replica that waits too long asks for the next leader's view, and sends its "
-        "highest certificate."
-    )
+    view.caption("The block of view 1 is committed. n2, the leader of the views 5 to 8, has crashed.", figure="Blocks")
+    view.caption("A new request gets no block, so the replicas time out.", figure="Blocks")
+    view.caption("They skip to view 9, the first of n3, and send their highest certificates.", figure="Blocks")
     send(cluster, "n4", "cas", 1, 2)
     cluster.eventually_sync(lambda nodes: nodes["n3"].view >= 9)
-    view.caption(
-        "With 2f + 1 such messages, n3 leads. It extends the highest certificate, and the same three steps follow."
-    )
+    view.caption("With 2f + 1 such messages, n3 leads.", figure="Blocks")
+    view.caption("It extends the highest certificate, and the same three steps follow.", figure="Blocks")
     cluster.wait_settled_sync()
     assert cluster.instances()["n4"].final.view == 9
+    view.caption("The block of view 9 is committed. The uncertified one of view 4 is abandoned.", figure="Blocks")

@@ -33,26 +33,21 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "A timestamp is a physical time and a counter. It stays close to real time, and yet a cause always "
-        "precedes its effect."
-    )
+    view.caption("Timestamps shall stay close to real time, and yet put every cause before its effect.")
+    view.caption("So a timestamp is a physical time and a counter.")
     cluster.ask_sync("n2", "tick")
     cluster.faults.skew_sync("n1", 5)
-    view.caption(
-        "The clock of n1 is 5 s ahead. While a node's clock is ahead of all that it has seen, an event gets that "
-        "time and the counter 0."
-    )
+    view.caption("The clock of n1 is 5 s ahead.")
+    view.caption("While a node's clock is ahead of all that it has seen, an event gets that time and the counter 0.")
     first = cluster.ask_sync("n1", "send", "n2", "a")
     view.step(0.5)
     view.caption("By its own clock, n2 would receive before n1 sent. It keeps the later time instead.")  # thumbnail
     view.step(1)
-    view.caption(
-        "While the time stands still, each event adds 1 to the counter, beyond the highest counter seen with that time."
-    )
+    view.caption("While the time stands still, each event adds 1 to the highest counter seen with that time.")
     second = cluster.ask_sync("n2", "send", "n3", "b")
     view.step(4.5)
     view.caption("The clock of n3 has caught up, so its counter returns to 0. The counters therefore stay small.")
     third = cluster.ask_sync("n3", "tick")
     assert first < second < third
     assert third.counter == 0
+    view.caption("Each effect has a higher timestamp than its cause, despite the wrong clock of n1.")

@@ -23,27 +23,26 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
+    view.caption("The nodes shall stay connected despite crashes, although each has only a few neighbours.")
     view.caption(
-        "The nodes keep a connected overlay. Each has a small, symmetric active view of neighbours, and a larger "
-        "passive view of spare nodes. All join through n1."
+        "The neighbours are a node's active view. Its passive view has spare nodes.", figure=["Active", "Passive"]
     )
+    view.caption("All nodes join through one contact, n1.", figure="Active")
     view.step(0.01)
+    view.caption("The contact takes a new node in.", figure="Active")
     view.caption(
-        "The contact takes a new node in. If its active view is full, it moves a random neighbour to its passive "
-        "view, and tells it so."
+        "If its active view is full, it moves a random neighbour to its passive view, and tells it so.", figure="Active"
     )
     view.step(0.02)
-    view.caption(
-        "The contact also starts random walks. The node at which a walk ends becomes a neighbour of the new node."
-    )
+    view.caption("The contact also starts random walks.", figure="Active")
+    view.caption("The node at which a walk ends becomes a neighbour of the new node.", figure="Active")
     view.step(0.42)
     cluster.faults.kill_sync("n1")
-    view.caption(
-        "n1 crashes. Neighbours exchange keep-alives, and periodic shuffles along random walks refresh the passive "
-        "views."
-    )
+    view.caption("n1 crashes.")
+    view.caption("Neighbours exchange keep-alives, and periodic shuffles along random walks refresh the passive views.")
     cluster.eventually_sync(lambda nodes: any("n1" in node.silent for node in nodes.values()))
     view.caption("A node drops a silent neighbour, and replaces it by a spare node that answers.")  # thumbnail
     cluster.eventually_sync(lambda nodes: all("n1" not in node.active for node in nodes.values()))
     view.step(0.1)
     assert all(node.active for node in cluster.instances().values())
+    view.caption("No active view has n1 any more, and every node still has neighbours.", figure="Active")

@@ -10,9 +10,12 @@ import gostore as gs
 from gostore.algorithms.demos import Cluster, send
 from gostore.algorithms.overlays import IDENTIFIER_BITS, identifier_of
 
+SHOWN_BITS = 9
+"""Enough to tell the nodes of the demonstration apart."""
+
 
 def prefix(identifier: int) -> str:
-    return f"{identifier >> IDENTIFIER_BITS - 7:07b}"
+    return f"{identifier >> IDENTIFIER_BITS - SHOWN_BITS:0{SHOWN_BITS}b}"
 
 
 def asked(node: Any) -> Any:
@@ -23,7 +26,7 @@ def figure(node: Any) -> Any:
     for lookup in node.lookups.values():
         if lookup.request is None:  # it only refreshes a bucket
             continue
-        title = f"{node.me.name} looks for {prefix(lookup.target)}…"
+        title = f"{node.me.name} looks for {prefix(lookup.target)}"
         for name in sorted(lookup.candidates, key=lambda name: identifier_of(name) ^ lookup.target)[:6]:
             cells = {
                 "identifier": prefix(identifier_of(name)),
@@ -56,27 +59,24 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.encode(label={"id": lambda node: prefix(node.identifier) + " ★" * bool(node.values)})
-    view.caption(
-        "Nodes and keys have identifiers, whose distance is their XOR. A value lives at the k = 2 nodes closest to "
-        "its key."
-    )
+    view.caption("Any node shall find any value in a few hops, although it knows only a few nodes.")
+    view.caption("Nodes and keys have identifiers, whose distance is their XOR. Their first bits are shown.")
+    view.caption("A value lives at the k = 2 nodes that are closest to its key. n24 stores one.")
     send(cluster, "n24", "put", "pear", 42)
-    view.caption(
-        "For each length of shared prefix, a node has a bucket of up to k contacts. So it knows many nodes nearby, "
-        "and few far away."
-    )
+    view.caption("For each length of shared prefix, a node has a bucket of up to k contacts.", figure="Buckets")
+    view.caption("So it knows many nodes nearby, and few far away.", figure="Buckets")
     view.step(0.05)
-    view.caption(
-        "A lookup asks the α = 2 closest known nodes in parallel. Each names the closest that it knows, so every "
-        "hop gains at least one bit."
-    )
+    view.caption("A lookup asks the α = 2 closest known nodes in parallel.", figure="n24 looks")
+    view.caption("Each names the closest that it knows, so every hop gains at least one bit.", figure="n24 looks")
     view.step(0.2)
-    view.caption("When the k closest candidates have all answered, the lookup ends, and the value is stored there (★).")
+    view.caption(
+        "When the k closest candidates have all answered, the lookup ends, and the value is stored there (★).",
+        figure="n24 looks",
+    )
     cluster.eventually_sync(lambda nodes: sum(bool(node.values) for node in nodes.values()) == 2)
     view.step(0.2)
-    view.caption("The lookup of n18 converges on the same nodes, and stops at the first value.")  # thumbnail
+    view.caption("The lookup of n18 converges on the same nodes.", figure="n18 looks")  # thumbnail
     assert cluster.ask_sync("n18", "get", "pear") == 42
-    view.caption(
-        "Every message also offers its sender to the receiver's bucket. A full bucket keeps its old contacts, "
-        "until one of them fails to answer."
-    )
+    view.caption("Every message also offers its sender to the receiver's bucket.")
+    view.caption("A full bucket keeps its old contacts, until one of them fails to answer.")
+    view.caption("n18 has stopped at the first node with the value, and has asked only a few of the 24.")

@@ -21,9 +21,8 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes order events without physical time. Each has a counter, and adds 1 for every event of its own."
-    )
+    view.caption("The nodes order events without physical time.")
+    view.caption("Each has a counter, and adds 1 for every event of its own.")
     cluster.ask_sync("n1", "tick")
     cluster.ask_sync("n1", "tick")
     view.caption("Sending is an event too, and the message carries its timestamp.")
@@ -38,9 +37,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("A message with an old timestamp never sets a counter back.")
     cluster.ask_sync("n1", "send", "n3", "c")
     view.step(1.2)
-    view.caption(
-        "The converse does not hold: event 1 of n3 has a smaller timestamp than event 3 of n1, but the two are "
-        "concurrent."
-    )
+    view.caption("A smaller timestamp proves nothing: event 1 of n3 and event 3 of n1 are concurrent.")
+    view.caption("But every cause has got a smaller timestamp than its effect.")
     assert concurrent == 1
     assert cluster.delivered("n3") == [("n2", "b", 6), ("n1", "c", 7)]

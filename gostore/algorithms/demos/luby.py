@@ -39,32 +39,25 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes seek a maximal independent set: no two members are neighbours, and every other node is next to "
-        "a member. They work in phases of three synchronous rounds."
-    )
+    view.caption("The nodes seek a maximal independent set.")
+    view.caption("No two members are neighbours, and every other node is next to a member.")
+    view.caption("They work in phases of three synchronous rounds.")
     view.caption("Round 1: a node with d undecided neighbours marks itself with chance 1 in 2d.")  # thumbnail
     assert any(all(cluster.instances()[f"n{end}"].is_marked for end in edge) for edge in graph.edges)
-    view.caption(
-        "A marked node tells its neighbours its degree d. Of two marked neighbours, the lower degree gives way, "
-        "and names break a tie. A node that stays marked joins the set."
-    )
+    view.caption("A marked node tells its neighbours its degree d.")
+    view.caption("Of two marked neighbours, the lower degree gives way, and names break a tie.")
+    view.caption("A node that stays marked joins the set.")
     cluster.wait_rounds_sync(1)
-    view.caption(
-        "Round 2: a new member tells its neighbours, which are excluded. A member decides True, and they False."
-    )
+    view.caption("Round 2: a new member tells its neighbours, which are excluded.")
+    view.caption("A member decides True, and they False.")
     cluster.wait_rounds_sync(1)
-    view.caption(
-        "Round 3: the excluded nodes tell their neighbours, whose degrees fall. The undecided nodes then begin the "
-        "next phase."
-    )
+    view.caption("Round 3: the excluded nodes tell their neighbours, whose degrees fall.")
+    view.caption("The undecided nodes then begin the next phase.")
     cluster.wait_rounds_sync(1)
     view.caption("The phases repeat on the remaining graph. A node without undecided neighbours always joins.")
     cluster.wait_settled_sync()
-    view.caption(
-        "No two members are neighbours, and all others are next to one. A phase removes a constant part of the "
-        "edges on average, so this takes O(log n) phases."
-    )
+    view.caption("A phase removes a constant part of the edges on average, so there are O(log n) phases.")
+    view.caption("The set is complete: no two members are neighbours, and all others are next to one.")
     members = [node for node in graph if cluster.delivered(node) == [True]]
     assert graph.subgraph(members).size() == 0
     assert nx.is_dominating_set(graph, members)

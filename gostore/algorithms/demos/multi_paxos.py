@@ -58,52 +58,43 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.encode(log=False)
-    view.caption(
-        "The nodes agree on a command for each slot, or position, of a log. A ballot is one attempt to lead. It is "
-        "⟨number, name⟩, so ballots are unique, and ordered by number and then by name."
-    )
-    view.caption(
-        "Phase 1: a node that hears no leader picks a higher ballot. It asks for promises for all open slots at "
-        "once: those that it does not know to be chosen."
-    )
+    view.caption("The nodes must agree on a command for each slot, or position, of a log.")
+    view.caption("One node leads, and all are acceptors, which vote. A ballot is one attempt to lead.")
+    view.caption("A ballot is ⟨number, name⟩, so ballots are unique, and ordered by number and then by name.")
+    view.caption("Phase 1: a node that hears no leader picks a higher ballot.")
+    view.caption("It asks for promises for all open slots at once: those that it does not know to be chosen.")
     view.step(0.01)
-    view.caption(
-        "Every node is an acceptor, which votes. It promises to reject all lower "
-        "ballots, and reports what it has accepted. With the promises of a majority, the node leads."
-    )
+    view.caption("An acceptor promises to reject lower ballots, and reports what it has accepted.", figure="Phase 1")
+    view.caption("With the promises of a majority, the node leads.", figure="Phase 1")
     cluster.eventually_sync(lambda nodes: all(node.leader for node in nodes.values()))
     view.caption("Each command then needs only phase 2: the leader proposes it for the next slot.")  # thumbnail
     send(cluster, "n1", "write", 1)
     view.step(0.01)
+    view.caption("An acceptor accepts unless it has promised a higher ballot.", figure="Phase 2")
     view.caption(
-        "An acceptor accepts unless it has promised a higher ballot. It saves each promise and vote before it "
-        "replies. With the votes of a majority, the slot is chosen."
+        "It saves each promise and vote before it replies. With the votes of a majority, the slot is chosen.",
+        figure="Phase 2",
     )
     cluster.eventually_sync(lambda nodes: len(nodes["n1"].log) == 1)
-    view.caption(
-        "The others learn that from the leader's next message. All execute the chosen commands in the order of "
-        "their slots."
-    )
+    view.caption("The others learn that from the leader's next message.", figure="Slots")
+    view.caption("All execute the chosen commands in the order of their slots.", figure="Slots")
     cluster.eventually_sync(lambda nodes: all(node.log for node in nodes.values()))
     cluster.faults.loss_sync(1.0, source="n1", target="n3")
-    view.caption(
-        "The proposal for slot 1 reaches only n2. With n1, that is a majority, so it is chosen. But n1 crashes "
-        "before the vote arrives, so no node knows that."
-    )
+    view.caption("The proposal for slot 1 will reach only n2. With n1, that is a majority.", figure="Slots")
     send(cluster, "n1", "write", 2)
     view.step(0.03)
     cluster.faults.kill_sync("n1")
-    view.caption(
-        "n3 times out, and runs phase 1 with a higher ballot. Any two majorities overlap, so a promise reports the "
-        "command of slot 1."
-    )
+    view.caption("So slot 1 is chosen. But n1 has crashed, and no node knows that.", figure="Slots")
+    view.caption("n3 times out, and runs phase 1 with a higher ballot.", figure="Slots")
+    view.caption("Any two majorities overlap, so a promise reports the command of slot 1.", figure="Slots")
     expire(cluster, "n3", "heartbeat")
     view.step(0.03)
     view.caption(
-        "In each open slot, a new leader must propose the reported command of the highest ballot. It fills any "
-        "gaps with no-ops, which are commands that do nothing."
+        "In each open slot, a new leader must propose the reported command of the highest ballot.", figure="Slots"
     )
+    view.caption("It fills any gaps with no-ops, which are commands that do nothing.", figure="Slots")
     cluster.eventually_sync(lambda nodes: len(nodes["n3"].log) == 2)
-    view.caption("New commands get the following slots, again with phase 2 alone.")
+    view.caption("New commands get the following slots, again with phase 2 alone.", figure="Slots")
     cluster.ask_sync("n3", "write", 3)
     assert log(cluster.instances()["n3"]) == ["write(1)", "write(2)", "write(3)"]
+    view.caption("The new leader has all three writes, also the one that nobody knew was chosen.", figure="Slots")

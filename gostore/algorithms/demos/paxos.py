@@ -54,38 +54,35 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes must agree on one value, even if some crash. Phase 1: n1 wants a, picks a new ballot ⟨number, "
-        "name⟩, and asks all acceptors for a promise."
-    )
+    view.caption("The nodes must agree on one value, even if some crash.")
+    view.caption("Any node may be a proposer of a value. All nodes are acceptors, which vote.")
+    view.caption("A proposer numbers each attempt with a unique ballot, ⟨number, name⟩.")
+    view.caption("Phase 1: n1 wants the value “a”. It asks all acceptors for a promise.")
     send(cluster, "n1", "propose", "a")
     view.step(0.05)
-    view.caption(
-        "An acceptor promises only a ballot above all that it has promised. It saves the promise, and reports the "
-        "last value that it has accepted."
-    )
+    view.caption("An acceptor promises only a ballot above all that it has promised.", figure="Acceptors")
+    view.caption("It saves the promise, and reports the last value that it has accepted.", figure="Acceptors")
     view.step(0.1)
     cluster.faults.delay_sync(0.2, source="n1", target="n3")
-    view.caption("Phase 2: a majority has promised and reported no value, so n1 may propose its own.")  # thumbnail
+    view.caption("Phase 2: if a majority reports no value, n1 proposes its own.", figure="Phase 1")  # thumbnail
     view.step(0.1)
-    view.caption("An acceptor accepts a proposal unless it has promised a higher ballot. The message to n3 is slow.")
+    view.caption("An acceptor accepts a proposal unless it has promised a higher ballot.", figure="Acceptors")
+    view.caption("n2 will accept “a”, but the message to n3 is slow.", figure="Acceptors")
     view.step(0.1)
     assert [node.accepted and node.accepted.value for node in cluster.instances().values()] == ["a", "a", None]
     cluster.faults.kill_sync("n1")
-    view.caption(
-        "A majority has accepted a, so a is chosen. But n1 crashes before anybody knows that. Now n3 wants b, and "
-        "starts a higher ballot."
-    )
+    view.caption("A majority has accepted “a”, so “a” is chosen.", figure="Acceptors")
+    view.caption("But n1 has crashed before anybody knows that.", figure="Acceptors")
+    view.caption("Now n3 wants the value “b”, and starts a higher ballot.", figure="Acceptors")
     send(cluster, "n3", "propose", "b")
     view.step(0.12)
-    view.caption("The old proposal of n1 reaches n3, which keeps its promise and refuses it.")
+    view.caption("The old proposal of n1 reaches n3, which keeps its promise and refuses it.", figure="Acceptors")
     view.step(0.05)
-    view.caption(
-        "Any two majorities overlap, so a promise reports a. A proposer must adopt the reported value of the "
-        "highest ballot, and not its own."
-    )
+    view.caption("Any two majorities overlap, so a promise will report “a”.", figure=["Phase 1", "Acceptors"])
+    view.caption("A proposer must adopt the reported value of the highest ballot, not its own.", figure="Phase 1")
     view.step(0.15)
-    view.caption("With the votes of a majority, the proposer knows that the value is chosen, and tells everybody.")
+    view.caption("With the votes of a majority, n3 knows that the value is chosen, and tells all.", figure="Phase 2")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == ["a"] for node in ("n2", "n3"))
-    view.caption("Both ballots have chosen a. Had n3 proposed b, two different values would have been chosen.")
+    view.caption("Had n3 proposed “b”, two different values would have been chosen.", figure="Acceptors")
+    view.caption("Both ballots have chosen “a”, and the running nodes have decided it.", figure="Acceptors")

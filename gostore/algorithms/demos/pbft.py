@@ -94,61 +94,53 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Of 3f + 1 = 4 replicas, f = 1 may be Byzantine: it may lie. A view is a numbered period with one primary, "
-        "and the replicas take turns. n1 is the primary of view 0."
-    )
+    view.caption("The replicas must execute the same requests in the same order.")
+    view.caption("Of 3f + 1 = 4 replicas, f = 1 may be Byzantine: it may lie.")
+    view.caption("A view is a numbered period with one primary; the others are backups. n1 leads view 0.")
     view.caption("A client asks n2, which signs the request, so that nobody can forge it, and passes it to all.")
     send(cluster, "n2", "write", 1)
     view.step(0.025)
     view.caption(
-        "Pre-prepare: the primary gives the request the next sequence number, and sends that to the other "
-        "replicas, the backups."
+        "Pre-prepare: the primary gives the request the next number, and tells the backups.", figure="Messages"
     )
     view.step(0.05)
-    view.caption("Prepare: a backup accepts only one request for each number in a view, and tells all replicas which.")
+    view.caption(
+        "Prepare: a backup accepts only one request for each number in a view, and tells all replicas which.",
+        figure="Prepares",
+    )
     view.step(0.05)
     view.caption("With the pre-prepare and 2f matching prepares, a replica is prepared.")  # thumbnail
     view.step(0.05)
-    view.caption(
-        "Commit: a prepared replica tells all. With 2f + 1 commits, it executes the request in the order of the "
-        "numbers. So f + 1 correct replicas are prepared, and no later view can forget it."
-    )
+    view.caption("Commit: a prepared replica tells all.", figure="Commits")
+    view.caption("2f + 1 commits show that f + 1 correct ones are prepared, so no later view forgets it.")
+    view.caption("With these commits, a replica executes the request, in the order of the numbers.", figure="Commits")
     view.step(0.05)
-    view.caption(
-        "n2 trusts its own execution, and answers at once. The others send it their results too. Had it fallen "
-        "behind, it would trust f + 1 equal ones, because one of them is from a correct replica."
-    )
+    view.caption("n2 trusts its own execution, and answers. The others send it their results too.", figure="Messages")
+    view.caption("Had it fallen behind, it would trust f + 1 equal ones, since one is correct.", figure="Messages")
     view.step(0.05)
-    view.caption(
-        "Now the primary lies. It tells n2 that number 2 is the next write, and tells n3 that it is a no-op: an "
-        "empty request, which needs no signature."
-    )
+    view.caption("Now the primary lies. It tells n2 that number 2 is the next write.")
+    view.caption("It tells n3 that number 2 is a no-op: an empty request, which needs no signature.")
     send(cluster, "n3", "write", 2)
     view.step(0.125)
+    view.caption("Two quorums of 2f + 1 share a correct replica, so two requests never get one number.")
     view.caption(
-        "The prepares do not match, so nobody is prepared. Two quorums, or sets of 2f + 1 replicas, share a "
-        "correct one, so two requests can never both get one number."
+        "The prepares do not match, so nobody is prepared.", figure=["Prepares for write", "Prepares for no-op"]
     )
     view.step(0.3)
     assert all(len(cluster.instances()[node].log) == 1 for node in ("n2", "n3", "n4"))
+    view.caption("A waiting backup reminds the primary, and at a timeout leaves the view.")
     view.caption(
-        "A waiting backup reminds the primary, and at a timeout leaves the view. It sends a signed view change, "
-        "with a proof for each request that it has prepared: the 2f signed prepares."
+        "It sends a signed view change, with a proof for each request that it has prepared: the 2f signed prepares."
     )
     cluster.eventually_sync(lambda nodes: not any(nodes[node].is_active for node in ("n2", "n3", "n4")))
+    view.caption("In view 1, it is the turn of n2. It announces the new view with 2f + 1 view changes.")
+    view.caption("Each number gets the request that was prepared in the highest view, and a gap gets a no-op.")
+    view.caption("Each backup derives the same from those view changes, so n2 cannot cheat.")
     view.caption(
-        "In view 1, it is the turn of n2. It announces the new view with 2f + 1 view changes. Each number gets the "
-        "request that was prepared in the highest view, and a gap gets a no-op."
-    )
-    view.caption(
-        "Each backup derives the same from those view changes, so n2 cannot cheat. These numbers are prepared and "
-        "committed again, for any replica that has missed them. No request runs twice."
+        "These numbers are prepared and committed again, for any replica that has missed them. No request runs twice."
     )
     cluster.eventually_sync(lambda nodes: all(len(nodes[node].log) == 2 for node in ("n2", "n3", "n4")))
     view.step(0.06)
-    view.caption("The correct replicas have executed both writes in the same order, despite the liar.")
-    view.caption(
-        "Now and then, 2f + 1 replicas sign a checkpoint of their log. The messages before it can then be discarded."
-    )
+    view.caption("Now and then, 2f + 1 replicas sign a checkpoint of their log, and discard older messages.")
+    view.caption("The correct replicas have executed both writes in one order, despite the liar.", figure="log")
     assert cluster.instances()["n3"].leader == "n2"

@@ -30,29 +30,24 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Each message must be delivered exactly once, on a network that loses some. The sender numbers it, keeps a "
-        "copy, and starts a timer."
-    )
+    view.caption("Each message must be delivered exactly once, on a network that loses some.", figure="Sent")
+    view.caption("The sender numbers it, keeps a copy, and starts a timer.", figure="Sent")
     cluster.faults.loss_sync(1.0, source="n1", target="n2")
     cluster.faults.loss_sync(1.0, source="n3", target="n1")
     cluster.ask_sync("n1", "send", "n2", "a")
     cluster.ask_sync("n1", "send", "n3", "b")
     view.step(0.02)
-    view.caption(
-        "A receiver acknowledges a message, delivers it, and remembers its number. Here, the message to n2 is "
-        "lost, and so is the acknowledgement of n3."
-    )
+    view.caption("A receiver acknowledges a message, delivers it, and remembers its number.", figure="Sent")
+    view.caption("Here, the message to n2 is lost, and so is the acknowledgement of n3.", figure="Sent")
     view.step(0.18)
     cluster.faults.heal_sync()
     view.caption("n1 cannot tell the two cases apart, and sends both again when their timers expire.")  # thumbnail
     view.step(0.07)
-    view.caption(
-        "n3 knows the number, so it does not deliver b again. It still acknowledges it, or n1 would retransmit for "
-        "ever."
-    )
+    view.caption("n3 knows the number, so it does not deliver b again.", figure="Next")
+    view.caption("It still acknowledges it, or n1 would retransmit for ever.", figure="Next")
     view.step(0.05)
-    view.caption("An acknowledgement lets the sender forget its copy. Each value has been delivered once.")
+    view.caption("An acknowledgement lets the sender forget its copy.", figure="Sent")
     cluster.wait_settled_sync()
     assert cluster.delivered("n2") == [("n1", "a")]
     assert cluster.delivered("n3") == [("n1", "b")]
+    view.caption("Each value has been delivered exactly once, despite two lost messages.", figure="Messages")

@@ -28,23 +28,18 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Of n > 4f nodes, f = 1 may lie. They agree on a bit in f + 1 phases of two synchronous rounds. Round 1: "
-        "each sends its preference to all, and finds the majority."
-    )
+    view.caption("The correct nodes must agree on a bit, although f = 1 of n > 4f nodes may lie.")
+    view.caption("They run f + 1 phases of two synchronous rounds. In each phase, another node is the king.")
+    view.caption("Round 1: each node sends its preference to all, and finds the majority.")
     cluster.wait_rounds_sync(1)
-    view.caption(
-        "Round 2: the king of the phase sends its majority. A node keeps its own if that had more than n / 2 + f "
-        "votes, and else takes the king's."
-    )
+    view.caption("Round 2: the king of the phase sends its majority.")
+    view.caption("A node keeps its own if that had more than n / 2 + f votes, and else takes the king's.")
     view.caption("The first king, n1, is a traitor. It sends random bits, so the nodes may still disagree.")
     cluster.wait_rounds_sync(1)
     view.caption("Each phase has another king, so one is correct. Now that is n2.")  # thumbnail
     cluster.wait_rounds_sync(1)
-    view.caption(
-        "If any node has an overwhelming majority, the king has seen the same majority. So all end this phase with "
-        "one bit, and no later king could change it."
-    )
+    view.caption("If any node has an overwhelming majority, the king has seen the same majority.")
+    view.caption("So all end this phase with one bit, and no later king could change it.")
     cluster.wait_settled_sync()
     view.caption("After the last phase, all correct nodes have decided the same bit.")
     assert len({delivery.value for delivery in cluster.deliveries}) == 1

@@ -35,26 +35,22 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "A broadcast should cost as little as on a tree, and be as robust as gossip. A node pushes a new value on "
-        "its eager links. At first, all links are eager."
-    )
+    view.caption("A broadcast should cost as little as on a tree, and be as robust as gossip.")
+    view.caption("A node pushes a new value on its eager links. At first, all links are eager.")
     cluster.ask_sync(0, "broadcast", "a")
     view.step(0.075)
-    view.caption(
-        "A node that gets a duplicate makes that link lazy, and tells the sender to prune it too. The eager links "
-        "that remain form a spanning tree."
-    )
+    view.caption("A node that gets a duplicate makes that link lazy, and tells the sender to prune it too.")
+    view.caption("The eager links that remain form a spanning tree.")
     cluster.wait_settled_sync()
     view.caption("The next value follows the tree. Lazy links carry only its identifier.")  # thumbnail
     cluster.ask_sync(0, "broadcast", "b")
     cluster.wait_settled_sync()
     relay = max((1, 2), key=lambda node: len(cluster.instances()[f"n{node}"].eager))
     cluster.faults.kill_sync(f"n{relay}")
-    view.caption(
-        f"n{relay} crashes, which cuts the tree. A node that learns of a value, but does not get it in time, grafts "
-        "the announcing link: it becomes eager, and brings the value."
-    )
+    view.caption(f"n{relay} crashes, which cuts the tree.")
+    view.caption("A node that hears of a value, but does not get it in time, grafts the announcing link.")
+    view.caption("That link becomes eager, and brings the value.")
     cluster.ask_sync(0, "broadcast", "c")
     cluster.wait_settled_sync()
     assert all(len(cluster.delivered(node)) == 3 for node in graph if node != relay)
+    view.caption("The tree is repaired, and every running node has all three values.")

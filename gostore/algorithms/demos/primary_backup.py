@@ -38,22 +38,21 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "A view service, n1, names one primary and one backup in numbered views. The primary forwards each request "
-        "to the backup, and answers only when that has stored it."
-    )
+    view.caption("A service shall survive the crash of its server, and lose no answered write.", figure="Views")
+    view.caption("A view service, n1, names one primary and one backup in numbered views.", figure="Views")
+    view.caption("The primary forwards each request, and answers when the backup has stored it.", figure="log")
     cluster.ask_sync("n2", "write", 1)
     cluster.faults.kill_sync("n2")
     view.caption(
-        "The primary crashes. The servers ping the view service, which takes a silent one for crashed. Only the "
-        "backup may succeed, since only it has every answered write."
+        "The primary crashes. The servers ping the view service, which takes a silent one for crashed.", figure="Views"
     )
+    view.caption("Only the backup may succeed, since only it has every answered write.", figure="Views")
     cluster.eventually_sync(lambda nodes: nodes["n3"].is_leader)
     view.caption("In view 2, n3 is the primary, and sends its log to the new backup n4.")  # thumbnail
     cluster.eventually_sync(lambda nodes: len(nodes["n4"].log) > 0)
-    view.caption(
-        "The view cannot change again until the primary acknowledges it. An old primary could not answer anybody, "
-        "because a backup rejects messages of other views."
-    )
+    view.caption("The view cannot change again until the primary acknowledges it.", figure="Views")
+    view.caption("An old primary could not answer, because a backup rejects other views.", figure="Views")
+    view.caption("A client asks the new primary to replace 1 by 2.", figure="log")
     assert cluster.ask_sync("n3", "cas", 1, 2)
     view.step(0.05)
+    view.caption("That has succeeded, so the first write has survived the crash.", figure="log")

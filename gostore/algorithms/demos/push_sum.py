@@ -31,17 +31,15 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The nodes compute the average of their values. Each begins with its value as its sum, and the weight 1. "
-        "Its estimate is the sum divided by the weight."
-    )
+    view.caption("The nodes compute the average of their values.")
+    view.caption("Each begins with its value as its sum, and the weight 1.")
+    view.caption("Its estimate is the sum divided by the weight.")
     view.caption("In each period, a node keeps half of both, and sends half to a random node.")  # thumbnail
     view.step(0.1)
-    view.caption(
-        "A receiver adds both to its own. So the total of all sums and that of all weights never change, unless a "
-        "message is lost."
-    )
+    view.caption("A receiver adds both to its own.")
+    view.caption("So the total of all sums and that of all weights never change, unless a message is lost.")
     view.step(0.2)
     view.caption("The shares mix, and every estimate approaches the average, 20, exponentially fast.")
     view.step(0.5)
     assert all(abs(node.estimate - 20) < 5 for node in cluster.instances().values())
+    view.caption("Every estimate is now near 20, although no node has seen all values.")

@@ -1,13 +1,13 @@
 """Raft
 
-Three servers elect a leader and replicate a write. The leader is then cut off with an uncommitted entry. Only a server
-with the committed entry can succeed it, and the new leader repairs both other logs.
+Five servers elect a leader and replicate a write. The leader is then cut off with an uncommitted entry. After a split
+vote, a server with the committed entry succeeds it, and repairs the other logs.
 """
 
 from typing import Any
 
 import gostore as gs
-from gostore.algorithms.demos import Cluster, command_text, expire, majority, send
+from gostore.algorithms.demos import Cluster, _raft_subclasses, command_text, expire, lose, majority, send
 
 MATCH_NOTE = "its last entry known to match"
 
@@ -54,65 +54,89 @@ picture: dict[str, Any] = {
 
 
 def simulation(cls: type) -> Cluster:
-    return gs.simulate(cls, 3, latency=0.02, seed=1)
+    return gs.simulate(cls, 5 if cls is gs.algorithms.Raft else 3, latency=0.02, seed=1)
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The servers keep one log of commands, which a leader dictates to its followers. A term is a numbered "
-        "period with at most one leader. In the logs, an entry begins with its term."
-    )
-    view.caption(
-        "A follower that hears no leader for a random timeout becomes a candidate: it starts a new term, votes for "
-        "itself, and asks for votes."
-    )
-    cluster.eventually_sync(lambda nodes: any(node.term for node in nodes.values()))
-    view.caption(
-        "A server gives one vote per term, and saves its term, vote and log before it replies. The votes of a "
-        "majority make a leader, so a term has at most one. Its heartbeats restart the timers."
-    )
-    cluster.eventually_sync(lambda nodes: all(node.leader for node in nodes.values()))
-    old = cluster.instances()["n1"].leader
-    new, behind = (node for node in cluster.nodes if node != old)
-    cluster.faults.isolate_sync(behind)
-    view.caption("The leader appends a write with its term, and commits it once a majority stores it.")  # thumbnail
-    cluster.ask_sync(old, "write", 1)
-    cluster.faults.heal_sync()
-    cluster.faults.isolate_sync(old)
-    view.caption(
-        f"{behind} has missed that entry. Now the leader is cut off. It appends another write, but cannot commit it "
-        "without a majority."
-    )
-    send(cluster, old, "write", 2)
+    if len(cluster.nodes) != 5:
+        _raft_subclasses.script(cluster, view)
+        return
+    for chapter in (elect, replicate, restrict_election, split_vote, repair):
+        chapter(cluster, view)
+
+
+def elect(cluster: Cluster, view: gs.ClusterView) -> None:
+    view.caption("Five servers must agree on one log of commands, even if two fail. That is consensus.")
+    view.caption("A server is a follower, a candidate or the leader. All begin as followers.")
+    view.caption("Time is divided into numbered terms. Each term has at most one leader.")
+    view.caption("The arc around a server is its election timeout, which is random.")
+    view.caption("A follower that times out becomes a candidate in a new term, and asks for votes.")
+    expire(cluster, "n1", "heartbeat")
+    view.step(0.01)
+    view.caption("A server gives one vote per term, and saves it before it replies.", figure="Votes")
+    view.step(0.02)
+    view.caption("The votes of a majority make a leader. So no term can have two.", figure="Votes")
+    cluster.eventually_sync(lambda nodes: all(node.leader == "n1" for node in nodes.values()))
+    view.caption("The leader sends heartbeats, which restart the followers' timeouts.", figure="Messages")
     view.step(0.03)
-    view.caption(
-        f"{behind} times out first. A server refuses a candidate whose log is behind its own, by last term and then "
-        "by length. So every leader has all committed entries."
-    )
-    expire(cluster, behind, "heartbeat")
-    view.step(0.06)
-    assert not cluster.instances()[behind].is_leader
-    view.caption(
-        f"{new} times out, and wins. Copies of an older term's entry prove nothing: a rival with a later entry "
-        f"could still win and replace it. So {new} appends an empty entry of its own term, a no-op (–)."
-    )
-    expire(cluster, new, "heartbeat")
-    cluster.eventually_sync(lambda nodes: nodes[new].is_leader)
-    view.caption(
-        "A follower takes entries only if it has the one before them, with the same term. Otherwise the leader "
-        "goes back, until their logs match."
-    )
-    cluster.eventually_sync(lambda nodes: nodes[new].commit_index == 2)
+
+
+def replicate(cluster: Cluster, view: gs.ClusterView) -> None:
+    cluster.faults.isolate_sync("n5")
+    view.caption("While n5 is cut off, a client sends a write. The leader appends it to its log.", figure="log")
+    send(cluster, "n1", "write", 1)
+    view.step(0.01)
+    view.caption("An entry begins with its term. The followers copy it.", figure="log")  # thumbnail
+    view.step(0.02)
+    view.caption("Once a majority stores the entry, the leader commits it, and answers.", figure="Copies")
+    view.step(0.02)
+    assert cluster.instances()["n1"].commit_index == 1
     cluster.faults.heal_sync()
-    view.caption(
-        f"{old} returns. A server that sees a higher term becomes a follower. The leader's entry replaces its "
-        "conflicting, uncommitted one."
-    )
-    cluster.eventually_sync(lambda nodes: [entry.term for entry in nodes[old].log][:2] == [1, 3])
-    view.caption(f"{old} has passed its client's write to the new leader, which replicates it as entry 3.")
-    cluster.eventually_sync(lambda nodes: all(len(node.log) == 3 for node in nodes.values()))
-    view.caption(
-        "The logs agree again, and the committed write has survived. Committing an entry commits all before it, "
-        "and every server executes them in the order of the log."
-    )
+    cluster.faults.isolate_sync("n1")
+    view.caption("Now the leader is cut off instead, and gets a second write.", figure="log")
+    send(cluster, "n1", "write", 2)
+    view.step(0.01)
+    view.caption("Without a majority, it cannot commit that entry.", figure="Copies")
+
+
+def restrict_election(cluster: Cluster, view: gs.ClusterView) -> None:
+    view.caption("n5 times out first. But it lacks the committed entry.", figure="log")
+    expire(cluster, "n5", "heartbeat")
+    view.step(0.01)
+    view.caption("A server refuses a candidate whose log is behind: by last term, then by length.", figure="log")
+    view.step(0.03)
+    assert cluster.instances()["n5"].votes == {"n5"}
+    view.caption("So only a server with all committed entries can win.", figure="Votes in term 2")
+
+
+def split_vote(cluster: Cluster, view: gs.ClusterView) -> None:
+    view.caption("n2 and n3 time out together, and each reaches only one voter.", figure="Votes in term 3")
+    for candidate, unreached in (("n2", "n4"), ("n3", "n5")):
+        expire(cluster, candidate, "heartbeat")
+        view.step(0.003)
+        lose(cluster, candidate, unreached)
+    view.step(0.05)
+    assert [len(cluster.instances()[name].votes) for name in ("n2", "n3")] == [2, 2]
+    view.caption("This is a split vote: nobody has a majority, so term 3 has no leader.", figure="Votes in term 3")
+    view.caption("Random timeouts make another tie unlikely. This time, n3 is first.", figure="Votes in term 4")
+    expire(cluster, "n3", "heartbeat")
+    cluster.eventually_sync(lambda nodes: nodes["n3"].is_leader)
+
+
+def repair(cluster: Cluster, view: gs.ClusterView) -> None:
+    view.caption("Copies of an older term's entry prove nothing: a rival could still replace it.", figure="log")
+    view.caption("So n3 has appended an empty entry of its own term, a no-op (–).", figure="log")
+    view.caption("A follower takes an entry only if it has the one before, with the same term.", figure="log")
+    view.step(0.03)
+    view.caption("n5 has refused, so the leader goes back until their logs match.", figure="log")
+    cluster.eventually_sync(lambda nodes: len(nodes["n5"].log) == 2)
+    view.caption("The no-op is committed, and with it every entry before it.", figure="log")
+    cluster.faults.heal_sync()
+    view.caption("n1 returns. A server that sees a higher term becomes a follower.", figure="log")
+    cluster.eventually_sync(lambda nodes: not nodes["n1"].is_leader)
+    view.caption("The leader's entry replaces the conflicting, uncommitted one of n1.", figure="log")
+    cluster.eventually_sync(lambda nodes: [entry.term for entry in nodes["n1"].log][:2] == [1, 4])
+    view.caption("n1 passes its client's write to the new leader, which replicates it.", figure="log")
+    cluster.eventually_sync(lambda nodes: all(node.commit_index == 3 for node in nodes.values()))
+    view.caption("All five logs agree, and every server has executed both writes in their order.", figure="log")
     assert all(node.log[0].command.args == (1,) for node in cluster.instances().values())

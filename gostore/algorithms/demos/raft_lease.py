@@ -16,27 +16,20 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "A leader may answer a read alone only if no other leader exists. So a follower that confirms a heartbeat "
-        "promises not to vote for one election timeout."
-    )
+    view.caption("A leader may answer a read alone only if no other leader exists.")
+    view.caption("So a follower that confirms a heartbeat promises not to vote for one election timeout.")
     cluster.ask_sync("n1", "write", 1)
-    view.caption(
-        "The promises of a majority are a lease. The leader counts it from the sending of the heartbeat, and ends "
-        "it early, to allow for clock error."
-    )
+    view.caption("The promises of a majority are a lease.")
+    view.caption("The leader counts it from the sending of the heartbeat, and ends it early, to allow for clock error.")
     view.step(0.15)
     cluster.faults.isolate_sync("n1")
     view.caption("A read needs no round trip. n1 serves it at once, though it has just been cut off.")  # thumbnail
     assert cluster.ask_sync("n1", "read", timeout_s=0.01) == 1
-    view.caption(
-        "The others keep their promise until the lease has ended. Only then do they elect a leader, and overwrite "
-        "the value."
-    )
+    view.caption("The others keep their promise until the lease has ended.")
+    view.caption("Only then do they elect a leader, and overwrite the value.")
     cluster.ask_sync("n2", "write", 2)
-    view.caption(
-        "n1 could not renew its lease, so it does not serve its stale value. This is safe only while the clocks "
-        "run at about the same rate."
-    )
+    view.caption("A client asks n1 again, which could not renew its lease.", figure="log")
     with suppress(gs.GoStoreError):
         assert cluster.ask_sync("n1", "read", timeout_s=0.3) != 1
+    view.caption("Leases are safe only while the clocks run at about the same rate.", figure="log")
+    view.caption("n1 has not served its stale value.", figure="log")

@@ -30,26 +30,27 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The set of members, whose majority elects and commits, is itself an entry of the log. A server uses the "
-        "latest such entry that it has, even before it is committed."
-    )
+    view.caption("Raft shall replace servers while it runs, and never have two separate majorities.")
+    view.caption("The set of members, whose majority elects and commits, is itself an entry of the log.")
+    view.caption("A server uses the latest such entry that it has, even before it is committed.", figure="log")
     cluster.ask_sync("n1", "write", 1)
     cluster.remove_node_sync("n3")
+    view.caption("n3 is lost for good, and the leader removes it.", figure="log")
     view.caption(
-        "n3 is lost for good, and the leader removes it. A change adds or removes only one server, so every old "
-        "majority overlaps with every new one."
+        "A change adds or removes only one server, so every old majority overlaps with every new one.", figure="log"
     )
     view.step(0.2)
     cluster.add_node_sync("n4")
     view.caption("n4 joins. It first receives the log, and becomes a member when it has caught up.")  # thumbnail
     cluster.eventually_sync(lambda nodes: "n4" in nodes["n1"].members)
-    view.caption("A leader begins a change only after it has committed the previous one, and an entry of its own term.")
+    view.caption(
+        "A leader begins a change only after it has committed the previous one, and an entry of its own term.",
+        figure="log",
+    )
     view.step(0.15)
     cluster.faults.kill_sync("n1")
-    view.caption(
-        "The leader crashes. Two of the first three nodes are gone, but n2 and n4 are a majority of the present "
-        "members."
-    )
+    view.caption("The leader crashes.")
+    view.caption("Two of the first three nodes are gone, but n2 and n4 are a majority of the present members.")
     assert cluster.ask_sync("n4", "cas", 1, 2)
     view.step(0.1)
+    view.caption("The new members have elected a leader, and the first write has survived.", figure="log")

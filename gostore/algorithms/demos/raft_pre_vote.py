@@ -24,26 +24,24 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "A server that times out does not raise its term at once. It first asks whether the others would vote for "
-        "it, which changes nothing on their disks."
-    )
+    view.caption("In Raft, a server that was cut off returns with a higher term, and deposes a good leader.")
+    view.caption("With pre-votes, a server that times out does not raise its term at once.")
+    view.caption("It first asks whether the others would vote for it, which changes nothing on their disks.")
     cluster.eventually_sync(lambda nodes: nodes["n1"].term > 0)
     view.caption("With the pre-votes of a majority, the real election follows.")
     cluster.ask_sync("n1", "write", 1)
     cluster.faults.isolate_sync("n3")
-    view.caption("n3 is cut off. It times out, but gets no pre-vote, and so keeps its term.")  # thumbnail
+    view.caption("n3 is cut off. It gets no pre-vote, and so keeps its term.", figure="Pre-votes")  # thumbnail
     cluster.eventually_sync(lambda nodes: bool(nodes["n3"].pre_votes))
     cluster.faults.heal_sync()
+    view.caption("n3 returns, and asks again.", figure="Pre-votes")
     view.caption(
-        "n3 returns, and asks again. A server refuses a pre-vote while it hears from a leader, or if the "
-        "candidate's log is behind."
+        "A server refuses a pre-vote while it hears from a leader, or if the candidate's log is behind.",
+        figure="Pre-votes",
     )
     expire(cluster, "n3", "heartbeat")
     view.step(0.2)
     cluster.ask_sync("n3", "write", 2, timeout_s=0.15)
     assert {(node.term, node.leader) for node in cluster.instances().values()} == {(1, "n1")}
-    view.caption(
-        "n1 still leads term 1. Without the pre-vote, the higher term of n3 would have deposed it, and stopped all "
-        "requests until an election."
-    )
+    view.caption("Without the pre-vote, a higher term of n3 would have stopped all requests until an election.")
+    view.caption("n1 still leads term 1, and has served the next write at once.", figure="log")

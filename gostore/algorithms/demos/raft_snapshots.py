@@ -27,21 +27,21 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "A log must not grow for ever. After every second committed entry, each server saves its state as a "
-        "snapshot, with the index and the term of the last entry in it."
-    )
+    view.caption("The log of a Raft server must not grow for ever.", figure="log")
+    view.caption("After every second committed entry, each server saves its state as a snapshot.", figure="Snapshots")
+    view.caption("A snapshot has the index and the term of the last entry in it.", figure="Snapshots")
     cluster.ask_sync("n1", "write", 0)
     cluster.faults.kill_sync("n3")
-    view.caption("n3 is down. With each snapshot, the others discard the entries that the previous one covers.")
+    view.caption(
+        "n3 is down. With each snapshot, the others discard the entries that the previous one covers.",
+        figure=["log", "Snapshots"],
+    )
     for value in range(1, 5):
         cluster.ask_sync("n1", "write", value)
     assert len(cluster.instances()["n1"].log.entries) < 5
     cluster.faults.restart_sync("n3")
-    view.caption(
-        "n3 returns, and lacks entries that the leader has discarded. So the leader sends its snapshot, which "
-        "replaces the state and the log of n3."
-    )
+    view.caption("n3 returns, and lacks entries that the leader has discarded.", figure="Snapshots")
+    view.caption("So the leader sends its snapshot, which replaces the state and the log of n3.", figure="Snapshots")
     cluster.eventually_sync(lambda nodes: nodes["n3"].machine.read() == 4)
     view.caption("n3 has the latest state, although it has received only the last entries.")  # thumbnail
     assert len(cluster.delivered("n3")) < 5

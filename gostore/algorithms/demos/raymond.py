@@ -37,25 +37,21 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
+    view.caption("Only the node with the token may enter.")
     view.caption(
-        "Only the node with the token may enter. The nodes form a tree, and each points to its neighbour in the "
-        "direction of the token. n0 has it at first."
+        "The nodes form a tree, and each points to its neighbour in the direction of the token. n0 has it at first."
     )
     cluster.wait_settled_sync()
+    view.caption("n3, n4 and n6 want it.")
     view.caption(
-        "n3, n4 and n6 want it. A node queues requests, its own or a neighbour's, and asks along its pointer only "
-        "once for its whole queue."
+        "A node queues requests, its own or a neighbour's, and asks along its pointer only once for its whole queue."
     )
     cluster.run(compete(cluster, 3, 4, 6))
     view.caption(
-        "A holder that does not need the token sends it to the first in its queue, and points there. If its queue "
-        "is not empty, it asks for the token back at once.",
-        time_s=3.5,
+        "A holder that does not need the token sends it to the first in its queue, and points there.", time_s=3.5
     )
+    view.caption("If its queue is not empty, it asks for the token back at once.", time_s=3.5)
     view.caption("A node that is first in its own queue enters when the token arrives.", time_s=5.5)  # thumbnail
-    view.caption(
-        "The token follows the queues, and turns the pointers round. An entry costs O(log n) messages in a "
-        "balanced tree.",
-        time_s=6.9,
-    )
+    view.caption("The token follows the queues, and turns the pointers round.", time_s=6.9)
     assert gs.check(cluster.history, "lock")
+    view.caption("All three have entered in turn. In a balanced tree, each needs O(log n) messages.")

@@ -32,21 +32,19 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Each replica applies an addition at once, and sends it to the others. Additions commute, so their order "
-        "does not matter. n3 is cut off."
-    )
+    view.caption("The replicas share a counter, and must end up equal without ever waiting for each other.")
+    view.caption("Each replica applies an addition at once, and sends it to the others.")
+    view.caption("Additions commute, so their order does not matter. n3 is cut off.")
     cluster.faults.partition_sync(["n3"])
     cluster.ask_sync("n1", "add", 5)
     cluster.ask_sync("n3", "add", -2)
     view.step(0.3)
+    view.caption("Each ◆ shows a replica's count of updates by origin, and its total.", figure="Messages")
     view.caption("Each side has its own value. A version vector counts the updates of each origin.")  # thumbnail
     view.step(0.1)
     cluster.faults.heal_sync()
-    view.caption(
-        "The replicas offer their vectors periodically, and send the updates that the other lacks. An update that "
-        "the vector already counts is ignored."
-    )
+    view.caption("The replicas offer their vectors periodically, and send the updates that the other lacks.")
+    view.caption("An update that the vector already counts is ignored.")
     view.step(0.5)
     view.caption("Every replica has applied each update exactly once, so all have the same value.")
     assert [node.value for node in cluster.instances().values()] == [3, 3, 3]

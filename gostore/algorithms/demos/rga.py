@@ -41,13 +41,13 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The replicas edit one text without coordination. Each character gets a unique identifier from a "
-        "timestamp. An insertion names the character before it, and not a position."
-    )
+    view.caption("The replicas edit one text without coordination.")
+    view.caption("Each character gets a unique identifier from a timestamp.")
+    view.caption("An insertion names the character before it, and not a position.")
     cluster.ask_sync("n1", "insert", 0, "a")
     cluster.ask_sync("n1", "insert", 1, "b")
     view.step(0.3)
+    view.caption("Each ◆ shows a replica's count of updates by origin, and its text.", figure="Messages")
     view.caption("n3 is cut off. Both sides insert after the a, with timestamps above all that they have seen.")
     cluster.faults.partition_sync(["n3"])
     cluster.ask_sync("n1", "insert", 1, "X")
@@ -56,10 +56,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.ask_sync("n1", "delete", 0)
     view.step(0.3)
     cluster.faults.heal_sync()
-    view.caption(
-        "The missing edits arrive in causal order. An insertion goes after its anchor, but skips all characters "
-        "there with a larger timestamp."
-    )
+    view.caption("The missing edits arrive in causal order.")
+    view.caption("An insertion goes after its anchor, but skips all characters there with a larger timestamp.")
     view.step(0.8)
     view.caption("So the concurrent insertions have the same order everywhere.")
     assert all(node.value == "YXb" for node in cluster.instances().values())

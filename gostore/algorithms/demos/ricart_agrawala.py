@@ -37,32 +37,30 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
+    view.caption("At most one node may hold the lock.", figure="Timestamps")
     view.caption(
-        "At most one node may hold the lock. A node that wants it asks all others, with a timestamp above all that "
-        "it has seen. n2 and n3 do so at once."
+        "A node that wants it asks all others, with a timestamp above all that it has seen. n2 and n3 do so at once.",
+        figure="Timestamps",
     )
     send(cluster, "n2", "enter")
     send(cluster, "n3", "enter")
     view.step(0.05)
     view.caption("A node permits at once, unless its own claim is lower. Then it defers its answer.")  # thumbnail
-    view.caption(
-        "Claims are compared by timestamp, and then by name. So n3 permits n2, n2 defers n3, and the idle n1 "
-        "permits both."
-    )
+    view.caption("Claims are compared by timestamp, and then by name.", figure="Timestamps")
+    view.caption("So n3 permits n2, n2 defers n3, and the idle n1 permits both.", figure="Timestamps")
     view.step(0.1)
-    view.caption(
-        "A node enters when all others have permitted it. Of two rivals, only one permits the other, so they "
-        "cannot both enter."
-    )
+    view.caption("A node enters when all others have permitted it.", figure="Permissions")
+    view.caption("Of two rivals, only one permits the other, so they cannot both enter.", figure="Permissions")
     view.step(0.1)
     assert [node.is_inside for node in cluster.instances().values()] == [False, True, False]
-    view.caption(
-        "Now n1 asks. It has seen the timestamp 1, so it takes 2, and cannot overtake. Both the holder n2 and the "
-        "waiting n3 defer it."
-    )
+    view.caption("Now n1 asks. It has seen the timestamp 1, so it takes 2, and cannot overtake.", figure="Timestamps")
+    view.caption("Both the holder n2 and the waiting n3 defer it.", figure="Timestamps")
     send(cluster, "n1", "enter")
     view.step(0.15)
-    view.caption("A node that leaves sends all deferred permissions. n3 then has both, but n1 still lacks that of n3.")
+    view.caption(
+        "A node that leaves sends all deferred permissions. n3 then has both, but n1 still lacks that of n3.",
+        figure="Permissions",
+    )
     cluster.ask_sync("n2", "leave")
     view.step(0.15)
     assert [node.is_inside for node in cluster.instances().values()] == [False, False, True]

@@ -57,29 +57,24 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The keys are split into shards. Each shard is a replicated log with a leader, whose own messages are "
-        "hidden here. Every clock is within ε = 7 ms of the true time."
-    )
+    view.caption("A transaction must see all that have finished before it, although the clocks differ.")
+    view.caption("The keys are split into shards.")
+    view.caption("Each shard is a replicated log with a leader, whose own messages are hidden here.")
+    view.caption("Every clock is within ε = 7 ms of the true time.")
     cluster.eventually_sync(have_leaders, within_s=60)
     cluster.faults.skew_sync("n7", 0.007)
     cluster.faults.skew_sync("n1", -0.007)
     view.caption("n7, whose clock is fast, writes x and y. First, each shard locks its keys.")  # thumbnail
     send(cluster, "n7", "txn", WRITE)
     cluster.eventually_sync(lambda nodes: sum(bool(tablet.locks) for tablet in tablets_of(nodes)) >= 2)
-    view.caption(
-        "The commit timestamp is at least the latest possible present time: the clock plus ε. One shard logs the "
-        "decision, so no single crash blocks the transaction."
-    )
+    view.caption("The commit timestamp is at least the latest possible present time: the clock plus ε.")
+    view.caption("One shard logs the decision, so no single crash blocks the transaction.")
     cluster.eventually_sync(lambda nodes: any(tablet.decisions for tablet in tablets_of(nodes)))
-    view.caption(
-        "Commit wait: nobody may see the writes until the clock minus ε has passed the timestamp. Only then are "
-        "the versions stored, and the locks released."
-    )
+    view.caption("Commit wait: nobody may see the writes until the clock minus ε has passed the timestamp.")
+    view.caption("Only then are the versions stored, and the locks released.")
     cluster.eventually_sync(lambda nodes: not any(tablet.locks for tablet in tablets_of(nodes)))
-    view.caption(
-        "n1, whose clock is slow, reads a snapshot at its clock plus ε, without locks. Thanks to the wait, that is "
-        "after the commit timestamp, so it sees both writes."
-    )
+    view.caption("n1, whose clock is slow, reads a snapshot at its clock plus ε, without locks.")
+    view.caption("Thanks to the wait, that is after the commit timestamp, so it sees both writes.")
     assert cluster.ask_sync("n1", "txn", READ) == [["r", "x", 1], ["r", "y", 2]]
     view.step(0.5)
+    view.caption("The read has returned both writes, although the two clocks are 14 ms apart.")

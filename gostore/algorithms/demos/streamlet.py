@@ -43,31 +43,31 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Fewer than a third of the nodes may lie. Clocks divide time into epochs. The leader of an epoch proposes "
-        "a block that extends a longest notarized chain."
-    )
+    view.caption("The nodes agree on a chain of blocks, although fewer than a third of them may lie.")
+    view.caption("Clocks divide time into epochs, each with a leader. A block with enough votes is notarized.")
+    view.caption("The leader proposes a block that extends a longest notarized chain.")
     send(cluster, "n2", "write", 1)
     view.step(0.55)
     view.caption("A node votes once per epoch, for a block that extends a longest notarized chain.")  # thumbnail
     view.step(0.1)
-    view.caption(
-        "The votes of more than two thirds notarize a block, so an epoch has at most one. A node passes these "
-        "votes on. Notarized is not yet final."
-    )
+    view.caption("The votes of more than two thirds notarize a block, so an epoch has at most one.", figure="Votes")
+    view.caption("A node passes these votes on. Notarized is not yet final.", figure="Votes")
     view.step(0.3)
     view.caption(
-        "When a notarized chain has three blocks of consecutive epochs, the middle one is final, with all before "
-        "it. Here these are 0, 1 and 2."
+        "When a notarized chain has three blocks of consecutive epochs, the middle one is final, with all before it.",
+        figure="Blocks",
     )
+    view.caption("Here these are 0, 1 and 2.", figure="Blocks")
     view.step(0.6)
     assert all(len(cluster.delivered(node)) == 1 for node in cluster.nodes)
+    view.caption("Epoch 3 has no block.", figure="Blocks")
     view.caption(
-        "Epoch 3 has no block. After that gap, the blocks of the epochs 4 and 5 finalize nothing: a rival chain "
-        "could still overtake them."
+        "After that gap, the blocks of the epochs 4 and 5 finalize nothing: a rival chain could still overtake them.",
+        figure="Blocks",
     )
     send(cluster, "n2", "write", 2)
     view.step(1.35)
     assert len(cluster.delivered("n2")) == 1
-    view.caption("With the block of epoch 6, three epochs are consecutive again.")
+    view.caption("With the block of epoch 6, three epochs are consecutive again.", figure="Blocks")
     cluster.eventually_sync(lambda nodes: all(node.final.id == 5 for node in nodes.values()))
+    view.caption("The block of epoch 5 is final, and with it both writes.", figure="Blocks")

@@ -35,20 +35,20 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "Only the node with the token may enter. n1 has it. A node that wants it numbers its request, and sends it "
-        "to all. Everybody keeps each node's highest number."
-    )
+    view.caption("At most one node may hold the lock: the one with the token. n1 has it.", figure="Highest")
+    view.caption("A node that wants it numbers its request, and sends it to all.", figure="Highest")
+    view.caption("Everybody keeps each node's highest number.", figure="Highest")
     cluster.run(compete(cluster, "n2", "n3", "n4"))
     view.caption(
-        "The token has the number last served for each node. A request is outstanding if it is one higher, so old "
-        "requests are recognized. An idle holder passes the token at once.",
-        time_s=0.5,
+        "The token has the number last served for each node.", time_s=0.5, figure=["In the token: numbers", "Highest"]
     )
-    view.caption("A node that leaves adds all outstanding requests to the token's queue.", time_s=2.5)  # thumbnail
     view.caption(
-        "The token goes to the first in that queue. The last holder keeps it, and could enter again without any "
-        "message.",
-        time_s=3.5,
+        "A request is outstanding if it is one higher, so old requests are recognized.",
+        time_s=0.5,
+        figure=["In the token: numbers", "Highest"],
     )
+    view.caption("An idle holder passes the token at once.", time_s=0.5, figure=["In the token: numbers", "Highest"])
+    view.caption("A node that leaves adds all outstanding requests to the token's queue.", time_s=2.5)  # thumbnail
+    view.caption("The token goes to the first in that queue.", time_s=3.5)
     assert gs.check(cluster.history, "lock")
+    view.caption("All three have entered in turn. The last keeps the token, and could enter again at once.")

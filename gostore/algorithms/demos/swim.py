@@ -53,42 +53,37 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.encode(color={"n4 is": belief}, label={"n4 is": belief})
+    view.caption("The nodes find out which members have crashed.")
     view.caption(
-        "The nodes find out which members have crashed. In each period, a node pings just one member, in a random "
-        "order, so its load does not grow with the group."
+        "In each period, a node pings just one member, in a random order, so its load does not grow with the group."
     )
-    view.caption(
-        "The colour of a node shows what it believes about n4. Each belief has an incarnation number: a version, "
-        "which only the member itself can raise."
-    )
+    view.caption("The colour of a node shows what it believes about n4.")
+    view.caption("Each belief has an incarnation number: a version, which only the member itself can raise.")
     cluster.eventually_sync(lambda nodes: bool(nodes["n1"].unprobed) and nodes["n1"].target is None)
     target = cluster.instances()["n1"].unprobed[-1]
     cluster.faults.loss_sync(1.0, source="n1", target=target)
-    view.caption(
-        f"The link from n1 to {target} breaks. A node without an answer asks k = 2 others to ping for it and relay "
-        "the answer. So one bad link causes no suspicion."
-    )
+    view.caption(f"The link from n1 to {target} breaks.")
+    view.caption("A node without an answer asks k = 2 others to ping for it and relay the answer.")
+    view.caption("So one bad link causes no suspicion.")
     cluster.eventually_sync(lambda nodes: nodes["n1"].target == target)
     cluster.eventually_sync(lambda nodes: nodes["n1"].target is None)
     cluster.faults.heal_sync()
     assert all(belief(node) == "alive" for node in cluster.instances().values())
     cluster.faults.pause_sync("n4")
-    view.caption(
-        "n4 stalls. If no answer comes by the end of the period, not even through the helpers, the member becomes "
-        "a suspect, but is not yet declared failed."
-    )
+    view.caption("n4 stalls. No answer comes by the end of the period, not even through the helpers.")
+    view.caption("Such a member becomes a suspect, but is not yet declared failed.")
     cluster.eventually_sync(lambda nodes: any(belief(node) == "suspect" for node in nodes.values()))
     cluster.faults.resume_sync("n4")
+    view.caption("News travels on the pings and answers, like gossip.")
     view.caption(
-        "News travels on the pings and answers, like gossip. n4 runs again, learns of the suspicion, and refutes it "
-        "with a higher incarnation number, which overrides it."
+        "n4 runs again, learns of the suspicion, and refutes it with a higher incarnation number, which overrides it."
     )
     cluster.eventually_sync(lambda nodes: all(node.status_of("n4") == (1, 0) for node in nodes.values()))
     cluster.faults.kill_sync("n4")
     view.caption("Now n4 really crashes, and becomes a suspect again.")  # thumbnail
     cluster.eventually_sync(lambda nodes: any(belief(node) == "suspect" for node in nodes.values()))
-    view.caption(
-        "A suspect that does not refute within a timeout is declared failed. In one incarnation, suspect overrides "
-        "alive, and failed overrides both. Each piece of news is repeated O(log n) times."
-    )
+    view.caption("In one incarnation, suspect overrides alive, and failed overrides both.")
+    view.caption("Each piece of news is repeated O(log n) times.")
+    view.caption("A suspect that does not refute within a timeout is declared failed.")
     cluster.eventually_sync(lambda nodes: all(node.suspected == {"n4"} for node in nodes.values()))
+    view.caption("All know that n4 has failed. Neither the bad link nor the stall has removed a member.")

@@ -36,31 +36,23 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "All nodes must commit, or all must abort, without blocking on a crash. Phase 1: the coordinator n1 "
-        "collects votes. One no would abort."
-    )
+    view.caption("All nodes must commit, or all must abort, without blocking on a crash.")
+    view.caption("Phase 1: the coordinator n1 collects votes. One no would abort.")
     send(cluster, "n1", "commit")
     view.step(0.06)
+    view.caption("Phase 2: all have voted yes.", figure="States")
     view.caption(
-        "Phase 2: all have voted yes. The coordinator does not commit yet, but first makes everybody committable, "
-        "with a precommit."
+        "The coordinator does not commit yet, but first makes everybody committable, with a precommit.", figure="States"
     )
     view.step(0.08)
-    view.caption(
-        "It would commit in phase 3, after all acknowledgements. So no node has committed while another is still "
-        "uncertain."
-    )
+    view.caption("It would commit in phase 3, after all acknowledgements.", figure="States")
+    view.caption("So no node has committed while another is still uncertain.", figure="States")
     cluster.faults.kill_sync("n1")
     view.caption("n1 crashes. The next running node, n2, takes over and brings all into its state.")  # thumbnail
     cluster.eventually_sync(lambda nodes: nodes["n2"].phase == "acks")
-    view.caption(
-        "A committable backup commits, because all have voted yes. An uncertain one would abort, because nobody "
-        "can have committed."
-    )
+    view.caption("A committable backup commits, because all have voted yes.", figure="States")
+    view.caption("An uncertain one would abort, because nobody can have committed.", figure="States")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == ["commit"] for node in ("n2", "n3", "n4"))
-    view.caption(
-        "The survivors have decided without n1. This needs a perfect failure detector: in a partition, the two "
-        "sides could decide differently."
-    )
+    view.caption("This needs a perfect failure detector: in a partition, two sides could decide differently.")
+    view.caption("The survivors have committed without n1.", figure="States")

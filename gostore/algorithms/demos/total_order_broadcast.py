@@ -33,24 +33,21 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
-        "All nodes must deliver all values in the same order. A value is first spread without any order. n1 and n3 "
-        "broadcast at the same time."
+        "All nodes must deliver all values in the same order. A value is first spread without any order.",
+        figure="Received",
     )
+    view.caption("n1 and n3 broadcast at the same time.", figure="Received")
     cluster.ask_sync("n1", "broadcast", "a")
     cluster.ask_sync("n3", "broadcast", "b")
     view.step(0.05)
-    view.caption(
-        "The values arrive in different orders, so nobody delivers yet. A node with unordered values proposes them "
-        "as a batch for the next slot."
-    )
+    view.caption("The values arrive in different orders, so nobody delivers yet.", figure="Received")
+    view.caption("A node with unordered values proposes them as a batch for the next slot.", figure="Received")
     view.step(0.1)
     view.caption("One instance of consensus, here Paxos, picks one of the batches for each slot.")  # thumbnail
     cluster.eventually_sync(lambda nodes: any(node.slot for node in nodes.values()))
-    view.caption(
-        "A node delivers the decided batches slot by slot, each in a fixed order. A value that has lost stays "
-        "unordered, and is proposed for the next slot."
-    )
+    view.caption("A node delivers the decided batches slot by slot, each in a fixed order.", figure="Decided")
+    view.caption("A value that has lost stays unordered, and is proposed for the next slot.", figure="Decided")
     cluster.wait_settled_sync()
-    view.caption("All nodes have delivered both values in the same order.")
+    view.caption("All nodes have delivered both values in the same order.", figure="delivered")
     assert len(cluster.delivered("n1")) == 2
     assert cluster.delivered("n1") == cluster.delivered("n2") == cluster.delivered("n3")

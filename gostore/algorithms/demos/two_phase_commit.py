@@ -34,38 +34,34 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "All nodes must commit a transaction, or all must abort it. Phase 1: the coordinator n1 asks every "
-        "participant for its vote."
-    )
+    view.caption("All nodes must commit a transaction, or all must abort it.")
+    view.caption("Phase 1: the coordinator n1 asks every participant for its vote.")
     send(cluster, "n1", "commit")
     view.step(0.05)
-    view.caption(
-        "A participant saves its vote before it sends it. Until then it may abort alone. After a yes, it must be "
-        "able to commit, and must await the decision."
-    )
+    view.caption("A participant saves its vote before it sends it. Until then it may abort alone.", figure="State")
+    view.caption("After a yes, it must be able to commit, and must await the decision.", figure="State")
     view.step(0.1)
     view.caption(
-        "Phase 2: the coordinator commits only if all have voted yes. One no, or a timeout, would abort. It saves "
-        "the decision, and then announces it."
+        "Phase 2: the coordinator commits only if all have voted yes. One no, or a timeout, would abort.", figure="Yes"
     )
+    view.caption("It saves the decision, and then announces it.", figure="Yes")
     view.step(0.1)
     lose(cluster, "n1")
     cluster.faults.kill_sync("n1")
     view.caption("The announcements are lost, and n1 crashes. The participants are uncertain.")  # thumbnail
     view.step(0.5)
     view.caption(
-        "They may not abort, since n1 may have committed, and may not commit, since a vote may have been no. They "
-        "are blocked, and can only ask again."
+        "They may not abort, since n1 may have committed, and may not commit, since a vote may have been no.",
+        figure="State",
     )
+    view.caption("They are blocked, and can only ask again.", figure="State")
     view.step(0.9)
     assert [delivery.node for delivery in cluster.deliveries] == ["n1"]
     cluster.faults.restart_sync("n1")
-    view.caption("n1 restarts, reads the decision from its disk, and answers the next inquiries with it.")
-    view.caption(
-        "Had it found no decision there, nobody could have committed, and it could still abort. A participant that "
-        "restarts with a saved yes vote asks for the decision."
-    )
+    view.caption("n1 restarts, and reads the decision from its disk.", figure="State")
+    view.caption("Had it found none there, nobody could have committed, and it could still abort.", figure="State")
+    view.caption("A participant that restarts with a saved yes vote asks for the decision too.", figure="State")
+    view.caption("n1 answers the next inquiries with its decision.", figure="State")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node)[-1:] == ["commit"] for node in cluster.nodes)
     view.caption("All have committed. The price of this agreement is that one crashed coordinator blocks everybody.")

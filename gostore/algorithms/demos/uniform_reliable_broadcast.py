@@ -37,26 +37,20 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.faults.kill_sync("n5")
-    view.caption(
-        "If any node delivers a value, even one that then crashes, all correct nodes must. So n1 sends its value "
-        "to all, but does not deliver it yet."
-    )
+    view.caption("If any node delivers a value, even one that then crashes, all correct nodes must.")
+    view.caption("So n1 sends its value to all, but does not deliver it yet.")
     cluster.faults.loss_sync(1.0, source="n1", target=["n3", "n4"])
     cluster.ask_sync("n1", "broadcast", "a")
     view.step(0.05)
     cluster.faults.kill_sync("n1")
-    view.caption(
-        "n1 crashes, and has reached only n2. A node relays each new value to all, once, and counts the nodes from "
-        "which it has got it."
-    )
+    view.caption("n1 crashes, and has reached only n2.")
+    view.caption("A node relays each new value to all, once, and counts the nodes from which it has got it.")
     view.step(0.1)
     view.caption("n2 knows of two copies, which two crashes could destroy. So it waits.")  # thumbnail
     assert cluster.delivered("n2") == []
     view.step(0.1)
-    view.caption(
-        "A node delivers when a majority has relayed the value. Only a minority may crash, so one of these is "
-        "correct, and its relay reaches everybody."
-    )
+    view.caption("A node delivers when a majority has relayed the value.")
+    view.caption("Only a minority may crash, so one of these is correct, and its relay reaches everybody.")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == [("n1", "a")] for node in ("n2", "n3", "n4"))
     view.caption("All three survivors have delivered the value, without any failure detector.")

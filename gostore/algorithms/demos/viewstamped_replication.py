@@ -50,27 +50,26 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption(
-        "The view number determines the primary: n1 in view 0, then n2, and so on. The primary numbers each "
-        "request, and backups log them in that order."
-    )
+    view.caption("The replicas keep one log, despite crashes. One is the primary, and the others are backups.")
+    view.caption("The view number determines the primary: n1 in view 0, then n2, and so on.", figure="Numbers")
+    view.caption("The primary numbers each request, and backups log them in that order.", figure="log")
     cluster.faults.loss_sync(1.0, source="n1", target="n2")
     send(cluster, "n1", "write", 1)
     view.step(0.03)
     view.caption(
-        "Once a majority has logged an operation, the primary executes it, and answers. n2 has missed this one."
+        "Once a majority has logged an operation, the primary executes it, and answers. n2 has missed this one.",
+        figure="Copies",
     )
     view.step(0.03)
     cluster.faults.kill_sync("n1")
+    view.caption("n1 crashes.")
     view.caption(
-        "n1 crashes. A backup that hears no primary moves to the next view, tells all, and ignores the old view "
-        "from then on."
+        "A backup that hears no primary moves to the next view, tells all, and ignores the old view from then on."
     )
     cluster.eventually_sync(lambda nodes: any(node.view for node in nodes.values()))
-    view.caption(
-        "When a majority has moved, each reports its log to the next primary. That takes the log of the latest "
-        "normal view, and of these the longest."
-    )
+    view.caption("When a majority has moved, each reports its log to the next primary.")
+    view.caption("That takes the log of the latest normal view, and of these the longest.")
     cluster.eventually_sync(lambda nodes: nodes["n2"].is_leader)
     view.caption("Majorities overlap, so n2 now has the committed write, and starts view 1.")  # thumbnail
     assert cluster.ask_sync("n2", "cas", 1, 2)
+    view.caption("The new primary serves requests, and the write that it had missed has survived.", figure="log")
