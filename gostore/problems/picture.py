@@ -17,6 +17,7 @@ from gostore.problems.problem import Picture, Problem
 from gostore.system.extras import how_to_install
 from gostore.viz import palette
 from gostore.viz.protocol_state.node_layout import NodeLayout
+from gostore.viz.svg_colors import printable
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -31,8 +32,14 @@ LINKS_MAX: Final = 20_000
 LABEL_CHARACTERS_MAX: Final = 22
 ROWS_MAX: Final = 16
 """The most nodes in a timeline."""
-TIMELINE_EVENTS_MAX: Final = 14
-"""The most requests and deliveries in one row of a timeline."""
+TIMELINE_ROWS_MAX: Final = 20
+"""A timeline wraps into bands with a row for each node, as long as these have at most this many rows together."""
+TIMELINE_CHARACTERS: Final = 120
+"""The width of a timeline, with the names of its nodes."""
+MORE_CHARACTERS: Final = 11
+"""The room for "and 12 more"."""
+MONOSPACE_EMS: Final = 0.602
+TITLE_INCHES: Final = 0.45
 
 _DIRECTIONS: Final = tuple(cmath.exp(2j * math.pi * eighth / 8) for eighth in range(8))
 
@@ -46,31 +53,42 @@ def draw_run(heading: str, problem: Problem, view: RunView, ax: Axes | None, lay
         raise NotSupported(f"the picture needs matplotlib; {how_to_install('notebook')}")
     picture = problem.picture(view)
     if picture is None:
-        ax = ax or _new_axes(8, 1 + 0.42 * min(len(view.names), ROWS_MAX))
-        caption = _draw_timeline(ax, view)
+        rows = {node: _cells_of(view, node) for node in view.names[:ROWS_MAX]}
+        names = {node: _cut(str(view.label(node))) + " (Byzantine)" * (node in view.byzantine) for node in rows}
+        bands = _bands_of(rows, left=max(map(len, names.values())) + 2)
+        ax = ax or _new_axes(8.4, TITLE_INCHES + 0.27 * len(bands) * (len(rows) + 0.7) + 0.15, 0.1)
+        _draw_timeline(ax, rows, names, bands)
+        shown = f"the first {ROWS_MAX} nodes" if len(view.names) > ROWS_MAX else "each node"
+        caption = f"the requests (white) and deliveries (coloured) of {shown}, in order"
     else:
         side = min(max(4.2, 1.05 * math.sqrt(len(view.names))), 8.5)
-        ax = ax or _new_axes(1.25 * side, side)
+        letters = max(len(_label_of(view, picture, node)) for node in view.names[:LABELLED_NODES_MAX])
+        margin = 0.07 * letters  # the outermost labels stand beside the axes
+        ax = ax or _new_axes(1.15 * side + 2 * margin, side, margin)
         _draw_network(ax, view, picture, layout)
         caption = picture.caption or problem.name
-    ax.set_title(f"{heading}: {caption}", fontsize=10, color=palette.INK, loc="left", parse_math=False, wrap=True)
+    title = printable(f"{heading}: {caption}")
+    ax.set_title(title, fontsize=10, color=palette.INK, loc="left", parse_math=False, wrap=True)
     ax.set_axis_off()
     return ax
 
 
-def _new_axes(width: float, height: float) -> Axes:
+def _new_axes(width: float, height: float, margin: float) -> Axes:
+    """Return axes with fixed margins, all in inches. A layout engine would draw the figure twice."""
     # Bypass pyplot, which would keep the figure alive. The axes display the figure in a notebook.
     from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
     from gostore.viz.savable_axes import NotebookAxes
 
-    figure = Figure(figsize=(width, height), layout="constrained")
+    figure = Figure(figsize=(width, height), layout="none")
     FigureCanvasAgg(figure)
+    figure.subplots_adjust(margin / width, 0.15 / height, 1 - margin / width, 1 - TITLE_INCHES / height)
     return figure.add_subplot(axes_class=NotebookAxes)
 
 
 def _cut(text: str, length: int = LABEL_CHARACTERS_MAX) -> str:
+    text = " ".join(printable(text).split())
     return text if len(text) <= length else f"{text[: length - 1]}…"
 
 
@@ -191,7 +209,10 @@ def _draw_labels(
 ) -> None:
     """Write each label on the side of its node on which it covers the least of other labels, nodes and bold edges."""
     figure: Any = ax.get_figure(root=True)
-    figure.draw_without_rendering()  # The places in points are known only after the layout.
+    if figure.get_layout_engine() is not None:  # the places in points are known only after the user's layout
+        figure.draw_without_rendering()
+    ax.autoscale_view()
+    ax.apply_aspect()
     size = 9 if len(labels) < 30 else 7.5
     centres = {
         node: complex(*ax.transData.transform((at.real, at.imag))) * 72 / figure.dpi for node, at in positions.items()
@@ -251,35 +272,71 @@ def _free_side(label: _Box, radius: float, middle: complex, taken: list[_Box]) -
 # the timeline
 
 
-def _draw_timeline(ax: Axes, view: RunView) -> str:
-    """Draw the requests and deliveries of each node in their order, and return the caption."""
+Column = tuple[int, float]
+"""The number of earlier deliveries, and then the number of requests since the last of them; infinity for a delivery."""
+Cells = Mapping[Column, tuple[str, Any]]
+
+
+def _cells_of(view: RunView, node: str) -> Cells:
+    """Return a node's events by column. The n-th deliveries of all nodes share one, so equal logs are aligned."""
+    cells: dict[Column, tuple[str, Any]] = {}
+    deliveries = requests = 0
+    for text, key in _texts_of(view, node):
+        if key is None:
+            cells[deliveries, requests] = text, key
+            requests += 1
+        else:
+            cells[deliveries, math.inf] = text, key
+            deliveries += 1
+            requests = 0
+    return cells
+
+
+def _bands_of(rows: Mapping[str, Cells], left: int) -> list[dict[Column, int]]:
+    """Wrap the first columns into bands, and return their positions in characters."""
+    bands: list[dict[Column, int]] = [{}]
+    x = left
+    for column in sorted({column for cells in rows.values() for column in cells}):
+        width = max(len(cells[column][0]) for cells in rows.values() if column in cells) + 3
+        if x + width > TIMELINE_CHARACTERS - MORE_CHARACTERS:
+            if (len(bands) + 1) * len(rows) > TIMELINE_ROWS_MAX:
+                break
+            bands.append({})
+            x = left
+        bands[-1][column] = x
+        x += width
+    return bands
+
+
+def _draw_timeline(
+    ax: Axes, rows: Mapping[str, Cells], names: Mapping[str, str], bands: Sequence[Mapping[Column, int]]
+) -> None:
+    """Draw the requests and deliveries of each node in their order."""
     from matplotlib.colors import to_rgba
 
-    rows = {node: list(_texts_of(view, node)) for node in view.names[:ROWS_MAX]}
-    keys = list(
-        dict.fromkeys(key for events in rows.values() for _, key in events[:TIMELINE_EVENTS_MAX] if key is not None)
-    )
+    drawn = [cells[column] for band in bands for column in band for cells in rows.values() if column in cells]
+    keys = list(dict.fromkeys(key for _, key in drawn if key is not None))
     colours = dict(zip(keys, palette.colors(len(keys)), strict=True))
-    widths = {node: sum(len(text) + 3 for text, _ in events[:TIMELINE_EVENTS_MAX]) for node, events in rows.items()}
-    total = max(*widths.values(), 100)
-    size = max(5, min(8.5, 850 / total))
-    for row, (node, events) in enumerate(rows.items()):
-        name = _cut(str(view.label(node))) + " (Byzantine)" * (node in view.byzantine)
-        ax.text(-1, -row, name, ha="right", va="center", fontsize=9, color=palette.INK, parse_math=False)
-        ax.hlines(-row, 0, total, color=palette.LINE, linewidth=1, zorder=1)
-        start = 1
-        for text, key in events[:TIMELINE_EVENTS_MAX]:
-            edge = palette.MUTED if key is None else colours[key]
-            fill = [0.75 + 0.25 * part for part in to_rgba(palette.PAPER if key is None else edge)]
-            frame = {"boxstyle": "square" if key is None else "round", "facecolor": fill, "edgecolor": edge}
-            ax.text(start, -row, text, va="center", fontsize=size, family="monospace", bbox=frame, parse_math=False)
-            start += len(text) + 3
-        if len(events) > TIMELINE_EVENTS_MAX:
-            ax.text(start, -row, f"and {len(events) - TIMELINE_EVENTS_MAX:,} more", va="center", fontsize=size)
-    ax.set_xlim(0, total)
-    ax.set_ylim(0.4 - len(rows), 0.6)
-    shown = f"the first {ROWS_MAX} nodes" if len(view.names) > ROWS_MAX else "each node"
-    return f"the requests (white) and deliveries (coloured) of {shown}, in order"
+    pitch = len(rows) + 0.7
+    width_pt, height_pt = ax.bbox.size * 72 / ax.figure.dpi
+    size = min(width_pt / TIMELINE_CHARACTERS / MONOSPACE_EMS, height_pt / (pitch * len(bands)) / 2)
+    font: dict[str, Any] = {"va": "center", "fontsize": size, "family": "monospace", "parse_math": False}
+    right = TIMELINE_CHARACTERS - MORE_CHARACTERS
+    for row, (node, cells) in enumerate(rows.items()):
+        heights = [-pitch * number - row for number in range(len(bands))]
+        ax.hlines(heights, len(names[node]) + 1, right - 1, color=palette.LINE, linewidth=1, zorder=1)
+        for band, y in zip(bands, heights, strict=True):
+            ax.text(0, y, names[node], color=palette.INK, **font)
+            for column in filter(cells.__contains__, band):
+                text, key = cells[column]
+                edge = palette.MUTED if key is None else colours[key]
+                fill = [0.75 + 0.25 * part for part in to_rgba(palette.PAPER if key is None else edge)]
+                frame = {"boxstyle": "square" if key is None else "round", "facecolor": fill, "edgecolor": edge}
+                ax.text(band[column], y, text, bbox=frame, **font)
+        if more := len(cells) - sum(column in cells for band in bands for column in band):
+            ax.text(right, heights[-1], f"and {more:,} more", **font)
+    ax.set_xlim(0, TIMELINE_CHARACTERS)
+    ax.set_ylim(0.6 - pitch * len(bands), 0.6)
 
 
 def _texts_of(view: RunView, node: str) -> Iterable[tuple[str, Any]]:
@@ -298,7 +355,7 @@ def _describe_delivery(view: RunView, value: Any) -> str:
     if isinstance(value, str):
         return str(view.label(value))
     if type(value) in (tuple, list):
-        return ", ".join(_describe_delivery(view, part) for part in value)
+        return ", ".join(_describe_delivery(view, part) for part in value).removesuffix(", ")
     if hasattr(value, "kind") and hasattr(value, "args"):  # a command of a replicated log
         return f"{value.kind}({_describe_delivery(view, value.args)})"
     return show_value(value)

@@ -312,11 +312,16 @@ class Run(FinishedResult):
         """Draw the run as textbooks do, with a column for each phase. A violation is marked.
 
         Args:
-            **options: The part to draw, such as ``request=0``, as for ``cluster.message_diagram``.
+            **options: The part to draw, such as ``request=0``, as for ``cluster.message_diagram``. Without any, a
+                run that is too large is drawn from its beginning, at seven nodes.
 
         Raises:
             BadRequest: An option is invalid, or the diagram would be unreadable.
         """
+        if not (options or self.verdict.violation):
+            from gostore.viz.messages.diagram import diagram_of_beginning
+
+            return diagram_of_beginning(self.cluster)
         return (self.verdict if self.verdict.violation else self.cluster).message_diagram(**options)
 
 

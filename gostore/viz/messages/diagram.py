@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -49,6 +51,8 @@ ARROWS_PER_COLUMN_MAX: Final = 100
 """All of ten nodes may send to each other in one phase."""
 MESSAGES_MAX: Final = 20_000
 """A selection with more messages is refused before its callbacks are repeated, which would take long."""
+BEGINNING_EVENTS: Final = (400, 100, 25)
+"""The lengths that are tried for the beginning of a run that is too large."""
 REQUESTS_LISTED_MAX: Final = 4
 NAME_CHARACTERS_MAX: Final = 20
 
@@ -207,6 +211,23 @@ def message_diagram(
     )  # fmt: skip
     _refuse_above(len(rows_of(drawing, width_px_max)), ROWS_MAX, "rows", everything)
     return MessageDiagram(drawing, width_px_max)
+
+
+def diagram_of_beginning(cluster: Any) -> MessageDiagram:
+    """Return the diagram of a cluster's run or, if that would be unreadable, of its beginning at a few nodes."""
+    with contextlib.suppress(UnreadableDiagram):
+        return message_diagram(cluster.events)
+    sends = [event for event in cluster.events.of_kind("send") if event.data.get("service") == PROTOCOL]
+    ends = [node for event in sends for node in (event.node, event.data["to"])]
+    nodes = sorted(list(dict.fromkeys([*ends, *cluster.nodes]))[:ALL_NODES_MAX], key=natural_sort_key)
+    run = _run_of(cluster.events)
+    times_s = sorted(event.time_s - run.origin_s for event in run.causality.events if event.node in nodes)
+    title = f"The beginning of the run, at {len(nodes)} of {len(cluster.nodes):,} nodes"
+    draw = partial(message_diagram, run, nodes=nodes, title=title)
+    for count in BEGINNING_EVENTS:
+        with contextlib.suppress(UnreadableDiagram):
+            return draw(until_s=times_s[:count][-1])
+    return draw(until_s=0)
 
 
 def _check_arguments(since_s: object, until_s: object, idle: object, title: object, width_px_max: object) -> None:
