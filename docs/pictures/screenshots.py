@@ -377,6 +377,7 @@ def film_demonstration(cls: type, target: Path) -> None:
     """Write an animated GIF of the player of a demonstration. A PNG file gets its first frame."""
     played = gs.demo(cls)
     played.autoplay = False
+    played.continuous = True
     frames = frames_in(played.playback)[: DEMONSTRATION_FRAMES_MAX + 1]
     images = []
     durations_s = []

@@ -26,7 +26,8 @@ CHARACTERS_MAX: Final = 200
 CLAUSES_MAX: Final = 3
 """A step with more reasons shows its first and its last ones."""
 SHORT_CLAUSES_MAX: Final = 6
-"""So many are all shown, if together they are no longer than one reason may be."""
+"""So many are all shown, if together they have at most :data:`STEP_CHARACTERS_MAX`."""
+STEP_CHARACTERS_MAX: Final = 230
 NAMES_MAX: Final = 5
 """More nodes with the same reason are counted."""
 CALLBACKS_MAX: Final = 2_000
@@ -110,7 +111,7 @@ def join_reasons(reasons: Sequence[Reason]) -> str:
     """
     depth = min((reason.layer.count("/") for reason in reasons), default=0)
     texts = list(dict.fromkeys(text for text, layer in reasons if text and layer.count("/") == depth))
-    are_short = len("; ".join(texts)) <= CHARACTERS_MAX
+    are_short = len("; ".join(texts)) <= STEP_CHARACTERS_MAX
     if len(texts) > (SHORT_CLAUSES_MAX if are_short else CLAUSES_MAX):
         texts = [texts[0], "…", *texts[1 - CLAUSES_MAX :]]
     return "; ".join(texts)

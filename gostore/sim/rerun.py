@@ -247,6 +247,10 @@ class StepIndex:
         """Return the number of interventions other than requests."""
         return sum(intervention.kind != "ask" for intervention in self._interventions)
 
+    def fault_steps(self) -> set[int]:
+        """Return the steps after which an intervention other than a request follows."""
+        return {intervention.step for intervention in self._interventions if intervention.kind != "ask"}
+
     def step_from(self, step: int, distance: int) -> int | None:
         """Return the step that is ``distance`` stops after ``step``, or None if that is beyond the last."""
         index = max(bisect_right(self.steps, step) - 1 + distance, 0)

@@ -11,9 +11,9 @@ from tests.browser.test_protocol_stage import SERIOUS
 from tests.support.extras import axe_source
 
 FIGURE = """
+[...document.querySelectorAll(".gs-other-figures button")].find((one) => one.textContent === "Messages").click();
 const figure = document.querySelector(".gs-figure");
-const names = figure.querySelector("[data-lanes]").getBoundingClientRect().left - figure.getBoundingClientRect().left;
-return [figure.querySelectorAll("[data-future=true]").length, figure.scrollLeft, Math.round(names)];
+return [figure.querySelectorAll("[data-future=true]").length, figure.querySelector("header span").textContent];
 """
 
 
@@ -30,20 +30,17 @@ def open_pbft(tools: ModuleType, chromium: Any, folder: Path, theme: str = "ligh
 @pytest.mark.slow
 def test_the_diagram_follows_the_film(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
     next_frame = open_pbft(tools, chromium, tmp_path)
-    assert chromium.execute_script(FIGURE) == [0, 0, 0], "the first frame shows the whole diagram"
+    faded, row = chromium.execute_script(FIGURE)
+    assert row.startswith("1 / ")
     headlines = []
-    for _ in range(8):  # the first frames are captions
+    for _ in range(10):  # the first frames are captions
         next_frame.click()
         headlines.append(chromium.find_element("css selector", ".gs-story b").text)
     assert any("sequence number 1" in headline for headline in headlines)
-    assert chromium.execute_script(FIGURE)[0] > 20
+    assert chromium.execute_script(FIGURE)[0] < faded
     next_frame.send_keys(tools.Keys.END)
-
-    def is_at_the_end_with_its_names() -> bool:
-        faded, scrolled_px, names_px = chromium.execute_script(FIGURE)
-        return (faded, names_px) == (0, 0) and scrolled_px > 0
-
-    tools.wait_for("the end of the diagram", is_at_the_end_with_its_names)
+    last = row.removeprefix("1 / ")
+    assert chromium.execute_script(FIGURE) == [0, f"{last} / {last}"]
     assert tools.errors_of(chromium) == []
 
 
@@ -61,6 +58,7 @@ def test_the_switch_plays_a_mistake_and_returns(tools: ModuleType, chromium: Any
     assert "saves the decision" in chromium.find_element("css selector", ".gs-mistakes li[data-broken=true]").text
     chromium.find_element("css selector", '.gs-mistakes option[value=""]').click()
     wait_for_title("TwoPhaseCommit")
+    chromium.execute_script(FIGURE)
     assert len(chromium.find_elements("css selector", ".gs-figure")) == 1
     assert chromium.find_elements("css selector", ".gs-mistakes li[data-broken=true]") == []
     assert tools.errors_of(chromium) == []

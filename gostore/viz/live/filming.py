@@ -20,6 +20,7 @@ from gostore.viz.film.focus import describe_missing_figure
 from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
 from gostore.viz.film.playback import excerpt, rewind_data
 from gostore.viz.live.journal_film import film_before_view
+from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.steering import Steering
 from gostore.viz.live.step_films import film_steps, film_waves, position_of, steps_to_film
 
@@ -213,11 +214,16 @@ class Filming(Steering):
         return film
 
 
-def _resume(index: StepIndex, encodings: Encodings, position: Position) -> Any:
+def _resume(index: StepIndex, style: ProtocolWatch, position: Position) -> Any:
     """Repeat a run up to a position, and return a live view of it. The caller must stop the view's cluster."""
     rerun = index.rerun()
+    watch = ProtocolWatch(rerun.cluster, style.encodings, rerun)
+    watch.adopt_choices(style)
+    fault_steps = index.fault_steps()
     try:
         while position_of(rerun.cluster).order < position.order:
+            if rerun.steps in fault_steps:  # a node that is down shows its last state
+                watch.snapshot()
             if not rerun.run_to_fault_or_step(rerun.steps + 1):
                 break
         rerun.begin_branch()
@@ -225,7 +231,10 @@ def _resume(index: StepIndex, encodings: Encodings, position: Position) -> Any:
     except BaseException:
         discard(rerun.cluster)
         raise
-    view._watch().encode(encodings)
+    with view._exclusive():
+        view._watch().encode(style.encodings)
+        view._watch().adopt_choices(style)
+        view._watch().adopt_states(watch)
     view._show_now()
     return view
 

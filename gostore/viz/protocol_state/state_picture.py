@@ -192,7 +192,7 @@ class StatePicture:
         elif len(picture["links"]) > FAULTS_DRAWN_MAX:
             picture["facts"].append(f"faults on {len(picture['links']):,} links")
             picture["links"] = []
-        self._paint(picture, drawn)
+        self._paint(picture, drawn, {} if topology is None else _results_of(nodes))
         self._word_unset_values(picture)
         if self.encodings.names("label") is None and len(nodes) > LABELLED_MAX:
             as_arrows = [arrows["name"] for arrows in picture["arrows"]]
@@ -248,7 +248,7 @@ class StatePicture:
             if len(texts) > 1 and not any(one.targets for one in fields):
                 yield f"edges: {path} has values such as {texts[-1]}; return names such as {min(self._outlines)!r}"
 
-    def _paint(self, picture: Picture, choices: Mapping[str, NodeChoice]) -> None:
+    def _paint(self, picture: Picture, choices: Mapping[str, NodeChoice], results: Mapping[str, str]) -> None:
         roles = {node: choice.role for node, choice in choices.items() if not choice.is_class}
         paths = self.encodings.names("color")
         if paths is None and len(picture["nodes"]) > LABELLED_MAX and not self._chooser.has_roles:
@@ -258,6 +258,10 @@ class StatePicture:
         if paths:
             name = paths[0]
             fields = self._column(paths[0], choices)
+        elif paths is None and results and not self._chooser.has_roles:
+            paths = []
+            name = "delivered"
+            fields = {node: Field("", "word", text) for node, text in results.items() if node in choices}
         elif paths is None:
             fields = {node: Field("", "word", role) for node, role in roles.items()}
         if self._scale.name != name:
@@ -308,6 +312,14 @@ class StatePicture:
             picture["walls"] = []  # they are arcs of the cluster's own circle
             for node in picture["nodes"]:
                 node["x"], node["y"] = points[node["id"]]
+
+
+def _results_of(nodes: Sequence[Mapping[str, Any]]) -> dict[str, str]:
+    """Return the value that each node has delivered, such as its colour in a graph, unless one has several."""
+    delivered = {node["name"]: node["delivered"] for node in nodes if node.get("delivered")}
+    if any(len(values) > 1 for values in delivered.values()):
+        return {}
+    return {node: values[0] for node, values in delivered.items()}
 
 
 def _is_word(field: Field) -> bool:

@@ -117,7 +117,9 @@ SELECTIONS = [{}, {"idle": True}, {"hide": Chatter}, {"since_s": 0.001}, {"nodes
 SOURCES = ["cluster", "without inputs", "without callbacks"]
 
 
-@pytest.mark.parametrize("seed", [*range(36), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(36, 108))])
+@pytest.mark.parametrize(
+    "seed", [*range(36), *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(36, 108))]
+)
 def test_arrows_are_true_and_every_message_is_drawn_or_counted(seed):
     rng = Random(seed)
     channels = rng.choice(["lossy", "fifo", "reliable"])

@@ -38,7 +38,10 @@ export class FigureDeck {
     new ResizeObserver(() => this.layout()).observe(this.element);
   }
 
-  /** Take a picture's figures, and further cards around them. @param {Picture} picture @param {Card[]} above @param {Card[]} below */
+  /**
+   * Take a picture's figures, and further cards around them.
+   * @param {Picture} picture @param {Card[]} above @param {Card[]} below
+   */
   apply(picture, above, below) {
     const figures = picture.figures ?? [];
     const chapter = picture.chapter ?? picture.caption ?? "";

@@ -47,7 +47,10 @@ export class LinkLayer {
     );
   }
 
-  /** Write each weight on a free part of its link, and return their boxes. @param {number} radius @param {Box[]} taken */
+  /**
+   * Write each weight on a free part of its link, and return their boxes.
+   * @param {number} radius @param {Box[]} taken
+   */
   drawWeights(radius, taken) {
     const weighted = this.topology?.links.filter(([, , hasFailed, label]) => label && !hasFailed) ?? [];
     const fractions = this.topology?.directed ? [0.65, 0.78, 0.55] : [0.5, 0.35, 0.65, 0.2, 0.8];
@@ -55,7 +58,8 @@ export class LinkLayer {
     const placed = [];
     for (const link of weighted) {
       for (const pair of this.endsOf([link])) {
-        const boxes = fractions.map((part) => boxAround(between(...pair, radius, part), 7 * link[3].length + 4, LINE_PX));
+        const width = 7 * link[3].length + 4;
+        const boxes = fractions.map((part) => boxAround(between(...pair, radius, part), width, LINE_PX));
         const others = weighted.length > DETAILED_MAX ? [] : [...taken, ...placed];
         const free = boxes.find((box) => !others.some((other) => overlap(box, other)));
         placed.push({ ...(free ?? boxes[0]), text: link[3] });

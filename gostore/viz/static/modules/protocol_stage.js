@@ -4,7 +4,7 @@
 // are in units of `zoom` pixels, which the lecture layout raises.
 
 /** @import { Demand } from "./arrangement.js" */
-/** @import { Label, Link, Motion, NodeData, Picture, Point, Topology } from "./types" */
+/** @import { Box, Label, Link, Motion, NodeData, Picture, Point, Topology } from "./types" */
 import { arrange, boxAround } from "./arrangement.js";
 import { html, put, say, svg } from "./dom.js";
 import { actorsOf } from "./film_data.js";
@@ -154,6 +154,7 @@ export class ProtocolStage {
     this.messages.radius = arrangement.radius;
     const glyphs = [...this.nodes.values()];
     const discs = glyphs.map((node) => boxAround(node, 2 * arrangement.radius + 4, 2 * arrangement.radius + 4));
+    /** @type {Box[]} */
     const texts = glyphs.flatMap((node) => node.labelBox ?? []);
     texts.push(...this.links.drawWeights(arrangement.radius, [...discs, ...texts]));
     for (const node of glyphs) if (node.hasRequests) texts.push(...node.drawRequests([...discs, ...texts], frame));

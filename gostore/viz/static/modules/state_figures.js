@@ -6,7 +6,10 @@ import { put, rebuild, svg } from "./dom.js";
 
 const MARGIN = 6;
 
-/** Return a figure's card. It has the wide layout, if there is one and it fits. @param {StateFigure} figure @returns {Card} */
+/**
+ * Return a figure's card. It has the wide layout, if there is one and it fits.
+ * @param {StateFigure} figure @returns {Card}
+ */
 export function stateCard(figure) {
   const { title, text, wide } = figure;
   const element = svg("svg", { class: "gs-state-figure", role: "img", "aria-label": text, "data-title": title });

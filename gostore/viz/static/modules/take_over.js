@@ -37,7 +37,10 @@ export class TakeOver {
     put(this.button, { title: isEnabled ? about : "A counterexample has no simulation that could continue" });
   }
 
-  /** Show the kernel's answer. Other copies of the output ignore it. @param {{ place?: string, error?: string }} answer */
+  /**
+   * Show the kernel's answer. Other copies of the output ignore it.
+   * @param {{ place?: string, error?: string }} answer
+   */
   open({ place, error }) {
     if (!this.isAsking) return;
     this.isAsking = false;

@@ -6,6 +6,12 @@ const LAYOUTS = ["page", "beside", "lecture"];
 const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", m: ".gs-more", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step", b: ".gs-clock-back" };
 const KEY_OF = Object.fromEntries(Object.entries(KEYS).map(([key, selector]) => [selector, key]));
 
+// A film chooses the size of its headline by the length of the text, so that nothing is cut.
+function storyLength(head, more) {
+  if (!more && head.length <= 125) return "short";
+  return head.length > 160 || more.length > 220 ? "long" : "medium";
+}
+
 class View {
   constructor(model, el) {
     this.model = model;
@@ -449,7 +455,7 @@ class View {
     this.speak(before, picture);
     this.root.dataset.mode = picture.mode;
     this.root.dataset.kind = picture.kind ?? "store";
-    put(this.root, { "data-narrated": "chapter" in picture, "data-marked": Boolean(picture.is_marked) });
+    put(this.root, { "data-narrated": "chapter" in picture, "data-captioned": Boolean(picture.caption), "data-marked": Boolean(picture.is_marked) });
     say(this.title, picture.title);
     put(this.title, { title: picture.name });
     this.showFacts([...picture.facts, picture.uptime ? `${picture.clock || this.recorded ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
@@ -519,6 +525,7 @@ class View {
     const waits = this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed && !this.picture.is_finished;
     const hasPlay = !(this.layout === "beside" && this.walk.data); // a docked walkthrough hides the time bar
     say(this.storyMore, waits && hasPlay ? `${more} Press Play to let time pass.` : more);
+    put(this.story, { "data-length": storyLength(head, more) });
     put(this.storyHead, { title: head }); // a long sentence is cut
     this.replay.hidden = !(this.picture.is_finished && this.picture.cursor && this.bar.t === null);
     this.pause.disabled = status === "stopped" || this.recorded;
