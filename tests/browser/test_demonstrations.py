@@ -65,11 +65,17 @@ def test_the_switch_plays_a_mistake_and_returns(tools: ModuleType, chromium: Any
 
 
 @pytest.mark.slow
-def test_the_switch_in_a_notebook_gets_its_film_from_the_kernel(tools: ModuleType, chromium: Any, lab: Any) -> None:
+def test_a_notebook_takes_over_and_gets_the_films_of_mistakes(tools: ModuleType, chromium: Any, lab: Any) -> None:
     lab.write("switch.ipynb", ["import gostore as gs\ngs.demo(gs.algorithms.TwoPhaseCommit)"])
     page = tools.Page(chromium, lab, "switch.ipynb")
     try:
         page.run_to_end(0)
+        page.click(tools.wait_for("the button", lambda: page.find(".gs-take-over"))[0])
+        live = ".gs-taken-over + gostore-view"
+        page.click(tools.wait_for("the live view", lambda: page.find(f"{live} [data-node=n2] .gs-name"))[0])
+        tools.wait_for("the crash", lambda: page.click(page.find(f"{live} [data-act=kill]")[0]))
+        tools.wait_for("its effect", lambda: page.find(f"{live} [data-node=n2][data-state=down]"))
+        page.click(page.find(".gs-back-to-film")[0])
         tools.wait_for("the switch", lambda: page.find('.gs-mistakes option[value="ForgetsDecision"]'))[0].click()
         tools.wait_for("the film of the mistake", lambda: page.find(".gs-mistakes[data-broken=true]"))
         page.expect_output(0, "ForgetsDecision")

@@ -71,4 +71,4 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("It extends the highest certificate, and the same three steps follow.", figure="Blocks")
     cluster.wait_settled_sync()
     assert cluster.instances()["n4"].final.view == 9
-    view.caption("The block of view 9 is committed. The uncertified one of view 4 is abandoned.", figure="Blocks")
+    view.caption("Block 9 is committed. Block 4 is abandoned: only n2 had its certificate.", figure="Blocks")

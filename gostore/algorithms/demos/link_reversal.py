@@ -35,10 +35,10 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("Each has a height, with its name breaking ties, and tells its neighbours.")
     view.caption("Links point downhill, so routes have no loops.")
     cluster.wait_settled_sync()
-    view.caption("Each node routes to its lowest neighbour. Now the link from n1 to n0 fails.")
+    view.caption("Each node routes to its lowest neighbour. Now the link from n1 to n0 will fail.")
+    view.caption("A node without a lower neighbour rises above them all, which reverses all its links.")
     cluster.fail_link_sync(0, 1)
     view.step(0.5)
-    view.caption("A node without a lower neighbour rises above them all, which reverses all its links.")
     view.caption("That may leave a neighbour without a way down, which then rises too.")
     cluster.wait_settled_sync()
     view.caption("Every route leads to n0 again, and only nodes that had lost their route have moved.")  # thumbnail

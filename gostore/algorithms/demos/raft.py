@@ -113,7 +113,7 @@ def split_vote(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("n2 and n3 time out together, and each reaches only one voter.", figure="Votes in term 3")
     for candidate, unreached in (("n2", "n4"), ("n3", "n5")):
         expire(cluster, candidate, "heartbeat")
-        view.step(0.003)
+        view.step(0.012)
         lose(cluster, candidate, unreached)
     view.step(0.05)
     assert [len(cluster.instances()[name].votes) for name in ("n2", "n3")] == [2, 2]

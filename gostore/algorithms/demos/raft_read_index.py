@@ -15,7 +15,7 @@ def figure(node: Any) -> Any:
     if node.is_leader and node.round:
         size = len(node.me.nodes())
         confirming = [name for name, latest in node.confirmations.items() if latest >= node.round]
-        yield gs.figures.Tally(f"Confirmations in round {node.round}", confirming, majority(size), among=size)
+        yield gs.figures.Tally("Confirmations of the leader", confirming, majority(size), among=size)
 
 
 picture = raft.picture | {"figure": figure}

@@ -45,4 +45,3 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.eventually_sync(lambda nodes: nodes["n3"].machine.read() == 4)
     view.caption("n3 has the latest state, although it has received only the last entries.")  # thumbnail
     assert len(cluster.delivered("n3")) < 5
-    view.step(0.1)

@@ -57,7 +57,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         "When a notarized chain has three blocks of consecutive epochs, the middle one is final, with all before it.",
         figure="Blocks",
     )
-    view.caption("Here these are 0, 1 and 2.", figure="Blocks")
+    view.caption("The blocks of the epochs 0, 1 and 2 will so make block 1 final.", figure="Blocks")
     view.step(0.6)
     assert all(len(cluster.delivered(node)) == 1 for node in cluster.nodes)
     view.caption("Epoch 3 has no block.", figure="Blocks")

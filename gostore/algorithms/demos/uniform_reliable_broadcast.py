@@ -36,9 +36,9 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    cluster.faults.kill_sync("n5")
     view.caption("If any node delivers a value, even one that then crashes, all correct nodes must.")
-    view.caption("So n1 sends its value to all, but does not deliver it yet.")
+    cluster.faults.kill_sync("n5")
+    view.caption("The origin n1 sends its value to all, but does not deliver it yet.")
     cluster.faults.loss_sync(1.0, source="n1", target=["n3", "n4"])
     cluster.ask_sync("n1", "broadcast", "a")
     view.step(0.05)

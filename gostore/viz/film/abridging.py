@@ -1,13 +1,15 @@
 """Finds the frames that a demonstration leaves out, because they show only heartbeats or machinery.
 
 Nothing here knows a type of message. A frame is *machinery* if no node gives a reason in it, as when one forwards a
-request. It is a *repetition* if all its reasons were given before, as those of heartbeats are. Either goes, unless it
-changes the drawn state of a node.
+request. It is a *heartbeat* if no message or request has caused it and its reasons recur, or if it repeats what an
+earlier heartbeat has caused. Either goes, unless it draws a state of the nodes that its caption has not had yet.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Sequence
+from itertools import pairwise
 from typing import Any
 
 from gostore.trace.export import TESTBED
@@ -21,32 +23,59 @@ def is_mostly_explained(pictures: Sequence[Picture]) -> bool:
     return 3 * sum(bool(picture.get("reasons")) for picture in pictures) > len(steps)
 
 
-def abridge(pictures: Sequence[Picture], are_captions: Sequence[bool]) -> Iterator[Picture | None]:
-    """Yield each picture, or None if it is left out. Machinery that stays has no headline but its caption."""
+def abridge(pictures: Sequence[Picture], captions: Sequence[int]) -> dict[int, Picture]:
+    """Return the pictures that stay, by index. ``captions`` has the indexes at which a caption begins."""
+    steps = {picture["step"]: picture for picture in reversed(pictures)}  # a caption repeats its step's picture
+    counts = Counter(reason for picture in steps.values() for reason in _reasons_of(picture))
     said: set[str] = set()
-    for index, picture in enumerate(pictures):
-        before = pictures[index - 1]
-        reasons = set() if picture.get("is_routine") else set(picture.get("reasons", ()))
-        is_last = index + 1 == len(pictures)
-        has_changed = _drawn_state(picture) != _drawn_state(before)
-        if index == 0 or are_captions[index] or _condition(picture) != _condition(before):
-            yield picture
-        elif reasons:
-            # A caption may announce a repetition, such as a retransmission.
-            is_told = has_changed or is_last or are_captions[index - 1] or not reasons <= said
-            story = picture["story"] | {"head": picture.get("narration", picture["story"]["head"])}
-            yield picture | {"story": story} if is_told else None
-        elif picture.get("actor") == TESTBED and picture["step"] == before["step"]:  # a fault
-            yield picture
-        elif is_last or (has_changed and not are_captions[index + 1]):
-            yield picture | {"story": {"head": "", "more": ""}} if picture["caption"] else picture
-        else:
-            yield None
-        said |= reasons
+    kept = {}
+    for first, end in pairwise(sorted({0, *captions, len(pictures)})):
+        kept[first] = pictures[first]
+        states = [_drawn_state(pictures[first])]
+        explained = []
+        is_heartbeat = False
+        for index in range(first + 1, end):
+            before, picture = pictures[index - 1 : index + 1]
+            is_step = picture["step"] != before["step"]
+            is_new = (state := _drawn_state(picture)) not in states
+            states.append(state)
+            if _failures(picture) != _failures(before) or (picture.get("actor") == TESTBED and not is_step):
+                kept[index] = picture
+            elif is_step and (reasons := _reasons_of(picture)):
+                if _is_spontaneous(before, picture):
+                    is_heartbeat = all(counts[reason] > 1 for reason in reasons)
+                else:
+                    is_heartbeat &= reasons <= said
+                said |= reasons
+                explained.append(index)
+                if is_new or not is_heartbeat:
+                    kept[index] = _with_headline(picture, picture.get("narration", picture["story"]["head"]))
+            elif is_new and index + 1 not in captions:  # its caption is all that can be said
+                kept[index] = _with_headline(picture, "") if picture["caption"] else picture
+        if explained and kept.keys().isdisjoint(explained):  # the caption is about these, as about a retransmission
+            kept[explained[0]] = pictures[explained[0]]
+    return dict(sorted(kept.items()))
 
 
-def _condition(picture: Picture) -> list[Any]:
-    return [picture.get("invariants"), [node["state"] for node in picture["nodes"]]]
+def _with_headline(picture: Picture, head: str) -> Picture:
+    return picture | {"story": picture["story"] | {"head": head}}
+
+
+def _reasons_of(picture: Picture) -> set[str]:
+    return set() if picture.get("is_routine") else set(picture.get("reasons", ()))
+
+
+def _is_spontaneous(before: Picture, picture: Picture) -> bool:
+    """Return whether an acting node had a timer, and has received neither a message nor a request."""
+    actors = set(picture.get("actors", [picture["actor"]]))
+    in_flight = {flight["id"] for flight in picture["motion"]["flights"]}
+    receivers = {flight["to"] for flight in before["motion"]["flights"] if flight["id"] not in in_flight}
+    old_requests, new_requests = ([node["requests"] for node in one["nodes"]] for one in (before, picture))
+    return old_requests == new_requests and bool((actors - receivers) & before["motion"]["timers"].keys())
+
+
+def _failures(picture: Picture) -> list[Any]:
+    return [picture.get("invariants"), [node["id"] for node in picture["nodes"] if node["state"] == "failed"]]
 
 
 def _drawn_state(picture: Picture) -> list[Any]:

@@ -111,8 +111,8 @@ def _abridged(shots: list[Shot]) -> list[Shot]:
     pictures = [shot.frame.picture for shot in shots]
     if not is_mostly_explained(pictures):
         return shots
-    kept = abridge(pictures, [shot.caption is not None for shot in shots])
-    return [shot.with_picture(picture) for shot, picture in zip(shots, kept, strict=True) if picture is not None]
+    kept = abridge(pictures, [index for index, shot in enumerate(shots) if shot.caption is not None])
+    return [shots[index].with_picture(picture) for index, picture in kept.items()]
 
 
 def _focused(shots: Iterable[Shot]) -> Iterator[Shot]:

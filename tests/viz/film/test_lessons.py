@@ -59,8 +59,8 @@ def played():
         yield player
 
 
-def test_machinery_and_repeated_heartbeats_have_no_frames(played):
-    steps = ["n1 asks for count 1.", "n3 counts.", "n1 beats."]
+def test_machinery_and_heartbeats_have_no_frames(played):
+    steps = ["n1 asks for count 1.", "n3 counts."]
     assert played.headlines == ["first", *steps, "second", "n2 is killed.", "third"]
 
 
