@@ -95,7 +95,8 @@ class _Sentences:
         if not counts_steps:
             named = {node for statement in shown for node in self._nodes[statement]}
             others = sorted(self._latest_of_node.keys() - named, key=natural_sort_key)
-            return f"{text} {subject_of(others)} follows the same rule." if others else text
+            is_one_rule = len(self._first_of_kind) == 1
+            return f"{text} {subject_of(others)} follows the same rule." if others and is_one_rule else text
         left_out = sum(len(nodes) for statement, nodes in self._nodes.items() if statement not in shown)
         noun = "similar step" if has_all_kinds else "other step"
         return f"{text} And {plural(left_out, noun)}." if left_out else text
