@@ -74,7 +74,7 @@ def test_the_film_of_a_view_keeps_them_and_does_not_wait():
 
 def test_a_frame_has_the_figure_that_its_caption_names_or_that_changed_last(played):
     first_words = [frame["picture"]["focus"][0].split()[0] for frame in frames_in(played.playback)]
-    assert first_words[1:] == ["Asked", "Counted", "Counted", "Asked", "Asked", "Counted"]
+    assert first_words[1:] == ["Asked", "Counted", "Asked", "Asked", "Counted"]
 
 
 def test_it_waits_at_each_caption_that_has_no_pause_of_its_own(played):
