@@ -35,12 +35,13 @@ def simulation(cls: type) -> Cluster:
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("Each node keeps a small view of other nodes, which should be a random sample.")
     view.caption("At first, every node knows only n1.")
-    view.step(0.2)
     view.caption("In each period, a node ages its entries, and removes the oldest.")
     view.caption("It sends that node a fresh entry for itself, and some random others.")
-    view.step(0.2)
+    cluster.eventually_sync(lambda nodes: not all(node.view for name, node in nodes.items() if name != "n1"))
     view.caption("The partner answers with random entries. Both fill free places, then those sent.")  # thumbnail
-    view.step(0.2)
+    view.step(0.2 - cluster.sim.now)
+    view.caption("With every such shuffle, the views mix, and the nodes depend less on n1.")
+    view.step(0.4)
     cluster.faults.kill_sync("n1")
     view.caption(
         "n1 crashes. Nobody makes fresh entries for it, so its entries become the oldest, are tried, and vanish."

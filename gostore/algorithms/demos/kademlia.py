@@ -58,7 +58,7 @@ def simulation(cls: type) -> Cluster:
 
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.encode(label={"id": lambda node: prefix(node.identifier) + " ★" * bool(node.values)})
+    view.encode(label={"id": lambda node: prefix(node.identifier) + "★" * bool(node.values)})
     view.caption("Any node shall find any value in a few hops, although it knows only a few nodes.")
     view.caption("Nodes and keys have identifiers, whose distance is their XOR. Their first bits are shown.")
     view.caption("A value lives at the k = 2 nodes that are closest to its key. n24 stores one.")

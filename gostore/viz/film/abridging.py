@@ -10,17 +10,22 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import Any
+from typing import Any, Final
 
 from gostore.trace.export import TESTBED
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.focus import figure_contents
 
+EXPLAINED_MIN: Final = 6
+RECURRENCES_MIN: Final = 4
+"""A timer's reason that is given so often is a heartbeat even at its first time."""
 
-def is_mostly_explained(pictures: Sequence[Picture]) -> bool:
+
+def is_explained(pictures: Sequence[Picture]) -> bool:
     """Return whether reasons tell a run. If a class gives only a few, its machinery is all that a film can tell."""
     steps = [picture for picture in pictures if not picture.get("is_routine") and picture.get("actor") != TESTBED]
-    return 3 * sum(bool(picture.get("reasons")) for picture in pictures) > len(steps)
+    explained = sum(bool(picture.get("reasons")) for picture in pictures)
+    return explained >= EXPLAINED_MIN or 3 * explained > len(steps)
 
 
 def abridge(pictures: Sequence[Picture], captions: Sequence[int]) -> dict[int, Picture]:
@@ -41,9 +46,9 @@ def abridge(pictures: Sequence[Picture], captions: Sequence[int]) -> dict[int, P
             states.append(state)
             if _failures(picture) != _failures(before) or (picture.get("actor") == TESTBED and not is_step):
                 kept[index] = picture
-            elif is_step and (reasons := _reasons_of(picture)):
+            elif is_step and (reasons := _reasons_of(picture)) and _has_own_step(before, picture):
                 if _is_spontaneous(before, picture):
-                    is_heartbeat = all(counts[reason] > 1 for reason in reasons)
+                    is_heartbeat = all(reason in said or counts[reason] >= RECURRENCES_MIN for reason in reasons)
                 else:
                     is_heartbeat &= reasons <= said
                 said |= reasons
@@ -65,10 +70,19 @@ def _reasons_of(picture: Picture) -> set[str]:
     return set() if picture.get("is_routine") else set(picture.get("reasons", ()))
 
 
+def _has_own_step(before: Picture, picture: Picture) -> bool:
+    """Return False for the step of a hidden layer, which leaves the previous reasons and messages as they were."""
+    return not (_reasons_of(picture) <= _reasons_of(before) and _flights_in(picture) <= _flights_in(before))
+
+
+def _flights_in(picture: Picture) -> set[str]:
+    return {flight["id"] for flight in picture["motion"]["flights"]}
+
+
 def _is_spontaneous(before: Picture, picture: Picture) -> bool:
     """Return whether an acting node had a timer, and has received neither a message nor a request."""
     actors = set(picture.get("actors", [picture["actor"]]))
-    in_flight = {flight["id"] for flight in picture["motion"]["flights"]}
+    in_flight = _flights_in(picture)
     receivers = {flight["to"] for flight in before["motion"]["flights"] if flight["id"] not in in_flight}
     old_requests, new_requests = ([node["requests"] for node in one["nodes"]] for one in (before, picture))
     return old_requests == new_requests and bool((actors - receivers) & before["motion"]["timers"].keys())

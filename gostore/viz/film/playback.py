@@ -16,7 +16,7 @@ from typing import Any, Final
 from gostore.trace.export import TESTBED
 from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.film.abridging import abridge, is_mostly_explained
+from gostore.viz.film.abridging import abridge, is_explained
 from gostore.viz.film.captions import PAUSE_S, Caption
 from gostore.viz.film.deltas import Delta, deltas_of
 from gostore.viz.film.focus import FocusChooser
@@ -109,7 +109,7 @@ def shots_of(film: Film) -> list[Shot]:
 
 def _abridged(shots: list[Shot]) -> list[Shot]:
     pictures = [shot.frame.picture for shot in shots]
-    if not is_mostly_explained(pictures):
+    if not is_explained(pictures):
         return shots
     kept = abridge(pictures, [index for index, shot in enumerate(shots) if shot.caption is not None])
     return [shots[index].with_picture(picture) for index, picture in kept.items()]

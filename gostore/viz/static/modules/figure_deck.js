@@ -35,7 +35,7 @@ export class FigureDeck {
     const attributes = { class: "gs-state-figures", "aria-label": "Figures", tabindex: 0, hidden: "" };
     this.element = html("section", attributes, this.body, this.others);
     this.buttons = /** @type {HTMLElement[]} */ ([]);
-    new ResizeObserver(() => this.layout()).observe(this.element);
+    new ResizeObserver(() => this.layout()).observe(this.element, { box: "border-box" });
   }
 
   /**
@@ -69,6 +69,7 @@ export class FigureDeck {
   }
 
   layout() {
+    this.element.dataset.scrolls = "false"; // the scroll bar of an earlier figure would narrow this one
     const width = this.body.clientWidth;
     if (!width) return; // the deck is hidden
     const order = [this.picked, ...this.focus, ...this.cards.map(({ title }) => title)];
@@ -88,7 +89,7 @@ export class FigureDeck {
     }
     this.display(shown);
     const scales = SCALES.filter((scale) => this.isFilm || unit * scale <= this.zoom());
-    for (const scale of scales) if (fits(shown, scale, Math.max(1, scale / LARGE))) break;
+    this.element.dataset.scrolls = String(!scales.some((scale) => fits(shown, scale, Math.max(1, scale / LARGE))));
   }
 
   /** A card that stays is not moved, because it would lose the keyboard's focus. @param {Card[]} shown */
