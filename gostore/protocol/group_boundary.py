@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.protocol.call_messages import CALL, PREFIXES
 from gostore.protocol.groups import entry_of, is_from_library
 from gostore.protocol.layer_messages import LAYER_PREFIX, LayerPath, is_layer_message
+from gostore.protocol.notices import notify
 from gostore.protocol.values import unpack
 
 if TYPE_CHECKING:
@@ -47,6 +48,20 @@ def _is_for_entry(core: Core, callbacks: tuple[str, ...], data: bytes) -> bool:
     if all(map(is_from_library, functions)):
         return True
     # The callback of a subclass passes the library's messages to its base.
+    return _is_librarys_message(core, data)
+
+
+def report_ignored(core: Core, sender: str, data: bytes) -> None:
+    """Tell the user once that a node outside the group takes part in an entry's protocol in vain."""
+    if core.on_model is not None and _is_librarys_message(core, data):
+        text = (
+            f"{core.name} ignores the messages of {sender}, whose role is outside the group of {core.cls.__name__}. "
+            'If that node is meant to be a member, give the roles the same group, as in gs.role(..., group="all").'
+        )
+        notify(core.me, text, topic="outside the group")
+
+
+def _is_librarys_message(core: Core, data: bytes) -> bool:
     try:
         message = unpack(data, core.classes)
     except (TypeError, ValueError):  # the callback reports this

@@ -54,7 +54,7 @@ from gostore.protocol.durable_state import (
     unpack_changes,
 )
 from gostore.protocol.fixed_membership import peers_seen_by
-from gostore.protocol.group_boundary import node_ignores
+from gostore.protocol.group_boundary import node_ignores, report_ignored
 from gostore.protocol.layer_messages import LAYER_PREFIX, LayerPath
 from gostore.protocol.me import Me, Request
 from gostore.protocol.neighbourhood import (
@@ -267,6 +267,7 @@ class Core:
     def message(self, sender: str, data: bytes) -> list[Action]:
         """Handle a serialized message: pass it to its layer, to the task that it concerns, or to ``on_message``."""
         if self.group and not is_in_group(sender, self.group) and node_ignores(self, data):
+            report_ignored(self, sender, data)
             return []
         if data[0] >> 1 == _CALL_HEADERS:  # one byte rules out most ordinary messages
             # A class that relays the messages of layers gets them in on_message, unless the core has layers itself.

@@ -207,7 +207,8 @@ class Unchanged(Raft):
 
 @pytest.mark.parametrize("cls", [Raft, Unchanged, Server])
 def test_an_entry_ignores_other_roles_but_the_callbacks_of_a_subclass_hear_them(cls):
-    with gs.simulate({"a": gs.role(cls, 3), "intruder": Intruder}, channels="fifo", seed=1) as cluster:
+    roles = {"a": gs.role(cls, 3), "intruder": Intruder}
+    with pytest.warns(RuntimeWarning, match="of intruder"), gs.simulate(roles, channels="fifo", seed=1) as cluster:  # noqa: PT031
         cluster.ask_sync("intruder", "send")
         cluster.ask_sync("a1", "write", 1)
         node = cluster.instances()["a1"]
