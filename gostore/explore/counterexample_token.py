@@ -31,6 +31,7 @@ from gostore.explore.model.network import Network
 from gostore.explore.model.step import StepKind
 from gostore.explore.token_properties import TokenProperties, describe_missing
 from gostore.explore.walk import TokenStep, encode_steps
+from gostore.protocol.byzantine import without_altered_calls
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.topology import Topology
 from gostore.protocol.values import embed_packed, pack, unpack_embedded
@@ -231,7 +232,7 @@ def has_hash(program: Runnable, stored: str, beside: Iterable[Runnable] = ()) ->
 
 @functools.lru_cache(maxsize=64)
 def _released_hashes(source: PolicySource, beside: frozenset[PolicySource]) -> frozenset[str]:
-    return frozenset(map(_hash_of_text, released_texts(source, beside)))
+    return frozenset(map(_hash_of_text, released_texts(without_altered_calls(source), beside)))
 
 
 def budget_of(steps: Iterable[TokenStep | Step]) -> Budget:

@@ -16,7 +16,7 @@ from gostore.protocol import names_of, prepare_nodes
 from gostore.protocol.class_loading import BYZANTINE, Program, Runnable, StartArguments, prepared
 from gostore.protocol.graph_conversion import keyed_by_name
 from gostore.protocol.node import Core
-from gostore.protocol.tampering import CHOICES, Tampering
+from gostore.protocol.tampering import CHOICES, CHOICES_WITH_CALLS, Tampering
 from gostore.protocol.twins import Twins
 from gostore.usercode.module_bundle import insert_before_bundle
 
@@ -123,8 +123,16 @@ def _wrapped(honest: Runnable, behaviour: str) -> Program:
             f"byzantine: {honest.name} runs in another process, so it has no {behaviour}; give a class instead"
         )
     base, subclass = _WRAPPERS[behaviour]
-    source = _extended(honest.source, subclass.format(name=honest.name, choices=CHOICES))
+    choices = CHOICES_WITH_CALLS if honest.may_have_calls else CHOICES
+    source = _extended(honest.source, subclass.format(name=honest.name, choices=choices))
     return honest.with_source(replace(source, name=honest.name + base.__name__))
+
+
+def without_altered_calls(source: PolicySource) -> PolicySource:
+    """Return the source that a tampering node had in the releases that altered no calls. Any other is unchanged."""
+    name = source.name.removesuffix(Tampering.__name__)
+    present, earlier = (_TAMPERING.format(name=name, choices=one) for one in (CHOICES_WITH_CALLS, CHOICES))
+    return replace(source, source=source.source.replace(present.strip(), earlier.strip()))
 
 
 def _marked(program: Runnable) -> Runnable:

@@ -180,6 +180,11 @@ class Program:
         modules = [sys.modules[name] for name in names if name in sys.modules]
         return value_classes_in(self._definitions.values(), modules)
 
+    @property
+    def may_have_calls(self) -> bool:
+        """Whether the nodes may make or answer calls."""
+        return self._may_suspend or hasattr(self._checked_class, "on_call")
+
     @cached_property
     def uses_layers(self) -> bool:
         """Whether the nodes may create layers."""

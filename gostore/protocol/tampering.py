@@ -2,8 +2,8 @@
 
 An altered message keeps its form: one part is replaced by a value that the node has seen in the same place, or by a
 near one. The node signs its own statements again. It can only copy the signatures of others, as ideal signatures allow.
-Calls and their replies are not altered. In synchronous rounds, where the network delays nothing, the node also sends
-messages in a later round.
+It also alters the values of its calls and replies. In synchronous rounds, where the network delays nothing, the node
+also sends messages in a later round.
 """
 
 from __future__ import annotations
@@ -26,6 +26,9 @@ CHOICES: Final = 1 << 12
 
 A draw for each message would make the model checker run every callback dozens of times, also in a replay.
 """
+
+CHOICES_WITH_CALLS: Final = 8 * CHOICES
+"""The range for a class with calls. A draw below :data:`CHOICES` alters none, as tokens of earlier releases need."""
 
 DECIDING_MESSAGES: Final = 3
 """The number of these latest messages."""
@@ -57,7 +60,7 @@ class _Part(NamedTuple):
 class Tampering(Twins):
     """The base of the class that :mod:`gostore.protocol.byzantine` appends to the honest class's source.
 
-    That class defines ``honest``, and ``draw_choice``, which draws a number below :data:`CHOICES`.
+    That class defines ``honest``, and ``draw_choice``, which draws the node's only random number.
     """
 
     draw_choice: ClassVar[Any]
@@ -107,6 +110,14 @@ class Tampering(Twins):
                 self.me.timer((None, number), rng.choice(DELAYS_S))
             else:
                 self.me.send(to, outgoing)
+
+    def alter_call(self, to: str, value: Any) -> Any:
+        """Return what the node ``to`` gets in place of the ``value`` of a call or a reply."""
+        if self.choice < CHOICES or to == self.me.name:
+            return value
+        self._remember(value)
+        rng = Random(self._seed_for(to))
+        return value if rng.randrange(FAULTY_EVERY) else self._altered(value, rng)
 
     def _seed_for(self, to: str) -> int:
         """Return the seed that decides what happens to the latest message, whose receiver is ``to``."""

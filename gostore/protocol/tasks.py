@@ -274,7 +274,7 @@ class Tasks:
                 self._ready.append((Task("on_call", self._answer_own(copy), wait), None, None))
                 continue
             number = self.counts.get(node, 0) + 1
-            core.me.send(node, [CALL, core.life, number, message])
+            core.me.send(node, [CALL, core.life, number, self._outgoing(node, message)])
             self.counts[node] = wait.numbers[node] = number
             self.calls[node, number] = wait
         if wait.seconds is not None:
@@ -286,6 +286,11 @@ class Tasks:
             wait.timer = self._timer_numbers.take("end of the round")
             core.ask_for_round()
             self.timers[wait.timer] = wait
+
+    def _outgoing(self, to: str, value: Any) -> Any:
+        """Return the value of a call or a reply as it leaves the node. A tampering node may alter it."""
+        app = self._core.app
+        return app.alter_call(to, value) if self._core.is_byzantine and relays_layers(app) else value
 
     async def _answer_own(self, message: Any) -> Any:
         """Call this node's own ``on_call`` for its quorum."""
@@ -509,7 +514,9 @@ class Tasks:
             return
         try:
             if isinstance(asker, Caller):
-                core.me.send(asker.node, [REPLY, asker.life, asker.number, asker.label, value])
+                core.me.send(
+                    asker.node, [REPLY, asker.life, asker.number, asker.label, self._outgoing(asker.node, value)]
+                )
                 return
             # The node has answered its own quorum. The reply is copied, as if it had been sent.
             if type(value) is not _Refusal:

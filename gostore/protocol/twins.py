@@ -118,6 +118,10 @@ class Twins:
         """Send the message of a copy to a node that hears that copy."""
         self.me.send(to, message)
 
+    def alter_call(self, to: str, value: Any) -> Any:
+        """Return what the node ``to`` gets as the ``value`` of a call or a reply. Twins alter nothing."""
+        return value
+
     def sign(self, value: Any) -> str:
         """Return the signature that a copy asks for. The copies share the node's."""
         return self.me.sign(value)
