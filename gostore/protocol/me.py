@@ -21,6 +21,7 @@ from gostore.protocol.actions import (
     WatchCrash,
     new_action,
 )
+from gostore.protocol.default_inputs import with_default_inputs
 from gostore.protocol.durable_state import (
     NODE_SCOPE,
     SAVED_KEY,
@@ -155,9 +156,12 @@ class Me(Handle):
 
     @property
     def data(self) -> dict[str, Any]:
-        """A copy of this node's attributes in the graph. Without a graph, there are none."""
+        """A copy of this node's attributes in the graph. Without a graph, there are none.
+
+        If the class solves consensus or averaging, indexing finds the problem's default for a missing input.
+        """
         graph = on_graph(self._core.given_peers)
-        return {} if graph is None else unpack(graph.data, self._core.classes)
+        return with_default_inputs({} if graph is None else unpack(graph.data, self._core.classes), self)
 
     def edge(self, peer: Hashable) -> dict[str, Any]:
         """Return a copy of the attributes of the edge to ``peer`` or, if there is none, of the edge from it.
