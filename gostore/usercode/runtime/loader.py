@@ -21,6 +21,7 @@ from gostore.core.policy_slots import SLOTS, PolicySource
 from gostore.usercode.literals import is_fixed, is_plain, same_value
 from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
+from gostore.usercode.runtime.line_probes import insert_probes, is_probed
 from gostore.usercode.runtime.operand_hooks import COMPARED, insert_operand_hooks
 from gostore.usercode.runtime.original_classes import ORIGINALS, use_originals
 from gostore.usercode.runtime.output_interface import display
@@ -75,13 +76,22 @@ class Code:
         vars(module)["__builtins__"] = around
         # `dataclass` looks up the module by name while it processes a class.
         sys.modules[module.__name__] = module
-        code = _compiled(self.source.source, self.source.filename, has_hooks=True) if COMPARED in around else self._code
+        code = self._code
+        has_probes = is_probed(self.source.source, self.source.filename, self._locate)
+        if has_probes or COMPARED in around:
+            code = _compiled(
+                self.source.source, self.source.filename, has_hooks=COMPARED in around, has_probes=has_probes
+            )
         self._loads += 1
         exec(copy_code(code) if self._loads <= OWN_CODE_LOADS else code, vars(module))
         cls = vars(module).get(self.source.name)
         if isinstance(cls, type):
             self._share_tables(cls)
         return cls
+
+    def _locate(self, line: int) -> tuple[str, int]:
+        cell, number = self.source.place_of(line)
+        return f"cell {cell}" if cell else self.source.name, number
 
     def _share_tables(self, cls: type) -> None:
         """Share equal tuples and frozen sets in class attributes between nodes; ten thousand copies can take gigabytes.
@@ -141,8 +151,10 @@ def _packed(value: Any) -> bytes:
 
 
 @functools.lru_cache(maxsize=100)
-def _compiled(text: str, file: str, *, has_hooks: bool = False) -> types.CodeType:
-    tree = insert_operand_hooks(parse(text, file)) if has_hooks else parse(text, file)
+def _compiled(text: str, file: str, *, has_hooks: bool = False, has_probes: bool = False) -> types.CodeType:
+    tree = insert_probes(parse(text, file), file) if has_probes else parse(text, file)
+    if has_hooks:
+        tree = insert_operand_hooks(tree)
     return compile_tree(_shared(insert_step_counting(tree)), file, _POSTPONED_ANNOTATIONS)
 
 

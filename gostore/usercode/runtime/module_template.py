@@ -5,10 +5,13 @@ from __future__ import annotations
 import functools
 import types
 from collections.abc import Collection
+from pathlib import PurePath
 
 from gostore.core.errors import PolicyError
 from gostore.usercode.capture.module_assignments import assigned_in_module
 from gostore.usercode.capture.source_lookup import how_to_reload, module_text
+from gostore.usercode.module_origin import is_own
+from gostore.usercode.runtime.line_probes import insert_probes, is_probed
 from gostore.usercode.runtime.loader import OWN_CODE_LOADS, copy_code
 from gostore.usercode.runtime.operand_hooks import insert_operand_hooks
 from gostore.usercode.runtime.original_classes import use_originals
@@ -36,18 +39,23 @@ class ModuleTemplate:
         """The classes that a copy need not define. Defining a dataclass takes longer than a node's whole start."""
         self.is_shared = functools.cache(is_shared_in_module)
         self._file = str(module.__file__)
+        self._is_own = is_own(module.__name__)
         self._loads = 0
 
     def code(self, *, has_hooks: bool) -> types.CodeType:
         """Return the code that makes one copy. It counts loop iterations and calls, to stop an infinite loop."""
         self._loads += 1
-        code = _compiled(self.text, self._file, has_hooks=has_hooks)
+        name = PurePath(self._file).name
+        has_probes = self._is_own and is_probed(self.text, self._file, lambda line: (name, line))
+        code = _compiled(self.text, self._file, has_hooks=has_hooks, has_probes=has_probes)
         return copy_code(code) if self._loads <= OWN_CODE_LOADS else code
 
 
 @functools.lru_cache(maxsize=500)
-def _compiled(text: str, file: str, *, has_hooks: bool) -> types.CodeType:
+def _compiled(text: str, file: str, *, has_hooks: bool, has_probes: bool) -> types.CodeType:
     tree = parse(text, file)
+    if has_probes:
+        tree = insert_probes(tree, file)
     if has_hooks:
         tree = insert_operand_hooks(tree)
     tree = insert_step_counting(tree)

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final, TypeVar
 
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop, bounded_iter, bounded_range
+from gostore.usercode.runtime.line_probes import probe_builtins
 from gostore.usercode.runtime.new_sets import NEW_SET, NEW_SETS, set_expressions
 from gostore.usercode.syntax_trees import THEN, Then, wrap_in_calls
 
@@ -55,6 +56,7 @@ class StepBudget:
         self.names: Final[dict[str, Any]] = {
             "__step__": itertools.chain.from_iterable(self._parts).__next__, "__caught__": self._caught,
             "__range__": bounded_range, "iter": bounded_iter, NEW_SET: NEW_SETS.created, THEN: Then,
+            **probe_builtins(),
         }  # fmt: skip
 
     def _more(self) -> Any:
