@@ -48,24 +48,52 @@ def by_node(deliveries: Iterable[Delivery]) -> dict[str, list[Delivery]]:
     return nodes
 
 
-def order(deliveries: Sequence[Delivery]) -> DeliveryViolation | None:
+def order(deliveries: Sequence[Delivery], restarts: Sequence[tuple[str, int]] = ()) -> DeliveryViolation | None:
     """Check total order: no two nodes deliver the same two values in opposite orders. Return a violation or None.
 
     Repeated values are matched one to one. A node that has fewer of them may have missed either the first or the last.
+
+    Each of the ``restarts`` is a node and the number of deliveries before it. A node that then repeats a value either
+    replays its log, or goes on with an equal value. Such a life violates the order only if it does in both readings.
     """
-    lists = by_node(deliveries)
-    values = {node: [freeze(delivery.value) for delivery in own] for node, own in lists.items()}
-    from_first = {node: _numbered(own) for node, own in values.items()}
-    from_last = {node: _numbered(own[::-1])[::-1] for node, own in values.items()}
-    for other, node in combinations(lists, 2):
-        swapped = _swapped(from_first[other], from_first[node])
-        if swapped is not None and _swapped(from_last[other], from_last[node]) is not None:
-            first, second = (lists[node][index] for index in swapped)
+    joined = _opposite_orders(list(by_node(deliveries).values()))
+    if not restarts:
+        return joined
+    logs = _replays(deliveries, restarts)
+    if joined is None:
+        return _opposite_orders([first for first, *_ in logs.values()])
+    return _opposite_orders([log for of_node in logs.values() for log in of_node])
+
+
+def _replays(deliveries: Sequence[Delivery], restarts: Sequence[tuple[str, int]]) -> dict[str, list[list[Delivery]]]:
+    """Return the deliveries of each node, with a new list for each life that repeats a value of an earlier one."""
+    lives: dict[tuple[str, int], list[Delivery]] = {}
+    for index, delivery in enumerate(deliveries):
+        life = sum(node == delivery.node and position <= index for node, position in restarts)
+        lives.setdefault((delivery.node, life), []).append(delivery)
+    logs: dict[str, list[list[Delivery]]] = {}
+    for (node, _), own in lives.items():
+        earlier = logs.setdefault(node, [[]])
+        known = {freeze(delivery.value) for log in earlier for delivery in log}
+        if any(freeze(delivery.value) in known for delivery in own):
+            earlier.append([])
+        earlier[-1] += own
+    return logs
+
+
+def _opposite_orders(logs: Sequence[list[Delivery]]) -> DeliveryViolation | None:
+    values = [[freeze(delivery.value) for delivery in log] for log in logs]
+    from_first = [_numbered(own) for own in values]
+    from_last = [_numbered(own[::-1])[::-1] for own in values]
+    for other, one in combinations(range(len(logs)), 2):
+        swapped = _swapped(from_first[other], from_first[one])
+        if swapped is not None and _swapped(from_last[other], from_last[one]) is not None:
+            first, second = (logs[one][index] for index in swapped)
             pair = (freeze(first.value), freeze(second.value))
-            theirs = [delivery for delivery in lists[other] if freeze(delivery.value) in pair]
+            theirs = [delivery for delivery in logs[other] if freeze(delivery.value) in pair]
             return DeliveryViolation(
-                f"{node} delivered {show_value(first.value)} before {show_value(second.value)}, but {other} delivered "
-                "them in the opposite order",
+                f"{first.node} delivered {show_value(first.value)} before {show_value(second.value)}, but "
+                f"{theirs[0].node} delivered them in the opposite order",
                 second.time_s,
                 (*theirs, first, second),
             )

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
+from itertools import accumulate
 from typing import Any
 
 from gostore.check.broadcasts import BroadcastRun, unchecked_part
@@ -20,6 +21,7 @@ from gostore.check.deliveries import (
     DeliveryViolation,
     agreement,
     is_delivery_check,
+    order,
 )
 from gostore.check.inconclusive_reasons import byzantine_nodes_of, correct_nodes, why_unfinished
 from gostore.check.result import CheckResult, inconclusive
@@ -61,9 +63,18 @@ def _evaluate(given: Iterable[Any], run: Any, spec: Specification, *, ended: boo
             return inconclusive("only nodes that have crashed or left delivered anything", seen)
         if violation is not None and violation.repairable and (unfinished := why_unfinished(run)):
             return inconclusive(f"{violation.text} yet, but {unfinished}; let the run continue", seen)
+    elif CHECKS[name] is order and run is not None:
+        violation = order(deliveries, _restarts_of(run, byzantine))
     else:
         violation = CHECKS[name](deliveries)
     return _answer(name, violation, seen)
+
+
+def _restarts_of(run: Any, byzantine: Collection[str]) -> list[tuple[str, int]]:
+    """Return each restarted node with the number of deliveries that correct nodes had made before."""
+    _, restarts = run.submissions()
+    counts = [0, *accumulate(delivery.node not in byzantine for delivery in run.deliveries)] if restarts else []
+    return [(node, counts[min(position, len(counts) - 1)]) for node, position in restarts]
 
 
 def _check_broadcasts(

@@ -81,16 +81,16 @@ def _is_observed(function: object) -> bool:
     return type(function) is partial and function.func is _evaluate
 
 
-def _evaluator_of(function: Any) -> _Evaluator | None:
-    """Return the evaluator of a function of :func:`observed`, also through the engines' wrappers; or else None."""
+def view_function_of(function: Any) -> Callable[..., object] | None:
+    """Return the function that was given to :func:`observed`, also through the engines' wrappers; or else None."""
     while function is not None and not _is_observed(function):
         function = getattr(function, "__wrapped__", None)
-    return None if function is None else function.args[1]
+    return None if function is None else function.args[0]
 
 
 def reads_records(function: object) -> bool:
     """Return whether an invariant or a predicate needs the requests and deliveries."""
-    return _evaluator_of(function) is not None
+    return view_function_of(function) is not None
 
 
 def in_scenario(function: Any, scenario: Scenario) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final
 
 from gostore.check.predicates import functions_in, name_of
@@ -33,12 +34,16 @@ def describe_check(spec: Specification) -> str:
     return "the check" if spec.check_name == "<lambda>" else spec.check_name
 
 
-def describe_properties(spec: Specification, *arguments: str) -> list[str]:
-    """Return the words for each property in the fields ``arguments``, or in all fields if none is named."""
+def describe_properties(spec: Specification, *arguments: str, without: Collection[str] = ()) -> list[str]:
+    """Return the words for each property in the fields ``arguments``, or in all fields if none is named.
+
+    The properties with the names ``without`` are left out.
+    """
     words = []
     for argument in arguments or ("check", *_SUBJECTS):
         if argument != "check":
-            words += [describe_property(argument, name_of(one)) for one in functions_in(getattr(spec, argument))]
-        elif spec.check is not None:
+            names = map(name_of, functions_in(getattr(spec, argument)))
+            words += [describe_property(argument, name) for name in names if name not in without]
+        elif spec.check is not None and spec.check_name not in without:
             words.append(describe_check(spec))
     return words

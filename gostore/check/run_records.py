@@ -6,7 +6,8 @@ because the model checker merges the executions that differ only in that.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from gostore.core.errors import NotSupported
@@ -59,6 +60,13 @@ class RecordSource:
 
     cluster: Any = None
     """The cluster whose records these are, if the engine has one."""
+    on_memory: Callable[[str], None] | None = None
+    """Receives the name of a problem that keeps state, if this source lasts for one global state, and not for a run."""
+
+    @cached_property
+    def memory(self) -> dict[Hashable, Any]:
+        """What the properties keep for as long as this source lasts."""
+        return {}
 
     def whole(self) -> Records:
         """Return the record of each node."""
@@ -81,7 +89,7 @@ class RecordSource:
         return None
 
 
-class _GrowingRecords(RecordSource):
+class GrowingRecords(RecordSource):
     """Records to which an engine only appends."""
 
     def __init__(self, records: Records) -> None:
@@ -114,7 +122,7 @@ def with_records(nodes: Mapping[str, Any], names: Collection[str], records: Reco
     recorded = RecordedNodes(nodes) if topology is None else _RecordedGraphNodes(nodes, topology)
     recorded.names = names
     recorded.topology = topology
-    recorded.source = records if isinstance(records, RecordSource) else _GrowingRecords(records)
+    recorded.source = records if isinstance(records, RecordSource) else GrowingRecords(records)
     return recorded
 
 

@@ -16,6 +16,7 @@ from gostore.check.run_records import (
     Delivery,
     RecordedNodes,
     Records,
+    RecordSource,
     Requested,
     with_records,
 )
@@ -294,6 +295,11 @@ class RunView:
     def cluster(self) -> Any:
         """The simulated or real cluster, for reading a result. In a search it is None, so no property may need it."""
         return self._source.cluster
+
+
+def source_of(view: RunView) -> RecordSource:
+    """Return the source of the records that ``view`` shows."""
+    return view._source
 
 
 def _events_of(node: str, record: Collection[Any]) -> list[ObservedRequest | Delivery | Crash]:

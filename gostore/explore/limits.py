@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from gostore.explore.interrupts import Interrupts
@@ -34,6 +34,10 @@ LOOK_S: Final = 0.1
 WORK_SHARE: Final = 0.5
 """The share of a call's remaining work that one search may use, so that each further property gets some."""
 
+SHRINKING_OVERTIME: Final = 0.2
+OVERTIME: Final = 0.35
+"""The shares of ``limit_s`` for which a wrong run may be shrunk after the end of a search, and checked by the model."""
+
 SMALL_BYTES: Final = 1 << 26
 """If the search has allocated less memory than this, a ``MemoryError`` in a callback is blamed on the protocol."""
 
@@ -56,6 +60,8 @@ class SearchLimits:
         is_strict: bool = False,
     ) -> None:  # fmt: skip
         self.end_s = end_s
+        self._regular_end_s: float | None = None
+        self._limit_s = limit_s or 0.0
         self.max_states = max_states
         self.callbacks_max = max(CALLBACKS_EACH * max_states, CALLBACKS_MIN)
         self.states = 0
@@ -79,6 +85,31 @@ class SearchLimits:
         limits.max_states = min(states, self.max_states)
         limits.states = 0
         return limits
+
+    def begin_overtime(self) -> float:
+        """Allow further time, so that a late counterexample is not lost. Return the time at which shrinking ends."""
+        if self._regular_end_s is None:
+            self._regular_end_s = self.end_s
+        self.end_s = self._regular_end_s + OVERTIME * self._limit_s
+        return self._regular_end_s + SHRINKING_OVERTIME * self._limit_s
+
+    def end_overtime(self) -> None:
+        """Undo :meth:`begin_overtime`, because the search goes on."""
+        if self._regular_end_s is not None:
+            self.end_s = self._regular_end_s
+        self._regular_end_s = None
+
+    @contextmanager
+    def within_overtime(self) -> Iterator[None]:
+        """End this block, but not the search, once the overtime is over, even in the middle of a state."""
+        was_strict = self._is_strict
+        self._is_strict = True
+        self.begin_overtime()
+        try:
+            with suppress(OutOfTime):
+                yield
+        finally:
+            self._is_strict = was_strict
 
     @contextmanager
     def applied(self) -> Iterator[None]:

@@ -35,7 +35,7 @@ from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.stop_states import LivenessSearch
 from gostore.explore.liveness.timed_model import TimedFairModel
 from gostore.explore.liveness.trace_verdict import timed_stall
-from gostore.explore.model.approximations import Cause
+from gostore.explore.model.approximations import Cause, UnfinishedStart
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import DOUBLES, Network
 from gostore.explore.model.observations import Observations
@@ -313,7 +313,9 @@ def _search_liveness(config: Setup, predicate: WatchedPredicate, limits: SearchL
     if search.covered and isinstance(reached, TimedSearch) and (spec.has_default_timers or not search.is_tested):
         findings = findings.with_approximation(Cause.CLOCK, reached.describe_stopped_time(compares=True))
     if undecided := _why_undecided(search, limits.stopped):
-        findings = findings.with_approximation(Cause.UNDECIDED, describe_undecided(predicate, undecided))
+        text = describe_undecided(predicate, undecided)
+        is_unfinished = limits.stopped and not search.undecided
+        findings = findings.with_approximation(Cause.UNDECIDED, UnfinishedStart(text) if is_unfinished else text)
     if undecided and search.covered == Network.ONCE:  # The reason speaks of the states within this bound.
         findings = replace(findings, bounds={**findings.bounds, "duplicates": DOUBLES})
     if undecided or limits.stopped:

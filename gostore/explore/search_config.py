@@ -26,18 +26,19 @@ from gostore.explore.model.global_state import PEEK, Budget, Rules
 from gostore.explore.model.history_monitor import HistoryMonitor
 from gostore.explore.model.ids_in_properties import PropertyIdUses
 from gostore.explore.model.known_ids import PossibleIds
-from gostore.explore.model.monitors import Check, PropertyMonitor, make_monitor
+from gostore.explore.model.monitors import Check, LinearizabilityMonitor, PropertyMonitor, make_monitor
 from gostore.explore.model.network import Network
 from gostore.explore.model.object_states import NAMES, NODES_MAX, HiddenStateFound, RemoteProgramHost
 from gostore.explore.model.observations import AssumptionRevised, Observations
 from gostore.explore.model.record_monitor import Detail, RecordMonitor
 from gostore.explore.model.retrying_clients import RetryingClients, retry_targets
+from gostore.explore.model.single_order_monitor import SingleOrderMonitor
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
 from gostore.explore.timing.choice import timing_for
 from gostore.explore.timing.symbolic_nodes import SymbolicTransitions
 from gostore.programs.program import Program
-from gostore.protocol import LOSSY_FIFO
+from gostore.protocol import LOSSY_FIFO, NodePrograms
 from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.group_budgets import TOLERATED
@@ -167,12 +168,20 @@ class Setup:
         """Whether clock readings can be symbolic: local classes read their clocks, and time is continuous."""
         return self.is_local and self.parts.clock and self.spec.is_timed and not self.spec.has_ticks
 
-    def rules(self, network: str, budget: Budget, answers: str = BRANCHING, *, all_times: bool = False) -> Rules:
+    def rules(
+        self,
+        network: str,
+        budget: Budget,
+        answers: str = BRANCHING,
+        *,
+        all_times: bool = False,
+        keeps_one_order: bool = False,
+    ) -> Rules:
         """Build the transition rules that the model checker searches, for a network model and a fault budget.
 
         ``answers`` is the kind of the nodes' random generator, for which an old token names another. The rules may
         raise :class:`HiddenStateFound`, so use them within :meth:`settled`. With ``all_times``, clock readings are
-        symbolic if time is continuous.
+        symbolic if time is continuous. Rules for single runs, whose states need not merge, pass ``keeps_one_order``.
         """
         # The number of a request encodes its client, and its position among that client's requests.
         numbered = {
@@ -189,7 +198,7 @@ class Setup:
             for number, ask in numbered.items()
         }
         if self.start is None:
-            monitor = self._monitor(numbered)
+            monitor = self._monitor(numbered, keeps_one_order=keeps_one_order)
             initial_history = InitialHistory(monitor.first)
         else:
             # The requests that the simulation has already made get the numbers after those of all clients.
@@ -205,7 +214,15 @@ class Setup:
         nodes.is_fifo = network == Network.FIFO
         nodes.check_oracle = partial(_check_oracle, self.spec)
         if self.spec.reads_records:
-            nodes.records = RecordMonitor(self.parts.records, names, requests, self.classes, self.byzantine, self.start)
+            nodes.records = RecordMonitor(
+                self.parts.records,
+                names,
+                requests,
+                self.classes,
+                self.byzantine,
+                self.start,
+                self.observed.approximations,
+            )
         nodes.connect(topology_in(self.names), self.channels)
         clients = self._clients(monitor, initial_history)
         rules_class = AgreementRules if monitor.rejects_conflicts else Rules
@@ -234,7 +251,7 @@ class Setup:
         rules = self.rules(Network.of(self.channels), budget, all_times=True)
         return rules.with_steering(renumbers_calls=True) if self.observed.calls_recur else rules
 
-    def _monitor(self, asks: Mapping[int, PlannedRequest]) -> PropertyMonitor:
+    def _monitor(self, asks: Mapping[int, PlannedRequest], *, keeps_one_order: bool = False) -> PropertyMonitor:
         """Create the monitor of the property ``check`` for the requests ``asks``, which are keyed by number.
 
         Raises :class:`ConfigError` if the property cannot be checked for these requests.
@@ -251,7 +268,10 @@ class Setup:
         elif isinstance(check, Replied) or check == TRANSACTIONS or spec.consistency not in (None, LINEARIZABLE):
             monitor = HistoryMonitor(spec.replace(check=check), asks, observed)
         else:
-            monitor = make_monitor(check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=observed)
+            cls = SingleOrderMonitor if keeps_one_order else LinearizabilityMonitor
+            monitor = make_monitor(
+                check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=observed, linearizability=cls
+            )
         monitor.classes = self.classes
         monitor.byzantine = self.byzantine
         if monitor.checks_requests:
@@ -296,9 +316,12 @@ class Setup:
             self.parts.records = Detail.WHOLE  # A replay evaluates all properties.
 
 
-def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> Setup:
+def setup_for(
+    spec: Specification, start: SimProtocolCluster | None = None, prepared: NodePrograms | None = None
+) -> Setup:
     """Compile a specification into a :class:`Setup`. The search begins at the present state of ``start``, if given.
 
+    ``prepared`` is the result of ``spec.prepare``, if the caller has it already.
     Raises :class:`ConfigError`, :class:`BadRequest` or :class:`PolicyError` if the protocol cannot be explored.
     """
     spec = _on_graph_of(start, spec)
@@ -307,7 +330,8 @@ def setup_for(spec: Specification, start: SimProtocolCluster | None = None) -> S
         raise ConfigError(
             f"nodes must be between 1 and {NODES_MAX}, got {len(names)}; the number of states grows quickly"
         )
-    program, overrides, _ = spec.prepare(names, spec.channels)  # `overrides` has the nodes with another class
+    # `overrides` has the nodes with another class.
+    program, overrides, _ = prepared or spec.prepare(names, spec.channels)
     requests = parse_client_requests(spec.ask, names)
     validate_combination(spec, start)
     if start is not None:

@@ -46,7 +46,9 @@ class Consensus(Decision):
     """All nodes deliver the same decision, once, and it is a proposal. Result: the decision.
 
     Without ``request``, a node's proposal is the parameter ``proposal`` of the class, or else its attribute
-    ``proposal`` in the graph, or else its label.
+    ``proposal`` in the graph, or else its label. All running nodes must decide or, with ``deciders="proposers"``, only
+    those that got a request. A node that restarts may deliver its decision again, but need not. In every engine,
+    ``me.data["proposal"]`` is a valid proposal.
     """
 
     name = "consensus"

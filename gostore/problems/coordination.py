@@ -26,7 +26,6 @@ class Election(Queried, Settling):
     name = "election"
     sizes = (3, 4, 5, 8)
     terminates = True
-    first_steps = 800
     winner: str | None = None
     """The node that must win: the one with the ``"largest"`` or ``"smallest"`` label, the ``"first"`` or ``"last"`` of
     ``me.nodes()``, or None for any."""
@@ -192,7 +191,6 @@ class TokenRing(Strict):
     name = "self-stabilizing token ring"
     topology = "directed ring"
     sizes = (2, 3, 4, 5)  # The cycle in which a ring never stabilizes grows quickly with the number of nodes.
-    first_steps = 800
     value: str = "value"
     """The attribute that holds a node's value."""
 

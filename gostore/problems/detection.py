@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -31,8 +31,8 @@ class FailureDetection(Queried, Settling):
     """
 
     name = "failure detection"
+    _judges_silence = True
     sizes = (2, 3, 4, 6)
-    first_steps = 800
     is_perfect: bool = False
     """Whether no node may ever suspect one that has not crashed."""
     suspects_after_s: str | None = None
@@ -274,12 +274,20 @@ class TerminationDetection(Service):
     """A node announces when all nodes are passive and no message is in flight, and never earlier.
 
     Nodes begin active. The request ``idle`` makes one passive. At an active node, ``send(to, value)`` makes ``to``
-    deliver ``(sender, value)``, which activates it. Any other delivery is the announcement. Result: whether it was
-    made.
+    deliver ``(sender, value)``, which activates it. A passive node sends nothing, and may reply or refuse. The
+    values of replies do not matter. Any other delivery is the announcement. Result: whether it was made.
     """
 
     name = "termination detection"
-    first_steps: int | None = 600
+
+    def _is_owed(self, view: RunView, request: ObservedRequest) -> bool:
+        is_active = True
+        for event in takewhile(lambda event: event is not request, view.events[request.node]):
+            if isinstance(event, Delivery) and is_tuple(event.value, 2):
+                is_active = True
+            elif isinstance(event, ObservedRequest) and event.kind == "idle":
+                is_active = False
+        return is_active and super()._is_owed(view, request)
 
     def _computation(self, view: RunView) -> _Computation:
         computation = _Computation([], Counter(), receipts_in(view, view.deliveries), [])

@@ -6,16 +6,14 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 from random import Random
-from typing import Any, Final
+from typing import Any
 
 from gostore.check.models import freeze
 from gostore.check.run_view import RunView
 from gostore.problems.problem import goal, safety
-from gostore.problems.replication import StateMachineReplication, _are_equal, _describe
+from gostore.problems.replication import KEYS, StateMachineReplication, _are_equal, _describe
 from gostore.problems.witnesses import first
 from gostore.problems.workloads import Workload
-
-KEYS: Final = ("x", "y")
 
 
 def _conflict_relation(view: RunView) -> Callable[[Any, Any], bool]:
@@ -38,6 +36,7 @@ class GeneralizedConsensus(StateMachineReplication):
     """
 
     name = "generalized consensus"
+    has_keys = True
     logs_are_prefixes_of_one_log = None  # type: ignore[assignment]
 
     @safety
@@ -72,7 +71,7 @@ class GeneralizedConsensus(StateMachineReplication):
 
     @goal
     def replicas_catch_up(self, view: RunView) -> str | None:
-        total = len({_identity(command) for _, command in view.deliveries}) if self.all_catch_up else 0
+        total = len({_identity(command) for _, command in view.deliveries}) if self._must_catch_up(view) else 0
         lagging = ((node, log) for node, log in view.delivered.items() if len(log) < total)
         return first(f"{node} has executed {len(log)} of {total} commands" for node, log in lagging)
 

@@ -77,7 +77,6 @@ class OnGraph(Problem):
     topology = "connected"
     sizes: tuple[int, ...] = (4, 5, 6, 8, 12)
     sparse_share = 0.5
-    first_steps: int | None = 150
     terminates = True
 
 
@@ -178,7 +177,6 @@ class MinimumSpanningTree(OnWeightedGraph):
 
     name = "minimum spanning tree"
     sizes = (4, 6, 8, 10, 12, 16)
-    first_steps = 300
     branches: str = "branches"
     """The attribute that holds a node's neighbours in the tree."""
     announces_end: bool = False
@@ -427,7 +425,6 @@ class Colouring(OnGraph):
 
     name = "colouring"
     sizes = (7, 8, 9, 12, 16)
-    first_steps = 300
     colours: int | None = None
     """The number of colours that may be used. The default is one more than the largest degree."""
 

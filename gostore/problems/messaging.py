@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Collection, Hashable, Iterable, Mapping
 from itertools import chain, cycle, islice, pairwise, product
 from random import Random
 from typing import Any, Final, NamedTuple
 
 from gostore.check.models import freeze, show_value
+from gostore.check.observed_properties import observed
 from gostore.check.run_records import Crash, Delivery
 from gostore.check.run_view import ObservedRequest, RunView
 from gostore.check.specification import Specification
+from gostore.core.errors import ConfigError
+from gostore.problems.delivery_gaps import gap_in_lives, skipped_value
 from gostore.problems.focused_tests import Strict, broken_promise, with_invariants
 from gostore.problems.happened_before import Position, is_at_most, is_vector, next_vector, unordered_pairs
-from gostore.problems.problem import goal, safety
+from gostore.problems.problem import goal, is_users, safety
 from gostore.problems.scenarios import SMALL_WORKLOAD
 from gostore.problems.witnesses import first
-from gostore.problems.workloads import Service, Workload, by_node, honest_nodes, random_sends
+from gostore.problems.workloads import EQUAL_VALUES_SHARE, Service, Workload, by_node, honest_nodes, random_sends
 
 CLOCK_DRIFT: Final = 0.25
 """The fraction by which a clock's rate may be off, so that a sender's clock can get ahead of its receiver's."""
@@ -25,8 +28,10 @@ CLOCK_DRIFT: Final = 0.25
 SHORT_WORKLOADS: Final = ((1,), (1,), (2,), (3,), (2, 1))
 """The numbers of values of each origin in the short workloads of a broadcast."""
 
-SHORT_WORKLOAD_SHARE: Final = 0.6
+SHORT_WORKLOAD_SHARE: Final = 0.5
 """The share of a broadcast's random tests that have a short workload."""
+
+_REPEATED_VALUES: Final = "equal values from one node (repeats_values=True)"
 
 
 class Transfer(NamedTuple):
@@ -107,6 +112,16 @@ def malformed(view: RunView, length: int, form: str) -> str | None:
     return first(f"{node} delivered {show_value(value)}, which is not of the form {form}" for node, value in wrong)
 
 
+def _with_equal_values(spec: Specification, *, repeats: bool) -> Specification:
+    """Give all clients the same sequence of values. With ``repeats``, that sequence has each value twice."""
+    times = 2 if repeats else 1
+    ask = {
+        client: [(*request[:-1], f"v{index // times + 1}") for index, request in enumerate(planned)]
+        for client, planned in (spec.ask or {}).items()
+    }
+    return spec.replace(ask=ask or None)
+
+
 class PerfectLinks(Service):
     """The request ``send(to, value)`` makes the node ``to`` deliver ``(sender, value)`` exactly once.
 
@@ -114,7 +129,10 @@ class PerfectLinks(Service):
     """
 
     name = "perfect links"
+    _has_independent_requests = True
     sizes = (2, 3, 4)
+    repeats_values: bool = False
+    """Whether a node may send the same value twice. Otherwise, only different senders get equal values."""
 
     @safety
     def no_creation_or_duplication(self, view: RunView) -> str | None:
@@ -126,6 +144,14 @@ class PerfectLinks(Service):
 
     def requests(self, rng: Random, view: RunView, count: int) -> Workload:
         return by_node(random_sends(rng, view, count))
+
+    def _untried_requests(self, kinds: Collection[str]) -> list[str]:
+        return [] if self.repeats_values else [_REPEATED_VALUES]
+
+    def adapt(self, rng: Random, spec: Specification) -> Specification:
+        if is_users(self.requests) or self.check is not None or rng.random() >= EQUAL_VALUES_SHARE:
+            return spec
+        return _with_equal_values(spec, repeats=self.repeats_values)
 
     def result(self, view: RunView) -> dict[Hashable, list[Any]]:
         return with_labelled_senders(view)
@@ -159,19 +185,32 @@ def _is_split_by_faults(view: RunView) -> bool:
 class Broadcast(Service):
     """The request ``broadcast(value)`` makes every node deliver ``(origin, value)`` once, the origin included.
 
-    No delivery is due once faulty nodes have split the graph of the correct ones.
+    No delivery is due once faulty nodes have split the graph of the correct ones. A node that has restarted counts as
+    faulty: it owes no delivery, and may deliver its earlier values again.
 
     Result: each node's deliveries, with the label of the origin.
     """
 
     name = "broadcast"
-    first_steps: int | None = 600
+    _has_independent_requests = True
     order: str | None = None
     """The order of deliveries: ``"fifo"``, ``"causal"``, ``"total"``, or None for any."""
     agreement: str | None = "correct"
     """Whose deliveries all correct nodes must make too: those of ``"correct"`` nodes, those of all (``"uniform"``), or
     None for best effort."""
+    gapless: bool = False
+    """Whether, with total order, a node skips no value: from each start, it delivers a part of one common log. Without
+    this promise, a node that crashes may have gaps."""
+    repeats_values: bool = False
+    """Whether an origin may broadcast the same value twice. Otherwise, only different origins get equal values."""
     choices = {"order": (None, "fifo", "causal", "total"), "agreement": (None, "correct", "uniform")}  # noqa: RUF012
+
+    def __init__(self, **parameters: object) -> None:
+        super().__init__(**parameters)
+        if self.gapless and self.order != "total":
+            raise ConfigError('gs.solves: gapless=True needs one order of all deliveries; pass order="total" too')
+        if not self.gapless:  # the verdict must not list a property that checks nothing
+            vars(self)["deliveries_have_no_gaps"] = None
 
     def check_for(self, view: RunView) -> Any:
         return super().check_for(view) or ("total-order" if self.order == "total" else self.order)
@@ -199,6 +238,22 @@ class Broadcast(Service):
                     )
                     return f"{node} delivered {transfer} {how}"
         return None
+
+    @safety
+    def deliveries_have_no_gaps(self, view: RunView) -> str | None:
+        return gap_in_lives(self._logs(view))
+
+    def deliveries_can_still_agree(self, view: RunView) -> str | None:
+        """The invariant that follows from total order and agreement. It shows at once what would else be a stall."""
+        if _is_split_by_faults(view):
+            return None
+        return skipped_value(self._logs(view), view.correct, is_uniform=self.agreement == "uniform")
+
+    def _logs(self, view: RunView) -> list[tuple[str, list[Hashable]]]:
+        """Return the deliveries of each life, without the values that were broadcast twice, as these are ambiguous."""
+        broadcasts = self._broadcasts(view)
+        lives = ((node, self._counted(view, values)) for node, values in view.lives)
+        return [(node, [one for one in transfers if broadcasts[one] < 2]) for node, transfers in lives]
 
     @goal
     def validity(self, view: RunView) -> str | None:
@@ -239,11 +294,25 @@ class Broadcast(Service):
         return _broadcasts_by(turns)
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
+        must_agree = self.agreement and type(self).agreement_on_deliveries is Broadcast.agreement_on_deliveries
+        if must_agree and spec.check == "total-order":
+            spec = spec.replace(always=[*spec.invariants, observed(self.deliveries_can_still_agree)])
         if type(self).requests is not Broadcast.requests:  # A subclass may allow only some origins or values.
             return spec
         requests = sum(map(len, (spec.ask or {}).values()))
-        if requests <= SMALL_WORKLOAD or rng.random() >= SHORT_WORKLOAD_SHARE:
+        if requests <= SMALL_WORKLOAD:
             return spec
+        if rng.random() < SHORT_WORKLOAD_SHARE:
+            spec = self._with_short_workload(rng, spec)
+        if self.check is None and rng.random() < EQUAL_VALUES_SHARE:
+            # The checks of FIFO and causal order identify a broadcast by its origin and its value.
+            return _with_equal_values(spec, repeats=self.repeats_values and self.order in (None, "total"))
+        return spec
+
+    def _untried_requests(self, kinds: Collection[str]) -> list[str]:
+        return [] if self.repeats_values else [_REPEATED_VALUES]
+
+    def _with_short_workload(self, rng: Random, spec: Specification) -> Specification:
         # Amid the retransmissions of many values, a search seldom proves that a delivery never comes.
         counts = rng.choice(SHORT_WORKLOADS)
         origins = rng.sample(spec.names, len(spec.names))
@@ -282,7 +351,6 @@ class LogicalClock(Strict, Service):
 
     name = "logical clock"
     sizes = (2, 3, 4)
-    first_steps = 800
     is_vector: bool = False
     """Whether a timestamp is a dictionary or a list of counts. These are compared entry by entry, and must also show
     which events are concurrent."""

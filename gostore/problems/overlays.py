@@ -62,7 +62,6 @@ class Averaging(Queried):
     topology = "connected"
     sizes = (2, 3, 4, 6)
     patience_s = 600.0
-    first_steps = 800
     estimate: str = "estimate"
     """The attribute that holds a node's estimate."""
     tolerance: float = 1e-6
@@ -167,7 +166,6 @@ class JoinedNetwork(Settling):
 
     sizes = (3, 6, 9, 12)
     goals_last = False
-    first_steps = 800
     neighbours: str = "neighbours"
     """The attribute that holds a node's neighbours: a collection of nodes, or a dictionary of such collections."""
     needs_contact: bool = True

@@ -13,6 +13,7 @@ from gostore.problems.declaration import declared_problem
 from gostore.problems.focused_tests import without_losses
 from gostore.problems.given_nodes import Size
 from gostore.problems.problem import GOAL
+from gostore.problems.run_copies import in_own_copy
 from gostore.problems.scenarios import adapt_instance, combined, problem_is_solved, random_instance, time_in
 from gostore.protocol.rounds import SYNCHRONOUS
 
@@ -61,7 +62,7 @@ def with_deadline(
 
     It applies to the executions that have had exactly these ``disturbances`` by the time ``calm_from_s``, and no more.
     """
-    goals = declared_problem(spec.protocol).properties(GOAL)
+    goals = map(in_own_copy, declared_problem(spec.protocol).properties(GOAL))
     invariant = combined(problem_is_solved_by_deadline, disturbances, calm_from_s, deadline_s, *goals)
     prune = combined(disturbances_differ, disturbances, calm_from_s)
     return spec.without("eventually", "eventually_always").replace(always=invariant, prune=prune)

@@ -57,6 +57,11 @@ def when_undisturbed(method: F) -> F:
     return method
 
 
+def is_users(definition: object) -> bool:
+    """Return whether a class of problems, or a method of one, is defined outside the library."""
+    return not definition.__module__.startswith(f"{__package__}.")
+
+
 @dataclass(frozen=True)
 class Picture:
     """The result of a run as a drawing on its network. All nodes are given by name.
@@ -82,7 +87,8 @@ class Problem:
     """What all algorithms for one task must achieve, how to test them, and how to read their result.
 
     A subclass marks its properties with :func:`gostore.safety` and :func:`gostore.goal`, and overrides the other
-    methods as needed. Its class attributes are its parameters, which :func:`gostore.solves` can replace.
+    methods as needed. Its class attributes are its parameters, which :func:`gostore.solves` can replace. Each run gets
+    a fresh copy of the problem, so a safety property may keep what it has seen in an attribute.
 
     Example::
 
@@ -121,8 +127,7 @@ class Problem:
     sparse_share: float = 0.0
     """The share of random connected graphs that have long paths and at most two edges more than a tree."""
     first_steps: int | None = None
-    """The steps that the first runs of :func:`gostore.find_bugs` spend on one instance. Set a few hundred if faults
-    depend more on the instance than on the order of events."""
+    """Has no effect: :func:`gostore.find_bugs` divides its work among the instances by itself."""
     tested_with: Mapping[str, Sequence[object]] = {}
     """Values for parameters of the class, of which each random instance draws one. Give small ones for a threshold that
     a short run would not reach. A role's values take precedence, and so does a subclass's ``__init__`` that fixes the
@@ -145,6 +150,10 @@ class Problem:
     """The virtual time for which a client of :func:`gostore.run` waits between a reply and its next request."""
     choices: Mapping[str, tuple[object, ...]] = {}
     """The allowed values of the parameters that have only a few."""
+    _has_independent_requests: bool = False
+    """Whether the goals are due however early each client stops sending its requests."""
+    _judges_silence: bool = False
+    """Whether it is a result that no node delivers anything, as for a failure detector without a crash."""
 
     def __init__(self, **parameters: object) -> None:
         self.name = self.name or type(self).__name__
@@ -240,6 +249,18 @@ class Problem:
             view: The view after the workload and the faults.
         """
         return {}
+
+    def _final_reads(self, spec: Specification, view: RunView) -> list[Any]:
+        """Return the final requests that change nothing, so that the random test ``spec`` may send them at any time."""
+        return []
+
+    def _untried_requests(self, kinds: Collection[str]) -> list[str]:
+        """Name the requests of the problem's interface that random tests with requests of these ``kinds`` leave out."""
+        return []
+
+    def _unobserved(self, view: RunView, *, is_idle: bool) -> str:
+        """Return why a run without a violation shows nothing, or "". It ``is_idle`` if no property had any input."""
+        return "no property had a request or a delivery to judge; pass ask=, or call me.deliver" if is_idle else ""
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         """Return a random test, changed so that the properties apply to it. By default it is unchanged.

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
+from gostore.check.idle_properties import is_idle
 from gostore.check.planned_requests import PlannedRequest, parse_client_requests
 from gostore.check.predicates import Invariants, describe_result
 from gostore.check.property_names import describe_check
@@ -21,6 +22,7 @@ from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
 from gostore.problems.declaration import describe_inheritance
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
+from gostore.problems.run_copies import in_own_copy
 from gostore.protocol.assumptions import overridden_bounds
 from gostore.protocol.notices import caveat_bounds
 from gostore.sim.protocol_cluster import SimProtocolCluster
@@ -178,7 +180,7 @@ class ProblemRun(SpecifiedRun):
         """Return the verdict on the run. Raises the exception of a property, if there was one."""
         self.raise_error()
         cluster = self.cluster
-        names = [method.__name__ for kind in self._checked_kinds for method in self.problem.properties(kind)]
+        names = self._judging_properties()
         names += [describe_check(self.spec)] if self.spec.check is not None else []
         seen = {"operations": len(cluster.history), "deliveries": len(cluster.deliveries)}
         bounds = {"nodes": len(self.names), "runs": 1} | overridden_bounds(cluster) | caveat_bounds(cluster)
@@ -192,9 +194,20 @@ class ProblemRun(SpecifiedRun):
             return CheckResult(
                 "not", self._describe(), time_s=time_s, about=violation.about, properties=subject, **common
             )
-        if reason := self.unfinished or self._unchecked():
+        if reason := self.unfinished or self._unchecked() or self.problem._unobserved(self.view(), is_idle=not names):
             return CheckResult("unknown", "", reason=reason, properties=subject, **common)
-        return CheckResult("fine", f"in one run of {plural(len(self.names), 'node')}", properties=subject, **common)
+        extent = f"in one run of {plural(len(self.names), 'node')}"
+        if self.problem.terminates and self._has_timers():  # Such a timer may still undo the result.
+            extent += f", which ended after {cluster.sim.now:.1f} s with a timer still set"
+        return CheckResult("fine", extent, properties=subject, **common)
+
+    def _judging_properties(self) -> list[str]:
+        """Return the names of the problem's properties that had something to judge."""
+        methods = [method for kind in self._checked_kinds for method in self.problem.properties(kind)]
+        if self.problem._judges_silence:
+            return [method.__name__ for method in methods]
+        seen = {"has_requests": bool(len(self.cluster.history)), "has_deliveries": bool(self.cluster.deliveries)}
+        return [method.__name__ for method in methods if not is_idle(in_own_copy(method), self.spec, **seen)]
 
     def _describe(self) -> str:
         violation = self.violation

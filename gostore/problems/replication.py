@@ -2,26 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from random import Random
 from typing import Any, Final
 
 from gostore.check.history import Operation
 from gostore.check.models import freeze, show_value
+from gostore.check.planned_requests import PlannedRequest, parse_client_requests
 from gostore.check.run_view import RunView
 from gostore.check.specification import Specification
 from gostore.check.user_properties import replied
 from gostore.core.errors import ConfigError
-from gostore.problems.problem import goal, safety
-from gostore.problems.scenarios import SMALL_WORKLOAD
+from gostore.problems.problem import goal, is_users, safety
+from gostore.problems.scenarios import SMALL_WORKLOAD, first_view
 from gostore.problems.siblings import blind_puts, is_put_of, no_sibling_is_lost
 from gostore.problems.skipped_commands import with_skipped_commands
 from gostore.problems.witnesses import first
-from gostore.problems.workloads import Service, Workload, by_node, honest_nodes, precedes, replies_by_client
+from gostore.problems.workloads import (
+    EQUAL_VALUES_SHARE,
+    Service,
+    Workload,
+    by_node,
+    final_requests_like,
+    honest_nodes,
+    precedes,
+    replies_by_client,
+)
 from gostore.protocol.assumptions import assumptions_of
 
 CLIENTS: Final = ("alice", "bob", "carol")
 
+KEYS: Final = ("x", "y")
+
+ADD_SERVER: Final = "add_server"
 REMOVE_SERVER: Final = "remove_server"
 
 LOCAL_CLIENTS_SHARE: Final = 0.7
@@ -29,9 +42,6 @@ LOCAL_CLIENTS_SHARE: Final = 0.7
 
 CONCURRENT_CLIENTS_SHARE: Final = 0.6
 """The share of those tests in which one node has several clients, so that its requests can overlap."""
-
-CONCURRENT_NODES_MAX: Final = 3
-"""The number of nodes with clients in such a test. The time to check a history is exponential in the clients."""
 
 REMOVALS_SHARES: Final = (0.75, 0.25)
 """The shares of random tests that remove servers, for an even and an odd number of them.
@@ -41,6 +51,9 @@ Only with an even number can two different removals leave majorities that do not
 
 REMOVALS_WITH_CRASHES_SHARE: Final = 0.3
 """The share of those tests that have crashes. Rival changes need several elections, which crashes mostly disturb."""
+
+REJOINING_SHARE: Final = 0.25
+"""The share of random tests that remove a server and add it again, if a class can."""
 
 READS_EVERYWHERE_SHARE: Final = 0.5
 """The share of random tests in which each write is followed by a read at every other node, if a class trusts clocks."""
@@ -57,6 +70,20 @@ def _reads_after_writes(rng: Random, nodes: Sequence[str]) -> Workload:
         reads = [(node, "read") for node in rng.sample(nodes, len(nodes)) if node != home]
         workload[CLIENTS[index]] = [(home, "write", index + 1), *reads]
     return workload
+
+
+def _rejoining(rng: Random, nodes: Sequence[str]) -> Workload:
+    """Return a workload in which one server leaves, misses a write, and comes back."""
+    operator, other, moved = rng.sample(nodes, 3)
+    changes = [(REMOVE_SERVER, moved), ("write", 1), (ADD_SERVER, moved), ("write", 2)]
+    return {operator: changes, other: [("write", 3), "read", "read"], moved: ["read", ("write", 4), "read"]}
+
+
+def _with_arguments(spec: Specification, arguments: Callable[[PlannedRequest], Sequence[Any]]) -> Specification:
+    """Return ``spec`` with other ``arguments`` in each request."""
+    clients = filter(None, parse_client_requests(spec.ask, spec.names))
+    ask = {own[0].client: [(spec.names[one.node], one.kind, *arguments(one)) for one in own] for own in clients}
+    return spec.replace(ask=ask)
 
 
 def _with_busy_node(workload: Workload) -> Workload:
@@ -112,15 +139,22 @@ def _describe(command: Any) -> str:
 class Register(Service):
     """Any node serves ``read()`` and ``write(value)``, with an optional key as the first argument.
 
+    A read returns the latest value, or None before the first write. ``cas(expected, new)`` writes only if the value
+    equals ``expected``, and returns whether it has written. A node may have several clients at once, and different
+    requests may write equal values.
+
     Result: the replies that each client has got.
     """
 
     name = "shared register"
     check = "register"
+    _has_independent_requests = True
     consistency: str = "linearizable"
     """``"linearizable"``, or ``"regular"``: a read returns no value that a completed, later write has overwritten."""
     kinds: tuple[str, ...] = ("write", "read")
     """The kinds of the requests of a workload, which may include ``"cas"``."""
+    has_keys: bool = False
+    """Whether the class keeps one register for each key. Half of the random tests then have two keys."""
     keeps_siblings: bool = False
     """Whether a node also serves ``put(value, context)`` and ``get()``, which returns ``[values, context]``. Some
     random tests then require that a put with the context None replaces no value."""
@@ -144,6 +178,7 @@ class Register(Service):
         return workload
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
+        spec = self._with_varied_values(rng, spec)
         honest = [node for node in spec.names if node not in spec.byzantine_nodes]
         requests: list[Any] = [request for planned in (spec.ask or {}).values() for request in planned]
         if self.keeps_siblings and rng.random() < SIBLINGS_SHARE and len(requests) > SMALL_WORKLOAD:
@@ -157,11 +192,37 @@ class Register(Service):
         if not (requests and name_nodes) or rng.random() >= LOCAL_CLIENTS_SHARE:
             return spec
         workload = by_node(rng.sample(requests, len(requests)))
-        is_concurrent = len(workload) <= CONCURRENT_NODES_MAX and rng.random() < CONCURRENT_CLIENTS_SHARE
+        is_concurrent = rng.random() < CONCURRENT_CLIENTS_SHARE
         return spec.replace(ask=_with_busy_node(workload) if is_concurrent else workload)
+
+    def _with_varied_values(self, rng: Random, spec: Specification) -> Specification:
+        """Perhaps let the workload write only two different values, and perhaps give its requests keys."""
+        if type(self).requests is not Register.requests or self.check != "register" or not spec.ask:
+            return spec
+        if rng.random() < EQUAL_VALUES_SHARE:
+            spec = _with_arguments(spec, lambda request: [value and 2 - value % 2 for value in request.args])
+        if self.has_keys and rng.random() < 0.5:
+            spec = _with_arguments(spec, lambda request: [rng.choice(KEYS), *request.args])
+        return spec
+
+    def _untried_requests(self, kinds: Collection[str]) -> list[str]:
+        if is_users(self.requests):
+            return []
+        missing = [
+            f"the request {kind} (add it to kinds=)" for kind in ("write", "read", "cas") if kind not in self.kinds
+        ]
+        return missing if self.has_keys else [*missing, "requests with a key (has_keys=True)"]
 
     def final_requests(self, view: RunView) -> Workload:
         return {"reader": [(node, "read") for node in view.running[: len(CLIENTS) + 2]]}
+
+    def _final_reads(self, spec: Specification, view: RunView) -> list[Any]:
+        if spec.kinds:  # A server that was removed does not answer.
+            return []
+        nodes = dict.fromkeys(request[0] for request in final_requests_like(self, spec, view))
+        clients = parse_client_requests(spec.ask, spec.names) if nodes else ()
+        keys = dict.fromkeys(request.args for own in clients for request in own if request.kind == "read")
+        return [(node, "read", *key) for node in nodes for key in keys]
 
     def result(self, view: RunView) -> dict[str, list[Any]]:
         return replies_by_client(view)
@@ -171,7 +232,8 @@ class StateMachineReplication(Register):
     """Any node serves ``read``, ``write`` and ``cas`` as one register would, or the requests of a ``state_machine``.
 
     From each start, a node delivers the commands of one common log in order. Different requests have different
-    commands, for instance because these contain ``request.id``. Result: the replies that each client has got.
+    commands, for instance because these contain ``request.id``. Every running node must deliver the whole log in the
+    end, unless ``all_catch_up=False``. Result: the replies that each client has got.
     """
 
     name = "state machine replication"
@@ -185,9 +247,26 @@ class StateMachineReplication(Register):
     reconfigures: bool = False
     """Whether the request ``remove_server(node)`` removes a member. About half of the random tests then have two of
     these, and check only safety."""
+    adds_servers: bool = False
+    """Whether the request ``add_server(node)`` also makes a removed server a member again."""
 
     def _logs(self, view: RunView) -> list[tuple[str, list[Any]]]:
         return with_skipped_commands(view.lives) if self.snapshots else view.lives
+
+    def _must_catch_up(self, view: RunView) -> bool:
+        return self.all_catch_up and self._is_available(view)
+
+    def _unobserved(self, view: RunView, *, is_idle: bool) -> str:
+        if not view.deliveries and any(one.is_answered and one.kind in ("write", "cas") for one in view.requests):
+            return "no node has delivered a command, so no logs were compared; pass each executed one to me.deliver"
+        return super()._unobserved(view, is_idle=is_idle)
+
+    def _untried_requests(self, kinds: Collection[str]) -> list[str]:
+        changes = {
+            REMOVE_SERVER: "removing a server (reconfigures=True)",
+            ADD_SERVER: "adding a server (adds_servers=True)",
+        }
+        return [*super()._untried_requests(kinds), *(text for kind, text in changes.items() if kind not in kinds)]
 
     def _has_own_machine(self, view: RunView) -> bool:
         return "state_machine" in getattr(view.scenario.protocol, "parameters", {})
@@ -224,13 +303,17 @@ class StateMachineReplication(Register):
     @goal
     def replicas_catch_up(self, view: RunView) -> str | None:
         logs = self._logs(view)
-        length = max((len(log) for _, log in logs), default=0) if self.all_catch_up else 0
+        length = max((len(log) for _, log in logs), default=0) if self._must_catch_up(view) else 0
         lagging = ((node, log) for node, log in dict(logs).items() if node in view.running and len(log) < length)
         return first(f"{node} has executed {len(log)} of {length} commands" for node, log in lagging)
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         spec = super().adapt(rng, spec)
         size = len(spec.names)
+        if self.adds_servers and size > 2 and rng.random() < REJOINING_SHARE:
+            kinds = {REMOVE_SERVER: None, ADD_SERVER: None}
+            spec = spec.without("eventually", "eventually_always")
+            return spec.replace(ask=_rejoining(rng, honest_nodes(first_view(spec))), kinds=kinds, deadlock=False)
         if not self.reconfigures or size < 4 or rng.random() >= REMOVALS_SHARES[size % 2]:
             return spec
         # Two rivals each remove another server, so that their configurations have majorities that do not intersect.

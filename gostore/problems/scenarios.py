@@ -20,6 +20,7 @@ from gostore.problems.declaration import declared_problem
 from gostore.problems.delivery_bound import with_delivery_bound
 from gostore.problems.given_nodes import Size
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
+from gostore.problems.run_copies import in_own_copy
 from gostore.problems.tested_parameters import with_tested_parameters
 from gostore.problems.witnesses import first
 from gostore.protocol.assumptions import ASSUMED, assumptions_of
@@ -151,7 +152,7 @@ def _properties_without(problem: Problem, without: str | Collection[str]) -> lis
     names = [name_of(method) for methods in by_kind for method in methods]
     if unknown := [name for name in omitted if name not in names]:
         raise ConfigError(f"without = {unknown[0]!r:.60}: the properties of {problem.name} are {', '.join(names)}")
-    return [[method for method in methods if name_of(method) not in omitted] for methods in by_kind]
+    return [[in_own_copy(method) for method in methods if name_of(method) not in omitted] for methods in by_kind]
 
 
 def first_view(spec: Specification) -> RunView:
@@ -246,7 +247,8 @@ def specification_for(protocol: Any, size: Size, seed: int | str, *, is_small: b
     # An exhaustive search is followed by simulations, in which timers expire whatever their budget is.
     if is_small or not undisturbed or rng.random() >= UNDISTURBED_SHARE:
         return spec
-    return spec.replace(timers=0, crashes=0, byzantine=None, always=[*spec.invariants, *map(observed, undisturbed)])
+    invariants = [observed(in_own_copy(method)) for method in undisturbed]
+    return spec.replace(timers=0, crashes=0, byzantine=None, always=[*spec.invariants, *invariants])
 
 
 def adapt_instance(problem: Problem, rng: Random, spec: Specification, size: Size) -> Specification:

@@ -12,7 +12,7 @@ from gostore.check.run_view import RunView
 from gostore.check.specification import Specification
 from gostore.problems.problem import goal
 from gostore.problems.replication import CLIENTS
-from gostore.problems.workloads import Service, Workload, honest_nodes, replies_by_client
+from gostore.problems.workloads import Service, Workload, final_requests_like, honest_nodes, replies_by_client
 from gostore.protocol.group_budgets import TOLERATED
 
 KEYS: Final = ("x", "y", "z")
@@ -32,6 +32,7 @@ class Transactions(Service):
 
     name = "transactional store"
     check = "transactions"
+    _has_independent_requests = True
     sizes = (3, 4, 6)
     consistency: str = "strict-serializable"
     """The isolation level, such as ``"serializable"`` or ``"snapshot-isolation"``."""
@@ -56,6 +57,9 @@ class Transactions(Service):
         read_all = [["r", key, None] for key in KEYS]
         return {"reader": [(node, "txn", read_all) for node in view.running[: len(CLIENTS)]]}
 
+    def _final_reads(self, spec: Specification, view: RunView) -> list[Any]:
+        return final_requests_like(self, spec, view)
+
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         # A minority of all nodes may be the majority of one shard.
         return spec.replace(crashes=TOLERATED) if spec.crash_budget else spec
@@ -73,6 +77,7 @@ class CausalStore(Service):
 
     name = "causal store"
     check = "register"
+    _has_independent_requests = True
     sizes = (3, 4, 6)
     needs_all_nodes = True
     site: str = "datacentre"

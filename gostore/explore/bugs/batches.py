@@ -6,14 +6,15 @@ many processes share its batches.
 
 from __future__ import annotations
 
-import math
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from itertools import count
 from typing import Any, Final, NamedTuple
 
 from gostore.check.specification import Specification
+from gostore.explore.bugs.class_search import ClassSearch
 from gostore.explore.bugs.instances import Instances
 from gostore.explore.findings import Findings
 from gostore.explore.interrupts import Interrupts
@@ -23,7 +24,8 @@ from gostore.explore.model.loaded_classes import loaded_classes_released
 from gostore.explore.model.object_states import NODES_MAX
 from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.sampling.session import RandomSession, sampling_budget
-from gostore.explore.search_config import setup_for
+from gostore.explore.search_config import Setup, setup_for
+from gostore.protocol import NodePrograms
 from gostore.protocol.group_budgets import TOLERATED
 
 FIRST_RUNS: Final = 1_500
@@ -35,8 +37,8 @@ ones, so a long batch reaches deeper, whereas a new one escapes from an unlucky 
 RUNS_MAX: Final = 200_000
 """The runs of the largest batch."""
 
-INSTANCE_STEPS: Final = 4_000
-"""The steps after which a batch moves on from the first instance of a class. The number grows by the same factor."""
+LARGER_WEIGHT: Final = 0.35
+"""The work for the larger instances of a class with failovers, relative to that for the smallest ones."""
 
 
 class Batch(NamedTuple):
@@ -56,6 +58,9 @@ class Report(NamedTuple):
     """The budgets that ``crashes="tolerated"`` has stood for. Those of layers are known only after the start."""
     caveats: dict[str, str] | None = None
     """The caveats of the nodes, if another process has run them."""
+
+    requests: dict[Any, int] | None = None
+    """The number of each client's requests that a counterexample needs."""
 
 
 def batches_of(runs: float) -> Iterator[Batch]:
@@ -87,46 +92,109 @@ class BatchSampler:
             return SearchLimits(self.end_s, sys.maxsize, self.limit_s, memory, self.interrupts, work, is_quiet=True)
 
         with memory.applied():  # A fork does not inherit the timer that limits a callback.
-            yield from sample_batch(self.instances, self.instances.seed, batch, limits, on_run)
+            if self.instances.is_fixed:
+                yield _sample_specification(self.instances, batch, limits, on_run)
+            else:
+                yield from _ClassBatch(self.instances, batch, limits).reports(on_run)
 
     def spec_of(self, report: Report) -> Specification:
         """Return the instance to which ``report`` belongs."""
         spec = self.instances.drawn(report.batch, report.instance)
+        if report.requests is not None and spec.ask and not self.instances.is_fixed:
+            spec = spec.replace(ask={one: spec.ask[one][:count] for one, count in report.requests.items()} or None)
         return spec.replace(crashes=report.tolerated) if report.tolerated else spec
 
 
-def sample_batch(
-    instances: Instances,
-    seed: int | str,
-    batch: Batch,
-    limits: Callable[[WorkMeter], SearchLimits],
-    on_run: Callable[[], None],
-) -> Iterator[Report]:
-    """Yield a report for each instance of ``batch``, until its runs are done, one is wrong, or a limit is reached."""
-    left = batch.runs
-    steps = math.inf if instances.is_fixed else INSTANCE_STEPS * min(GROWTH**batch.number, RUNS_MAX / FIRST_RUNS)
-    fixed_steps = None if batch.number else instances.first_steps
-    for number in range(batch.runs):  # Each instance has at least one run.
-        spec = instances.drawn(batch.number, number)
-        config = setup_for(spec)
-        tolerated = config.spec.crashes if spec.crashes == TOLERATED else None
-        own_steps = steps if instances.is_fixed else steps * instances.share_of(spec)
+def _report(batch: Batch, number: int, parts: list[Findings], tolerated: Any) -> Report:
+    *witnesses, findings = parts
+    return Report(
+        batch.number, number, [*witnesses, replace(findings, remedies=())], tolerated, requests=_sent_by(findings)
+    )
 
-        def is_done(session: RandomSession, runs: int = left, steps_max: float = fixed_steps or own_steps) -> bool:
-            on_run()
-            has_had_its_share = session.steps >= steps_max or (session.is_stagnant and not instances.is_fixed)
-            return session.executions >= runs or has_had_its_share
 
-        def attempt() -> list[Findings]:
-            budget = sampling_budget(config.spec)  # noqa: B023
-            own_limits = limits(config.parts.work)  # noqa: B023
-            return RandomSession(config, budget, f"{seed} {batch.number} {number}", own_limits).run(is_done)  # noqa: B023
+def _sent_by(findings: Findings) -> dict[Any, int] | None:
+    trace = findings.violation and findings.violation.trace
+    return {client: len(own) for client, own in (trace.setup.spec.ask or {}).items()} if trace else None
 
-        with loaded_classes_released():
-            *witnesses, findings = config.settled(attempt)
-        yield Report(batch.number, number, [*witnesses, replace(findings, remedies=())], tolerated)
-        left -= findings.seen["executions"]
-        if not left or findings.violation or findings.stopped or instances.is_fixed:
-            return
-        if findings.states >= own_steps:
-            steps *= GROWTH
+
+def _sample_specification(
+    instances: Instances, batch: Batch, limits: Callable[[WorkMeter], SearchLimits], on_run: Callable[[], None]
+) -> Report:
+    """Sample the only instance until the runs of ``batch`` are done, one is wrong, or a limit is reached."""
+    spec = instances.drawn(batch.number, 0)
+    config = setup_for(spec)
+
+    def is_done(session: RandomSession) -> bool:
+        on_run()
+        return session.executions >= batch.runs
+
+    def attempt() -> list[Findings]:
+        seed = f"{instances.seed} {batch.number} 0"
+        return RandomSession(config, sampling_budget(config.spec), seed, limits(config.parts.work)).run(is_done)
+
+    with loaded_classes_released():
+        return _report(batch, 0, config.settled(attempt), config.spec.crashes if spec.crashes == TOLERATED else None)
+
+
+class _ClassBatch:
+    """The two searches of a ``batch`` for a class: one of its smallest instances, and one of the larger ones."""
+
+    def __init__(self, instances: Instances, batch: Batch, limits: Callable[[WorkMeter], SearchLimits]) -> None:
+        self._instances = instances
+        self._batch = batch
+        self._limits = limits
+        self._prepared: list[tuple[object, NodePrograms]] = []
+        self._tolerated: dict[int, Any] = {}
+        self._releases = ExitStack()
+        self._configs = [map(self._compiled, count(parity, 2)) for parity in range(min(len(instances.sizes), 2))]
+        self._searches = [self._new_search(index, 0) for index in range(len(self._configs))]
+
+    def reports(self, on_run: Callable[[], None]) -> Iterator[Report]:
+        """Yield a report for each instance, until the runs are done, one is wrong, or a limit is reached."""
+        searches = self._searches
+        work = [0.0] * len(searches)
+        last = []
+        with self._releases:
+            for run in range(self._batch.runs):
+                index = work.index(min(work))
+                if searches[index].is_full:
+                    yield from self._reports_of(searches[index].conclude())
+                    searches[index] = self._new_search(index, run)
+                search = searches[index]
+                before = search.work
+                can_go_on = search.run_once()
+                work[index] += (search.work - before) / (LARGER_WEIGHT if index and search.is_deep else 1)
+                if can_go_on:
+                    on_run()
+                    continue
+                [report] = self._reports_of([search.conclude_latest()])
+                if report.parts[-1].violation or report.parts[-1].stopped:
+                    last.append(report)
+                    break
+                yield report  # No replay has confirmed the run.
+            others = [report for search in searches for report in self._reports_of(search.conclude())]
+        yield from (*others, *last)
+
+    def _reports_of(self, concluded: list[tuple[int, list[Findings]]]) -> list[Report]:
+        return [_report(self._batch, number, parts, self._tolerated.get(number)) for number, parts in concluded]
+
+    def _new_search(self, index: int, run: int) -> ClassSearch:
+        seed = f"{self._instances.seed} {self._batch.number} {index} {run}"
+        return ClassSearch(self._configs[index], seed, self._limits)
+
+    def _compiled(self, number: int) -> tuple[int, Setup]:
+        spec = self._instances.drawn(self._batch.number, number)
+        config = setup_for(spec, prepared=self._programs(spec))
+        if spec.crashes == TOLERATED:
+            self._tolerated[number] = config.spec.crashes
+        return number, config
+
+    def _programs(self, spec: Specification) -> NodePrograms:
+        """Return the compiled classes of ``spec``. Instances share them, because compiling is slow."""
+        key = (spec.protocol, type(spec.names), list(spec.names), spec.channels, spec.byzantine, spec.others)
+        programs = next((programs for known, programs in self._prepared if known == key), None)
+        if programs is None:
+            programs = spec.prepare(spec.names, spec.channels)
+            self._prepared.append((key, programs))
+            self._releases.enter_context(loaded_classes_released())
+        return programs

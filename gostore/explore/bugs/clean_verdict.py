@@ -4,22 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 
+from gostore.check.idle_properties import is_idle
+from gostore.check.observed_properties import view_function_of
+from gostore.check.predicates import name_of
 from gostore.check.property_names import describe_properties
 from gostore.check.specification import Specification
 from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, join_properties
 from gostore.explore.bugs.deadlines import DeadlineStage
 from gostore.explore.bugs.instances import clock_error_of
-from gostore.explore.diagnosis.untried import Tried, describe_untried, untried_line
+from gostore.explore.diagnosis.untried import Tried, describe_unseen, describe_untried, untried_line
 from gostore.explore.findings import Findings
-from gostore.explore.model.approximations import Approximation, Approximations, Cause
-from gostore.explore.properties import UNFINISHED_START
+from gostore.explore.model.approximations import Approximation, Approximations, Cause, LongStall, is_suspicion
 from gostore.explore.report import bounds_of, describe_bounds
 from gostore.explore.result import Exploration
-from gostore.explore.sampling.fault_sampler import NO_CYCLE
 from gostore.explore.sampling.session import sampling_budget
-from gostore.explore.timing.running_clocks import NEEDS_STOPPED_CLOCKS
+from gostore.problems.problem import Problem
 from gostore.protocol.assumptions import describe_broken
 
 Instance = tuple[Specification, list[Findings]]
@@ -35,10 +37,12 @@ def clean_verdict(
     wall_s: float,
     *,
     runs_min: int,
+    problem: Problem | None,
 ) -> Exploration:
     """Return the result for the ``exhaustive`` search of the small instance, and the random runs of ``instances``.
 
     ``runs_min`` is the number of runs that have ended. It includes those of forks that an interrupt has cut off.
+    ``problem`` has made the workloads, unless the user has given them.
     """
     sampled = [parts[-1] for _, parts in instances]
     specs = [spec for spec, _ in instances] or [exhaustive.spec]
@@ -49,12 +53,16 @@ def clean_verdict(
     runs = max(runs, runs_min) if stopped else runs
     size = f"{plural(runs, 'random run')} (seed {seed!r}{length})"
     entries = [Approximation(Cause.LIMIT, stopped), *_gaps_of(sampled), *_unconfirmed(exhaustive, instances)]
-    record = Approximations(_with_one_witness(entries))
+    # Each instance has its own witness of a stall, and one suffices.
+    stalls = [entry for entry in entries if isinstance(entry.text, LongStall)]
+    record = Approximations(entry for entry in entries if entry not in stalls)
     record.extend(deadlines.doubts())
     gaps = record.text()
+    record = Approximations([*stalls[:1], *record])
     record.add(Cause.SAMPLING, f"no violation in {size}, which cannot show that a property holds")
     tried = Tried.together(filter(None, [exhaustive._tried, *(findings.tried for findings in sampled)]))
-    untried = describe_untried(largest, tried)
+    untried = (*describe_untried(largest, tried), *describe_unseen(largest, tried, problem))
+    idle = _idle_properties(specs, sampled, tried)
     witnesses = {
         part.witness.trace.token.properties.sometimes: part.witness
         for _, parts in instances
@@ -62,15 +70,17 @@ def clean_verdict(
         if part.witness
     }
 
-    properties = join_properties(name for spec in specs for name in describe_properties(spec))
-    verdict = [f"No violation in {size}, which is no proof.", properties and f"Checked: {properties}."]
+    properties = join_properties(name for spec in specs for name in describe_properties(spec, without=idle))
+    verdict = [f"No violation in {size}, which is no proof."]
+    verdict += [f"A run stalled, and {stall.text}." for stall in stalls[:1]]
+    verdict += [properties and f"Checked: {properties}."]
     verdict += [gaps and f"But {gaps}.", *(witness.sentence for witness in witnesses.values())]
     bounds = [_describe_instances(specs, largest, sampled), _describe_exhaustive(exhaustive), deadlines.describe()]
     lines = [verdict, ["Bounds:", *bounds, describe_broken(largest.broken_assumptions)], [untried_line(untried)]]
     texts = [" ".join(filter(None, sentences)) for sentences in lines if any(sentences)]
     exhaustive_states = exhaustive.states if clock_error_of(exhaustive.spec) is None else 0
     checked = CheckCoverage(
-        tuple(dict.fromkeys(name for findings in sampled for name in findings.properties)),
+        tuple(dict.fromkeys(name for findings in sampled for name in findings.properties if name not in idle)),
         bounds_of(largest, sampling_budget(largest)) | {"mode": "random", "seed": seed},
         {"states": steps, "executions": runs, "exhaustive_states": exhaustive_states},
         tuple(record),
@@ -96,21 +106,19 @@ def _unconfirmed(exhaustive: Exploration, instances: Sequence[Instance]) -> Iter
     """Return the failures, cycles and witnesses that any of the searches has seen, but has not confirmed."""
     entries = [entry for _, parts in instances for part in parts for entry in part.approximations]
     searched = [Approximation(Cause(cause), text) for cause, text in exhaustive.checked.approximations]
-    # The exhaustive search is short on purpose, so a goal that it had no time for casts no doubt.
-    searched = [entry for entry in searched if UNFINISHED_START not in entry.text]
     is_skipped = clock_error_of(exhaustive.spec) is not None  # It has then decided no goal, which casts no doubt.
     entries += [entry for entry in searched if not (is_skipped and entry.cause is Cause.UNDECIDED)]
-    causes = (Cause.NOT_REPRODUCED, Cause.SIMULATION, Cause.UNDECIDED)
-    return [entry for entry in entries if entry.cause in causes or entry.text == NEEDS_STOPPED_CLOCKS]
+    return filter(is_suspicion, entries)
 
 
-def _with_one_witness(entries: Iterable[Approximation]) -> Iterable[Approximation]:
-    """Leave out the doubts that differ from an earlier one only in their witness. Each instance has its own."""
-    firsts: dict[tuple[Cause, str], Approximation] = {}
-    for entry in entries:
-        without_witness, _, _ = entry.text.partition(NO_CYCLE)
-        firsts.setdefault((entry.cause, without_witness), entry)
-    return firsts.values()
+def _idle_properties(specs: Sequence[Specification], sampled: Sequence[Findings], tried: Tried) -> set[str]:
+    """Return the names of the properties that had nothing to judge in any instance."""
+    functions = {name_of(one): (one, spec) for spec in specs for one in (*spec.invariants, *spec.goals)}
+    is_unused = partial(is_idle, has_requests=bool(tried.requests), has_deliveries=tried.deliveries)
+    of_views = {name: (view_function_of(one), spec) for name, (one, spec) in functions.items()}
+    idle = {name for name, (function, spec) in of_views.items() if function and is_unused(function, spec)}
+    checks = {spec.check_name for spec in specs if spec.check is not None}
+    return idle | checks.difference(*(findings.properties for findings in sampled))
 
 
 def _describe_instances(specs: Sequence[Specification], largest: Specification, sampled: Sequence[Findings]) -> str:

@@ -33,9 +33,9 @@ from gostore.core.errors import ConfigError
 from gostore.core.plural import plural
 from gostore.explore.bugs.batches import BatchSampler
 from gostore.explore.findings import FailureKind, Findings, Violation
-from gostore.explore.limits import SearchLimits
+from gostore.explore.limits import SHRINKING_OVERTIME, SearchLimits
 from gostore.explore.memory_limit import MemoryLimit
-from gostore.explore.model.approximations import Approximation, Cause
+from gostore.explore.model.approximations import Approximation, Cause, is_suspicion
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.loaded_classes import loaded_classes_released
 from gostore.explore.model.object_states import NODES_MAX
@@ -48,7 +48,6 @@ from gostore.explore.sampling.sampler import Found
 from gostore.explore.sampling.scheduler import SEED_BITS
 from gostore.explore.sampling.session import NewSampler, RandomSession
 from gostore.explore.search_config import Setup, setup_for
-from gostore.explore.timing.running_clocks import NEEDS_STOPPED_CLOCKS
 from gostore.problems.declaration import declared_problem
 from gostore.problems.patience import Disturbances, describe_wait, timely_instance, with_deadline
 from gostore.problems.problem import GOAL
@@ -263,6 +262,7 @@ class DeadlineStage:
     def perform(self, runs: float, end_s: float) -> None:
         """Try up to so many ``runs``, until one is wrong. Only the first may begin after the time ``end_s``."""
         runs = min(runs, RUNS_MAX)
+        latest_s = end_s + SHRINKING_OVERTIME * self._sampler.limit_s
         for number in count():
             seed = f"{self._sampler.instances.seed} timely {number}"
             if (spec := self._instance(Random(seed), number)) is None:
@@ -273,7 +273,7 @@ class DeadlineStage:
                 return has_had_its_share or self.stall is not None or time.monotonic() >= end_s
 
             try:
-                findings = self._findings(spec, seed, partial(_TimelySampler, self), is_done)
+                findings = self._findings(spec, seed, partial(_TimelySampler, self), is_done, latest_s)
             except ConfigError:  # Only a run shows that a class uses the oracle for crashes, which rules out time.
                 self._is_refused = True
                 return
@@ -321,7 +321,12 @@ class DeadlineStage:
         return replace(findings, violation=findings.violation._replace(text=text, hint=hint))
 
     def _findings(
-        self, spec: Specification, seed: str, new_sampler: NewSampler, is_done: Callable[[RandomSession], bool]
+        self,
+        spec: Specification,
+        seed: str,
+        new_sampler: NewSampler,
+        is_done: Callable[[RandomSession], bool],
+        end_s: float = math.inf,
     ) -> Findings:
         config = setup_for(spec)
         self.spec = spec.replace(crashes=config.spec.crashes)  # The budgets of layers are known only after the start.
@@ -330,7 +335,7 @@ class DeadlineStage:
 
         def attempt() -> list[Findings]:
             limits = SearchLimits(
-                math.inf, sys.maxsize, None, memory, self._sampler.interrupts, config.parts.work, is_quiet=True
+                end_s, sys.maxsize, None, memory, self._sampler.interrupts, config.parts.work, is_quiet=True
             )
             return RandomSession(config, budget, seed, limits, new_sampler).run(is_done)
 
@@ -339,6 +344,8 @@ class DeadlineStage:
 
     def describe(self) -> str:
         """Return the sentence of a clean verdict on these runs, or ""."""
+        if self.parts and not self.runs:
+            return "No deadline was checked, as the search had no time left."
         if not self.runs:
             return "No deadline was checked, as the class cannot run with measured time." if self._is_refused else ""
         runs = plural(self.runs, "further run")
@@ -346,12 +353,8 @@ class DeadlineStage:
 
     def doubts(self) -> list[Approximation]:
         """Return the suspicions that the runs have neither confirmed nor excluded."""
-        return [entry for part in self.parts for entry in part.approximations if _is_doubt(entry)]
+        return [entry for part in self.parts for entry in part.approximations if is_suspicion(entry)]
 
 
 def _are_enough(runs: int, steps: int, runs_max: float) -> bool:
     return runs >= runs_max or steps >= STEPS_PER_RUN * runs_max
-
-
-def _is_doubt(entry: Approximation) -> bool:
-    return entry.cause in (Cause.UNDECIDED, Cause.NOT_REPRODUCED) or entry.text == NEEDS_STOPPED_CLOCKS

@@ -11,10 +11,13 @@ from gostore.core.errors import ConfigError
 from gostore.core.usage_hints import class_hint
 from gostore.explore.model.object_states import NODES_MAX
 from gostore.problems.declaration import declared_problem, problem_of
-from gostore.problems.given_nodes import Size, count_of, size_from
+from gostore.problems.given_nodes import Size, size_from
+from gostore.problems.problem import Problem
 from gostore.problems.scenarios import first_view, sizes_of, specification_for
+from gostore.problems.workloads import final_reads
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.roles import Role, roles_in
+from gostore.protocol.rounds import SYNCHRONOUS
 
 FINAL_CRASHES_SHARE: Final = 0.25
 """The share of instances of a crash-recovery class in which crashed nodes stay down, so that the fault lasts."""
@@ -25,9 +28,8 @@ TAMPERING_EVERY: Final = 3
 RETRYING_EVERY: Final = 3
 """In one of so many instances, the clients may retry, if the problem promises that a request takes effect once."""
 
-LARGER_SHARE: Final = 0.6
-FEW_REQUESTS_SHARE: Final = 0.5
-"""The shares of the steps for an instance with more than the fewest nodes, and with under two requests per node."""
+FINAL_READERS: Final = tuple(f"final reader {number}" for number in range(1, NODES_MAX + 1))
+"""The clients that send the problem's final reads, each to one node."""
 
 
 class Instances:
@@ -60,12 +62,6 @@ class Instances:
             self.sizes = (size_from(subject, nodes, call="gs.find_bugs", nodes_max=NODES_MAX),)
             declared_problem(subject).refuse_input(first_view(self.small()))
 
-    @property
-    def first_steps(self) -> int | None:
-        """The steps for each instance of the first batch, if the problem prefers many instances to long sessions."""
-        problem = None if self.is_fixed else problem_of(self.subject)
-        return None if problem is None else problem.first_steps
-
     def small(self) -> Specification:
         """Return the instance for the exhaustive search. A state that it cannot reach may need more timers."""
         if self.is_fixed:
@@ -87,17 +83,18 @@ class Instances:
             spec = _with_tampering(spec)
         if (batch + number) % RETRYING_EVERY == RETRYING_EVERY - 1 and declared_problem(self.subject).exactly_once:
             spec = _with_retries(spec)
+        return _with_final_reads(spec, declared_problem(self.subject))
+
+
+def _with_final_reads(spec: Specification, problem: Problem) -> Specification:
+    """Give each node its own client for the final reads, as the others may wait at nodes that are cut off."""
+    reads = final_reads(problem, spec, first_view(spec))
+    if not reads or spec.is_timed or spec.channels == SYNCHRONOUS:
         return spec
-
-    def share_of(self, spec: Specification) -> float:
-        """Return the share of the usual number of steps that the instance ``spec`` deserves.
-
-        Most bugs need only the fewest nodes, but several requests at each of them.
-        """
-        nodes = len(spec.names)
-        share = LARGER_SHARE if nodes > count_of(self.sizes[0]) else 1.0
-        requests = sum(map(len, (spec.ask or {}).values()))
-        return share if requests >= 2 * nodes else share * FEW_REQUESTS_SHARE
+    by_node: dict[str, list[Any]] = {}
+    for read in reads * 2:  # A run may go on after its first final reads.
+        by_node.setdefault(read[0], []).append(read)
+    return spec.replace(ask={**(spec.ask or {}), **dict(zip(FINAL_READERS, by_node.values(), strict=False))})
 
 
 def _with_retries(spec: Specification) -> Specification:

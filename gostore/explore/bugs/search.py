@@ -24,11 +24,12 @@ from gostore.explore.bugs.deadlines import DeadlineStage
 from gostore.explore.bugs.instances import Instances, clock_error_of
 from gostore.explore.bugs.parallel import ForkedBatches
 from gostore.explore.bugs.spawned import SpawnedBatches, pack_subject
-from gostore.explore.diagnosis.step_text import RETRY_MARK
+from gostore.explore.counterexample_token import budget_of
 from gostore.explore.findings import Findings, Violation
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.model.approximations import Cause
+from gostore.explore.model.step import StepKind
 from gostore.explore.progress import SHOWN_LIMIT_S_MAX
 from gostore.explore.remedies import SearchOptions
 from gostore.explore.report import build_result
@@ -36,6 +37,9 @@ from gostore.explore.result import Exploration
 from gostore.explore.run import search
 from gostore.explore.sampling.fault_sampler import describe_malformed
 from gostore.explore.sampling.session import only_seeks_witnesses, sampling_budget
+from gostore.explore.trace import Trace
+from gostore.explore.walk import Walk
+from gostore.problems.declaration import declared_problem
 from gostore.protocol.topology import is_graph
 from gostore.system.browser import IN_TAB
 from gostore.system.gc_tuning import fewer_collections
@@ -122,7 +126,10 @@ class BugSearch:
             return self._violated(deadlines.spec, deadlines.parts[-1:], [*sampled, *deadlines.parts], wall_s)
         instances = [(self._sampler.spec_of(report), report.parts) for report in reports]
         stopped = INTERRUPTED if self._interrupts.has_occurred else ""
-        return clean_verdict(exhaustive, instances, deadlines, self._seed, stopped, wall_s, runs_min=self._runs_so_far)
+        problem = None if self._instances.is_fixed else declared_problem(self._instances.subject)
+        return clean_verdict(
+            exhaustive, instances, deadlines, self._seed, stopped, wall_s, runs_min=self._runs_so_far, problem=problem
+        )
 
     def _search_exhaustively(self) -> Exploration:
         limit_s = min(EXHAUSTIVE_SHARE * self._limit_s, EXHAUSTIVE_S_MAX)
@@ -216,9 +223,21 @@ def _is_violated(reports: list[Report]) -> bool:
 def _with_retry_hint(violation: Violation) -> Violation:
     """Say why a client retries in the counterexample, if one does. The user has not asked for such clients."""
     assert violation.trace is not None
-    if not any(RETRY_MARK in step for step in violation.trace.steps):
+    if not _has_retry(violation.trace):
         return violation
     return violation._replace(hint=f"{violation.hint} {RETRY_HINT}".lstrip())
+
+
+def _has_retry(trace: Trace) -> bool:
+    """Return whether a client of ``trace`` sends a request while it waits for a reply."""
+    token = trace.token
+
+    def finds_retry() -> bool:
+        walk = Walk(trace.setup.rules(token.network, budget_of(token.steps), token.answers))
+        requests = (step for step in walk.along(map(walk.step_of, token.steps)) if step.kind == StepKind.REQUEST)
+        return any(walk.rules.clients.is_waiting(walk.state.clients, step.what) for step in requests)
+
+    return bool(trace.setup.spec.retries) and trace.setup.settled(finds_retry)
 
 
 def _validate(limit_s: object, seed: object, runs: object, jobs: object) -> None:

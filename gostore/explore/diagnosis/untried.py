@@ -7,18 +7,28 @@ bare "holds" to exclude them.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Final, NamedTuple
+from itertools import groupby
+from operator import attrgetter
+from typing import Final, NamedTuple, TypeVar
 
 from gostore.check.deliveries import is_delivery_check
+from gostore.check.planned_requests import REQUESTS_MAX
 from gostore.check.specification import Specification
+from gostore.explore.model.step import StepKind
 from gostore.explore.search_config import Setup
+from gostore.problems.problem import Problem
+from gostore.problems.workloads import untried_requests
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.groups import groups_of
+from gostore.usercode.runtime.line_probes import Lines
 
 METHODS_SHOWN: Final = 6
 """The number of methods that a verdict names. It counts the others."""
 
 _CRASH_MODELS: Final = ("crash-stop", "crash-recovery")
+_LOSSY: Final = ("lossy", "lossy-fifo")
+
+K = TypeVar("K")
 
 
 class Tried(NamedTuple):
@@ -31,6 +41,11 @@ class Tried(NamedTuple):
     losses: bool
     retries: bool
     methods: dict[str, bool]
+    faults: frozenset[StepKind]
+    deliveries: bool
+    requests: dict[str, bool]
+    """Whether a request of each planned kind has completed."""
+    lines: dict[Lines, bool]
 
     @classmethod
     def by(cls, config: Setup, *, is_complete: bool = False) -> Tried:
@@ -42,31 +57,59 @@ class Tried(NamedTuple):
         methods = {name: name in log.ran for name in log.known}
         crashes = log.has_crashed or (is_complete and config.spec.crash_budget > 0)
         forgery = any(how not in ("twins", "silent") for how in config.spec.byzantine_nodes.values())
-        losses = config.channels in ("lossy", "lossy-fifo")
-        return cls(crashes, bool(config.byzantine), forgery, losses, bool(config.spec.retries), methods)
+        losses = config.channels in _LOSSY
+        observed = config.observed
+        requests = _merged(
+            {request.kind: number in observed.completed}
+            for client, planned in enumerate(config.asks)
+            for number, request in enumerate(planned, client * REQUESTS_MAX)
+        )
+        return cls(
+            crashes, bool(config.byzantine), forgery, losses, bool(config.spec.retries), methods,
+            frozenset(log.faults), observed.delivered, requests, log.lines.coverage(),
+        )  # fmt: skip
 
     @classmethod
-    def together(cls, parts: Iterable[Tried]) -> Tried:
-        """Return what any of ``parts`` has tried."""
-        total = cls(False, False, False, False, False, {})
-        for part in parts:
-            methods = total.methods | {
-                name: ran or total.methods.get(name, False) for name, ran in part.methods.items()
-            }
-            total = cls(
-                total.crashes or part.crashes,
-                total.byzantine or part.byzantine,
-                total.forgery or part.forgery,
-                total.losses or part.losses,
-                total.retries or part.retries,
-                methods,
-            )
-        return total
+    def together(cls, tried: Iterable[Tried]) -> Tried:
+        """Return what any of several searches has ``tried``."""
+        parts = list(tried)
+        return cls(
+            any(part.crashes for part in parts),
+            any(part.byzantine for part in parts),
+            any(part.forgery for part in parts),
+            any(part.losses for part in parts),
+            any(part.retries for part in parts),
+            _merged(part.methods for part in parts),
+            frozenset(fault for part in parts for fault in part.faults),
+            any(part.deliveries for part in parts),
+            _merged(part.requests for part in parts),
+            _merged(part.lines for part in parts),
+        )
+
+
+def _merged(tables: Iterable[dict[K, bool]]) -> dict[K, bool]:
+    """Return for each key whether it is true in any of the ``tables``."""
+    merged: dict[K, bool] = {}
+    for table in tables:
+        merged |= {key: value or merged.get(key, False) for key, value in table.items()}
+    return merged
 
 
 def describe_untried(spec: Specification, tried: Tried) -> tuple[str, ...]:
     """Return a noun phrase for each thing that the executions of ``spec``, or of others like it, have not tried."""
     return *_faults(spec, tried), *_requests(spec, tried), *_methods(tried)
+
+
+def describe_unseen(spec: Specification, tried: Tried, problem: Problem | None) -> Iterator[str]:
+    """Yield what :func:`describe_untried` omits, for random runs whose bounds the user has not chosen one by one."""
+    yield from _further_faults(spec, tried, is_class=problem is not None)
+    if not tried.requests:
+        yield "requests"
+    yield from (f"a completed request {kind}" for kind, has_completed in tried.requests.items() if not has_completed)
+    yield from () if problem is None else untried_requests(problem, tried.requests)
+    if not tried.deliveries:
+        yield "deliveries, as no node has delivered anything"
+    yield from _lines(tried)
 
 
 def untried_line(untried: Iterable[str]) -> str:
@@ -86,8 +129,37 @@ def _faults(spec: Specification, tried: Tried) -> Iterator[str]:
         yield "Byzantine nodes, which the class declares (pass byzantine=)"
     if tried.byzantine and not tried.forgery:
         yield "messages that no correct node would send"
-    if not tried.losses and any(model.channels in ("lossy", "lossy-fifo") for model in models):
+    if not tried.losses and any(model.channels in _LOSSY for model in models):
         yield "lost messages, which the class declares (leave out channels=)"
+
+
+def _further_faults(spec: Specification, tried: Tried, *, is_class: bool) -> Iterator[str]:
+    models = [assumptions_of(group.protocol) for group in groups_of(spec.protocol, spec.names)]
+    faults = {model.faults for model in models}
+    if not (tried.crashes or spec.crash_budget) and faults.isdisjoint(_CRASH_MODELS):
+        remedy = 'declare gs.assumes(faults="crash-recovery")' if is_class else "pass crashes=1"
+        yield f"crashes ({remedy})" if faults == {None} else "crashes"
+    if tried.crashes:
+        yield "lost disks" if StepKind.RESTART in tried.faults else "restarts"
+    if not tried.byzantine and "byzantine" not in faults:
+        yield "Byzantine nodes"
+    is_named = not tried.losses and any(model.channels in _LOSSY for model in models)
+    if StepKind.LOSE not in tried.faults and not is_named:
+        yield "lost messages"
+    if StepKind.DOUBLE not in tried.faults:
+        yield "duplicated messages"
+    if spec.channels not in ("lossy", "reliable"):
+        yield "reordered messages"
+
+
+def _lines(tried: Tried) -> Iterator[str]:
+    """Yield the lines that never ran of each class, cell or file. Whole methods of the nodes' classes are named."""
+    missed = sorted(lines for lines, ran in tried.lines.items() if not ran and lines.method not in tried.methods)
+    for where, blocks in groupby(missed, attrgetter("where")):
+        spans = [(one.first, one.last) for one in blocks]
+        listed = ", ".join(str(first) if first == last else f"{first}-{last}" for first, last in spans)
+        noun = "line" if spans[0][0] == spans[-1][1] else "lines"
+        yield f"{noun} {listed} of {where}, which no random run reached"
 
 
 def _requests(spec: Specification, tried: Tried) -> Iterator[str]:

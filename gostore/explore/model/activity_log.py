@@ -6,8 +6,10 @@ import inspect
 from types import FunctionType
 from typing import Any, Final, Self, cast
 
+from gostore.explore.model.step import StepKind
 from gostore.protocol.node import Core
 from gostore.usercode.protocol_code import is_protocol_code
+from gostore.usercode.runtime.line_probes import LineLog
 
 _STEP: Final = "__step__"
 
@@ -19,6 +21,9 @@ class ActivityLog:
         self.known: dict[str, None] = {}
         self.ran: set[str] = set()
         self.has_crashed = False
+        self.faults: set[StepKind] = set()
+        """Which of a restart, a loss and a duplicate the random runs have had."""
+        self.lines = LineLog()
 
     def __deepcopy__(self, memo: object) -> Self:
         return self  # All searches of one call share the log.

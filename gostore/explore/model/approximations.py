@@ -56,6 +56,30 @@ class Approximation(NamedTuple):
     text: str
 
 
+class LongStall(str):
+    """The text of an entry about a goal that has stayed false in a long run, although no cycle was found."""
+
+    __slots__ = ()
+
+
+class UnconfirmedRun(str):
+    """The text of an entry about a counterexample that no simulation can have."""
+
+    __slots__ = ()
+
+
+class UnfinishedStart(str):
+    """The text of an entry about a goal for whose search there was no time."""
+
+    __slots__ = ()
+
+
+def is_suspicion(entry: Approximation) -> bool:
+    """Return whether ``entry`` is about a failure or a cycle that a search has seen, but has not confirmed."""
+    causes = (Cause.NOT_REPRODUCED, Cause.SIMULATION, Cause.UNDECIDED)
+    return isinstance(entry.text, UnconfirmedRun) or (entry.cause in causes and type(entry.text) is not UnfinishedStart)
+
+
 class Remedy(NamedTuple):
     """The ``changes`` to the arguments of a search that serve a ``purpose``: ``gs.explore(spec, **remedy.changes)``."""
 

@@ -113,7 +113,9 @@ class PropertyIdUses(IdUses):
     def _called(self, function: Any) -> Any:
         """Hook for the function of a call. It also gives the user's functions hooks, and reorders sets of IDs."""
         if type(function) is functools.partial:  # GoStore's own adapters bind the user's function in this way.
-            args = [self._with_hooks(arg) for arg in function.args]
+            args = [
+                self._called(arg) if type(arg) is functools.partial else self._with_hooks(arg) for arg in function.args
+            ]
             return functools.partial(self._called(function.func), *args, **function.keywords)
         if function is max or function is min:
             # A single argument is an iterable, whose order decides among equal items.

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from gostore.check.builtin_models import Lock
 from gostore.check.custom_model import CustomModel
-from gostore.check.deliveries import CHECKS, DELIVERY_CHECKS, Delivered, agreement
+from gostore.check.deliveries import CHECKS, DELIVERY_CHECKS, Delivered, agreement, order
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.initial_value import EMPTY, FROM_HISTORY, MODELS_OWN, ValueReportingModel, with_initial_value
 from gostore.check.models import REFUSED, BuiltinModel, Call, FrozenValue, Model, State, freeze, model_named
@@ -192,11 +192,15 @@ class LinearizabilityMonitor(RequestMonitor):
         """Each request as a call whose result is not known yet."""
         self._answers: dict[tuple[int, bool, bytes], Call | None] = {}
         """The cached results of :meth:`_call`."""
+        self._starts = _initial_states(self._model, initial)
+        self.first = self._first_state()
+
+    def _first_state(self) -> Any:
         keys = sorted(set(self._keys.values()))
-        starts = [PartialLinearization(state, ()) for state in _initial_states(self._model, initial)]
+        starts = [PartialLinearization(state, ()) for state in self._starts]
         # Several keys must agree on their initial value, so each candidate then has its own group.
         groups = [frozenset(starts)] if len(keys) == 1 else [frozenset([start]) for start in starts]
-        self.first = frozenset(tuple((key, group) for key in keys) for group in groups)
+        return frozenset(tuple((key, group) for key in keys) for group in groups)
 
     def _call(self, request: int, ok: bool, data: bytes) -> Call | None:
         """Convert a request and its reply to a call of the sequential specification; None if it had no effect."""
@@ -220,6 +224,15 @@ class LinearizabilityMonitor(RequestMonitor):
         # without an effect.
         if isinstance(self._model, Lock) and call is not None and self._is_uncertain_holder(call, concurrent):
             call = replace(call, kind=WITHDRAW)
+        if successor := self._extended(known, request, call, concurrent):
+            return successor
+        ask = self._asks[request]
+        answer = f"the result {short(unpack(data))}" if ok else "the rejection"
+        return Rejection(f"no order of the operations explains {answer} of {ask.client}'s {ask.kind}")
+
+    def _extended(self, known: Any, request: int, call: Call | None, concurrent: tuple[int, ...]) -> Any:
+        """Return the state after the reply ``call``, or a false value if no linearization agrees with it."""
+        key = self._keys[request]
         possible: set[Linearizations] = set()
         # Keys are independent, so only the linearizations of this request's key change.
         for by_key in map(dict, known):
@@ -228,10 +241,6 @@ class LinearizabilityMonitor(RequestMonitor):
             )
             if by_key[key]:  # Otherwise, the reply has ruled out this initial value.
                 possible.add(tuple(by_key.items()))
-        if not possible:
-            ask = self._asks[request]
-            answer = f"the result {short(unpack(data))}" if ok else "the rejection"
-            return Rejection(f"no order of the operations explains {answer} of {ask.client}'s {ask.kind}")
         return frozenset(possible)
 
     def _is_uncertain_holder(self, release: Call, others: tuple[int, ...]) -> bool:
@@ -350,7 +359,7 @@ def _operations(
 
 
 class DeliveryMonitor(PropertyMonitor):
-    """Monitors a safety property of deliveries: total order, no duplicates, or a user-defined check."""
+    """Monitors a safety property of deliveries: no duplicates, or a user-defined check."""
 
     first: Any = ()
 
@@ -392,6 +401,29 @@ class DeliveryMonitor(PropertyMonitor):
             else:
                 violation = CHECKS[self._check](delivered)
                 self._results[known] = violation.text if violation else ""
+        return self._results[known]
+
+
+class OrderMonitor(DeliveryMonitor):
+    """Monitors total order. Among a node's deliveries, empty bytes mark a crash; no serialized value is empty."""
+
+    reads_submissions = True
+
+    def crashed(self, known: Any, node: int) -> Any:
+        marked = tuple((one, (*values, b"") if one == node and values[-1] else values) for one, values in known)
+        return known if marked == known else marked
+
+    def _violation_in(self, known: DeliveryState) -> str:
+        if known not in self._results:
+            deliveries: list[DeliveredValue] = []
+            restarts = []
+            for name, data in ((self._names[node], data) for node, values in known for data in values):
+                if data:
+                    deliveries.append(DeliveredValue(name, unpack(data, self.classes)))
+                else:
+                    restarts.append((name, len(deliveries)))
+            violation = order(deliveries, restarts)
+            self._results[known] = violation.text if violation else ""
         return self._results[known]
 
 
@@ -565,6 +597,7 @@ def make_monitor(
     initial: Any = FROM_HISTORY,
     kinds: Mapping[str, str | None] | None = None,
     observed: Observations | None = None,
+    linearizability: type[LinearizabilityMonitor] = LinearizabilityMonitor,
 ) -> PropertyMonitor:
     """Create the monitor that evaluates the property ``check``, such as ``"lock"``, step by step.
 
@@ -575,10 +608,12 @@ def make_monitor(
     name = check if isinstance(check, str) else ""  # The user's own checks and models have no name.
     if name == "agreement":
         return AgreementMonitor(names, observed)
+    if CHECKS.get(name) is order:
+        return OrderMonitor(name, names, observed)
     if isinstance(check, Delivered) or name in CHECKS:
         return DeliveryMonitor(check if isinstance(check, Delivered) else name, names, observed)
     if isinstance(check, CustomModel) or name in NAMES:
-        return LinearizabilityMonitor(
+        return linearizability(
             check if isinstance(check, CustomModel) else name, asks, initial=initial, kinds=kinds, observed=observed
         )
     raise BadRequest(

@@ -38,7 +38,7 @@ from gostore.explore.model.copying.state_recipes import (
     checksum_of,
 )
 from gostore.explore.model.durations import draws_only_durations
-from gostore.explore.model.fixed_random import KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
+from gostore.explore.model.fixed_random import EXACT, KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
 from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
@@ -640,11 +640,15 @@ class LocalCallbacks:
         self._untracked = HiddenStateFound(what)
         raise self._untracked
 
+    def _shifts_clocks(self, core: Core) -> bool:
+        """Return whether the runs have exact times, with the clock error that the node's own class declares."""
+        return self._answers.kind == EXACT and "clock_error_s" in dict(declaration_of(core.cls))
+
     def _finish(self, instance: NodeInstance, batches: list[list[Action]], origin: _Origin | None) -> CallbackResult:
         """Store the state that a callback has left, unless it has failed, and return the callback's result."""
         if instance.core.failed:
             return CallbackResult(-1, batches)
-        if self._uses_clock and _allows_clock_error(instance.core):
+        if self._uses_clock and _allows_clock_error(instance.core) and not self._shifts_clocks(instance.core):
             self.record(Cause.CLOCK, EQUAL_CLOCKS)
         number = self._remember(instance, origin, batches)
         # The work is counted even if a cache has known the state, because its pickle depends on the hash seed.

@@ -12,6 +12,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.run_records import Answered, Crash, Delivery, Entry, Records, RecordSource, Requested
+from gostore.explore.model.approximations import Approximations, Cause
 from gostore.explore.model.node_instance import HiddenStateFound
 from gostore.protocol.node import Deliver, Reply
 from gostore.protocol.request_identity import RequestNumber
@@ -52,7 +53,9 @@ class RecordMonitor:
         classes: ClassTable,
         byzantine: Collection[str],
         start: SimProtocolCluster | None,
+        approximations: Approximations,
     ) -> None:
+        self._approximations = approximations
         self.detail = detail
         self.names = names
         self.byzantine = byzantine
@@ -60,6 +63,11 @@ class RecordMonitor:
         self._requests = {number: Requested(one.id[0], kind, args) for number, (one, kind, args) in requests.items()}
         self._earlier: Records = {} if start is None else self._records_of(start)
         self._decoded: dict[tuple[str, PackedRecord], Sequence[Entry]] = {}
+
+    def note_memory(self, problem: str) -> None:
+        """Note that a property of the ``problem`` with this name has changed its attributes."""
+        text = f"{problem} remembers earlier states, which only simulations and random runs let it do"
+        self._approximations.add(Cause.UNEVALUATED, text)
 
     def _records_of(self, start: SimProtocolCluster) -> Records:
         """Return the records of a simulation, with the effects that are on their way or wait for a save."""
@@ -121,6 +129,7 @@ class StateRecords(RecordSource):
     def __init__(self, monitor: RecordMonitor, packed: Sequence[PackedRecord]) -> None:
         self._monitor = monitor
         self._packed = packed
+        self.on_memory = monitor.note_memory
 
     def whole(self) -> Records:
         return self._with_detail(Detail.WHOLE)

@@ -60,7 +60,7 @@ class Abstraction:
         sizes: AbstractState = {}
         integers: dict[str, Sequence[int | None]] = {}
         lists: dict[str, list[list[Any]]] = {}
-        for name, values in _values_by_name(objects):
+        for name, values in values_by_name(objects):
             types = tuple(map(type, values))
             feature = self._features.get(types) or self._learn(types)
             column = feature(values)
@@ -108,7 +108,7 @@ class Abstraction:
         return columns
 
 
-def _values_by_name(objects: Mapping[str, Any]) -> Iterator[tuple[str, tuple[Any, ...]]]:
+def values_by_name(objects: Mapping[str, Any]) -> Iterator[tuple[str, tuple[Any, ...]]]:
     """Return the name of each attribute with its values at the nodes. A node that lacks the attribute has None."""
     by_node = [_attributes(holder, DEPTH_MAX) for holder in objects.values()]
     names: dict[str, Any] = {}
@@ -174,7 +174,7 @@ def _length_ranks(lists: Sequence[list[Any] | None]) -> Column:
 
 
 def _record_ranks(records: Sequence[object]) -> Column:
-    keys = [_order_of(record, DEPTH_MAX) for record in records]
+    keys = [order_of(record, DEPTH_MAX) for record in records]
     return _ranks(tuple(keys))
 
 
@@ -184,7 +184,7 @@ def _equal_counts(strings: Sequence[str | None]) -> Column:
 
 def _last_record_ranks(lists: Sequence[list[Any]]) -> Column:
     """Rank the lists by the first field of their last records, such as a term."""
-    first_fields = [_order_of(one[-1], 0)[:1] if one else None for one in lists]
+    first_fields = [order_of(one[-1], 0)[:1] if one else None for one in lists]
     return _ranks(tuple(first_fields))
 
 
@@ -192,7 +192,7 @@ def _diverged_counts(lists: Sequence[list[Any]]) -> Column:
     """Return from how many others each list has diverged: neither is a prefix of the other."""
     counts = [0] * len(lists)
     for (first, one), (second, other) in combinations(enumerate(lists), 2):
-        if one and other and not _agree(one[: len(other)], other[: len(one)]):
+        if one and other and not are_equal(one[: len(other)], other[: len(one)]):
             counts[first] += 1
             counts[second] += 1
     return tuple(counts)
@@ -203,17 +203,18 @@ def _count_agreeing(own: list[Any], length: int, lists: Sequence[list[Any]]) -> 
     if not length:
         return len(lists)
     prefix = own[:length]
-    return sum(other is own or _agree(prefix, other[:length]) for other in lists)
+    return sum(other is own or are_equal(prefix, other[:length]) for other in lists)
 
 
-def _agree(one: list[Any], other: list[Any]) -> bool:
+def are_equal(one: list[Any], other: list[Any]) -> bool:
+    """Return whether two lists of the user's values are equal."""
     try:
         return one == other
     except Exception:  # The user's values may refuse a comparison, as arrays do.
         return len(one) == len(other)
 
 
-def _order_of(record: object, depth: int) -> tuple[tuple[int, str], ...]:
+def order_of(record: object, depth: int) -> tuple[tuple[int, str], ...]:
     """Return a sort key for the integers and strings with which a record begins, such as the two parts of a ballot.
 
     The key includes those of inner records down to ``depth``, such as the ballot of a vote.
@@ -225,7 +226,7 @@ def _order_of(record: object, depth: int) -> tuple[tuple[int, str], ...]:
         elif type(value) is str:
             key.append((0, value))
         elif depth and (isinstance(value, tuple) or is_dataclass(value)):
-            key += _order_of(value, depth - 1)
+            key += order_of(value, depth - 1)
         else:
             break
     return tuple(key)

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.network import Network
+from gostore.explore.model.step import StepKind
 
 
 class Packet(NamedTuple):
@@ -26,13 +27,13 @@ class Channels:
     A lossy network can deliver any packet that was ever sent, so it ``has_silent_losses``: a scheduler just calls
     :meth:`forget`. ``sent`` has these packets by (sender, receiver, label), and then by content. If the network
     ``counts_copies``, as time and properties of messages require, each loss and each duplicate is a step instead.
-    ``is_calm`` says that no message between running nodes was lost or duplicated.
+    ``faults`` says whether a message between running nodes was lost, and whether one was duplicated.
     """
 
     def __init__(self, rules: Rules, *, counts_copies: bool) -> None:
         self.in_flight: list[Packet] = []
         self.sent: dict[tuple[int, int, str], dict[bytes, Packet]] = {}
-        self.is_calm = True
+        self.faults: set[StepKind] = set()
         self.has_silent_losses = rules.network.is_lossy and not counts_copies
         self.keeps_duplicates = rules.network.is_lossy and counts_copies
         self.has_loss_steps = rules.steering.has_lossy_queues or self.keeps_duplicates
@@ -70,14 +71,14 @@ class Channels:
         packet = earlier.get(wanted.data) or next(reversed(earlier.values()))
         if copy := self._removed([one for one in self.in_flight if one[:4] == packet[:4]]):
             return copy
-        self.is_calm = False
+        self.faults.add(StepKind.DOUBLE)
         return packet
 
     def duplicate(self, wanted: Packet) -> Packet | None:
         """Return the packet that arrives in place of ``wanted`` and also stays in flight, or None if none can."""
         if not self.keeps_duplicates or not (candidates := self._similar(wanted)):
             return None
-        self.is_calm = False
+        self.faults.add(StepKind.DOUBLE)
         return candidates[0]
 
     def lose(self, wanted: Packet, down: Collection[int]) -> Packet | None:
@@ -89,7 +90,8 @@ class Channels:
         if to in down:
             return self._removed(candidates)
         if self.has_loss_steps:
-            self.is_calm &= not candidates
+            if candidates:
+                self.faults.add(StepKind.LOSE)
             return self._removed(candidates)
         if sender not in down:
             return None
@@ -98,7 +100,8 @@ class Channels:
 
     def forget(self, kept: list[Packet]) -> None:
         """Let a lossy network lose all packets in flight but those that are ``kept``."""
-        self.is_calm &= len(kept) == len(self.in_flight)
+        if len(kept) < len(self.in_flight):
+            self.faults.add(StepKind.LOSE)
         self.in_flight = kept
 
     def drop_to(self, down: Collection[int]) -> None:

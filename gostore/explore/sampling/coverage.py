@@ -34,6 +34,9 @@ VIEWS_COMPARED: Final = 3
 CANDIDATES: Final = 6
 """An execution continues the situation with the least effort among so many random ones, of each of so many views."""
 
+RAREST_AMONG: Final = 40
+"""The number of random situations among which the least visited counts as one of the rarest."""
+
 
 class Checkpoint(NamedTuple):
     """The ``moves`` of an execution, its packets ``in_flight``, and the ``cast`` of its phases.
@@ -45,6 +48,8 @@ class Checkpoint(NamedTuple):
     in_flight: tuple[Packet, ...]
     cast: Cast
     cost: tuple[int, int]
+    instance: int = 0
+    """The number of its instance, if a search has several."""
 
     @classmethod
     def of(cls, execution: Execution, cast: Cast) -> Self:
@@ -105,6 +110,10 @@ class _Views:
         candidates = (situation for view in views for situation in rng.choices(view, k=CANDIDATES))
         return min(candidates, key=attrgetter("effort"))
 
+    def rarest(self, rng: Random) -> _Situation:
+        situations = rng.choices(list(self._by_key.values()), k=RAREST_AMONG)
+        return min(situations, key=attrgetter("visits"))
+
 
 class Coverage:
     """The situations that a search has reached. Its length counts those of one or two features."""
@@ -159,6 +168,14 @@ class Coverage:
         weight = sum(feature.weight for feature in features)
         columns = [feature.column for feature in features]
         return self._joined.situation(names, weight, frozenset(zip(*columns, strict=True)), checkpoint)
+
+    def choose_rarest(self, rng: Random) -> Checkpoint | None:
+        """Return a checkpoint of one of the rarest values of a single feature, or None if there is none."""
+        if not self._singles.count:
+            return None
+        situation = self._singles.rarest(rng)
+        situation.visits += 1
+        return rng.choice((situation.cheapest, situation.latest))
 
     def choose(self, rng: Random) -> Checkpoint | None:
         """Return a checkpoint of a rare situation, or None if there is none."""

@@ -13,6 +13,7 @@ from gostore.explore.limits import SearchLimits
 from gostore.explore.liveness.counterexample import build_counterexample
 from gostore.explore.liveness.trace_verdict import Stall
 from gostore.explore.model.global_state import Budget, GlobalState, Step, ViolationFound
+from gostore.explore.model.step import StepKind
 from gostore.explore.sampling.sampler import Found, Sampler, subject_of_goal
 from gostore.explore.sampling.simulation import SeededRuns, SimulatedRun
 from gostore.explore.search.state_checker import is_reached_in, violation_in
@@ -22,6 +23,8 @@ from gostore.explore.walk import state_after
 
 SIMULATED_STEPS: Final = (100, 300, 2_000)
 """The lengths of simulated runs. Most bugs are near the start, where short runs try more conditions."""
+
+_FAULTS: Final = (StepKind.RESTART, StepKind.LOSE, StepKind.DOUBLE)
 
 
 class ExactSampler(Sampler):
@@ -51,6 +54,7 @@ class ExactSampler(Sampler):
         except ViolationFound as error:
             yield self._shortened(run.steps, error.kind)
             return
+        self.config.parts.log.faults.update(step.kind for step in run.steps if step.kind in _FAULTS)
         if found := self._deadlock(run) or self._stall(run):
             yield found
 

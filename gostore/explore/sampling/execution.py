@@ -10,7 +10,7 @@ is skipped, and a similar message or timer stands in for one that does not exist
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -69,8 +69,12 @@ class System:
     sought: Sequence[Predicate] = ()
     reads_messages: bool = False
     byzantine: Sequence[int] = ()
+    final_readers: Collection[int] = ()
+    """The clients whose requests a scheduler keeps for the end of a run."""
     on_malformed: Callable[[BadRequest], None] | None = None
     """Receives the check's error for a malformed reply. Without it, the error ends the search."""
+    may_remember: bool = False
+    """Whether an invariant may keep state, so that it must see every state of an execution."""
     steps: int = 0
     """The number of steps that all executions have taken."""
     has_timers: bool = False
@@ -100,7 +104,7 @@ class System:
         for number, move in enumerate(moves[first:], first):
             if execution.ending is not None:
                 break
-            execution.is_known = number < known
+            execution.is_known = number < known and not self.may_remember
             execution.take(move)
         execution.is_known = False
         return execution
@@ -121,7 +125,11 @@ class Execution:
         self.steps: list[TokenStep] = []
         self.outputs: set[Hashable] = set()
         self.sent: list[Packet] = []
+        self.results: set[Hashable] = set()
+        """The distinct replies and delivered values so far."""
         self.ending: str | Predicate | None = None
+        self.violation = ""
+        """The description of a violated invariant."""
         self.channels = Channels(rules, counts_copies=system.counts_copies)
         self.timers = [self._new_timers(move.node) for move in starts]
         self.down: list[int] = []
@@ -399,6 +407,7 @@ class Execution:
 
     def _observe(self, node: int, visible: VisibleEffects) -> None:
         self.outputs.add(RESULT)
+        self.results.update(visible.replies, visible.delivered)
         try:
             successor = self._rules.clients.after_effects(self.clients, node, visible)
         except BadRequest as error:
@@ -436,7 +445,8 @@ class Execution:
             return
         objects = self._nodes.objects()
         messages = self.messages()
-        if system.invariants and system.invariants.violation(objects, messages):
+        if system.invariants and (violation := system.invariants.violation(objects, messages)):
+            self.violation = violation
             self.ending = "always"
             return
         for predicate in system.sought:

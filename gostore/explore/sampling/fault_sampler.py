@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from random import Random
@@ -12,14 +13,15 @@ from gostore.check.witnesses import with_witness
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.explore.limits import SearchLimits
-from gostore.explore.model.approximations import Approximation, Cause
+from gostore.explore.model.approximations import Approximation, Cause, LongStall
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.node_instance import HiddenStateFound
 from gostore.explore.model.observations import AssumptionRevised
 from gostore.explore.model.record_monitor import RECORDS, Detail
+from gostore.explore.model.step import StepKind
 from gostore.explore.properties import describe_undecided
 from gostore.explore.sampling import model_checks
-from gostore.explore.sampling.execution import MALFORMED, PRUNED, Execution, System
+from gostore.explore.sampling.execution import MALFORMED, PRUNED, Execution, Move, System
 from gostore.explore.sampling.healing import Healing, Moment
 from gostore.explore.sampling.live_nodes import LiveNodes, can_run_live
 from gostore.explore.sampling.model_nodes import ModelNodes
@@ -28,9 +30,10 @@ from gostore.explore.sampling.outages import TimedSearch
 from gostore.explore.sampling.random_search import RandomSearch
 from gostore.explore.sampling.sampler import Found, Sampler
 from gostore.explore.sampling.scheduler import SEED_BITS
-from gostore.explore.sampling.shrinking import shrink
+from gostore.explore.sampling.shrinking import STEPS_MAX, Test, shrink
 from gostore.explore.sampling.timed_execution import TimedSystem
 from gostore.explore.search_config import PARTS_MAX, Setup
+from gostore.problems.run_copies import may_remember
 from gostore.usercode.runtime.output_capture import ROUTING
 
 HEALING_SHARE: Final = 0.1
@@ -61,9 +64,6 @@ CLIENT_STATES_MAX: Final = 100_000
 
 MISMATCHES_MAX: Final = 3
 """The number of wrong executions that are shrunk in vain, because the model does not reproduce them."""
-
-NO_CYCLE: Final = "no cycle was found that keeps it false for ever"
-"""The end of the doubt about a goal that has stayed false. Only the witness follows."""
 
 T = TypeVar("T")
 
@@ -110,7 +110,7 @@ class FaultSampler(Sampler):
         if config.spec.prune is not None:  # A verdict says so if the initial state is pruned.
             self._in_model(lambda: self.rules.prunes(self.rules.first()))
         if self._is_live:
-            rules = self.new_rules()
+            rules = self.new_rules(keeps_one_order=True)
             # Unlike ``config.invariants``, these do not follow the uses of unique IDs, which are plain numbers here.
             invariants = Invariants(config.spec.invariants, config.names, self._note_skipped)
             nodes = LiveNodes(config, rules.nodes, self._track_clock)
@@ -119,10 +119,14 @@ class FaultSampler(Sampler):
             self._system = system_class(rules, nodes, config.names, invariants, reads_messages=reads_messages)
         else:
             self._system = System(self.rules, ModelNodes(self.rules), config.names, config.invariants)
+        self._system.may_remember = any(map(may_remember, config.spec.invariants))
         self._system.sought = self.sought
         self._system.byzantine = [config.names.index(name) for name in config.spec.byzantine_nodes]
         if "tampering" in config.spec.byzantine_nodes.values():
             self._system.on_malformed = self._note_malformed
+        return self._new_search()
+
+    def _new_search(self) -> RandomSearch:
         search_class = TimedSearch if isinstance(self._system, TimedSystem) else RandomSearch
         return search_class(self._system, self._rng, self._count_steps)
 
@@ -173,12 +177,8 @@ class FaultSampler(Sampler):
     def has_stepped(self) -> bool:
         return self._search is not None and self._system.has_stepped
 
-    @property
-    def is_stagnant(self) -> bool:
-        return self._search is not None and self._search.is_stagnant
-
     def doubts(self) -> list[Approximation]:
-        texts = [describe_undecided(*item) for item in self._false_goals.items()]
+        texts = [LongStall(describe_undecided(*item)) for item in self._false_goals.items()]
         own = [Approximation(Cause.UNDECIDED, text) for text in texts]
         return own + super().doubts()
 
@@ -186,12 +186,11 @@ class FaultSampler(Sampler):
         self._search = self._search or self._begin()
         system = self._system
         if self._is_live and len(system.rules.clients.states) > CLIENT_STATES_MAX:
-            system.rules = self.new_rules()
+            system.rules = self.new_rules(keeps_one_order=True)
         with ROUTING:  # Otherwise, each callback replaces the standard streams again.
             execution = self._search.sample()
-            if execution.crashes_left < system.rules.budget.crashes:
-                self.config.parts.log.has_crashed = True
             healing = self._healed(execution)
+        self._note_faults(execution)
         self.limits.states += system.steps - self._counted
         self._counted = system.steps
         found = None
@@ -199,9 +198,25 @@ class FaultSampler(Sampler):
             found = self._shrunk(execution)
         elif healing is not None:
             found = self._missing_progress(healing)
+        self.limits.end_overtime()
         self._counted = system.steps  # Shrinking does not count towards the limit.
         if found is not None:
             yield found
+
+    def _note_faults(self, execution: Execution) -> None:
+        log = self.config.parts.log
+        log.has_crashed |= execution.crashes_left < self._system.rules.budget.crashes
+        log.faults |= execution.channels.faults
+        if execution.has_restarted:
+            log.faults.add(StepKind.RESTART)
+
+    def _shrink(
+        self, moves: Sequence[Move], test: Test, *, tries_other_endings: bool = False, steps_max: int = STEPS_MAX
+    ) -> list[Move]:
+        end_s = self.limits.begin_overtime()
+        return shrink(
+            self._system, moves, test, tries_other_endings=tries_other_endings, steps_max=steps_max, end_s=end_s
+        )
 
     # safety
 
@@ -211,11 +226,10 @@ class FaultSampler(Sampler):
             return None
         ending = execution.ending
         assert ending is not None
-        moves = shrink(self._system, execution.moves, lambda one: one.ending == ending, tries_other_endings=True)
-        shrunk_steps = self._system.run(moves).steps
-        original_steps = self._system.run(execution.moves).steps
-        for steps in (shrunk_steps, original_steps):
-            if found := self._in_model(partial(model_checks.reproduce, self, steps, ending)):
+        moves = self._shrink(execution.moves, lambda one: one.ending == ending, tries_other_endings=True)
+        for repeated in map(self._system.run, (moves, execution.moves)):
+            remembered = repeated.violation if self._system.may_remember else ""
+            if found := self._in_model(partial(model_checks.reproduce, self, repeated.steps, ending, remembered)):
                 return found
         self._mismatches += 1
         text = f"a random execution of {plural(len(execution.steps), 'step')} looks wrong, but a replay does not"
@@ -227,14 +241,17 @@ class FaultSampler(Sampler):
     def _healed(self, execution: Execution) -> Healing | None:
         """Continue ``execution`` without faults, unless such continuations have had their share of the steps."""
         system = self._system
-        shows_progress = self.cycles or model_checks.owes_outputs(execution)
-        share = PROGRESS_SHARE if shows_progress else HEALING_SHARE
-        if execution.ending not in (None, PRUNED) or self._healing_steps > share * system.steps:
+        if execution.ending not in (None, PRUNED) or not self._may_heal(execution):
             return None
         before = system.steps
         healing = self._heal(execution, self._rng.getrandbits(SEED_BITS))
         self._healing_steps += system.steps - before
         return healing
+
+    def _may_heal(self, execution: Execution) -> bool:
+        shows_progress = self.cycles or model_checks.owes_outputs(execution)
+        share = PROGRESS_SHARE if shows_progress else HEALING_SHARE
+        return self._healing_steps <= share * self._system.steps
 
     def _heal(self, execution: Execution, seed: int) -> Healing:
         healing = Healing(execution, list(self.cycles), seed)
@@ -278,7 +295,7 @@ class FaultSampler(Sampler):
             return bool(is_missing(healed)) and self._can_decide(healed)
 
         before_healing = healing.execution.moves[: healing.first_move]
-        moves = shrink(self._system, before_healing, test, tries_other_endings=False)
+        moves = self._shrink(before_healing, test, steps_max=STALL_SHRINKING_STEPS)
         return self._heal(self._system.run(moves), healing.seed)
 
     def _missing_progress(self, healing: Healing) -> Found | None:
@@ -360,10 +377,16 @@ class FaultSampler(Sampler):
         before = self._system.steps
         healing.run(PATIENT_STEPS)
         self._healing_steps += self._system.steps - before
+        self._note_false_goals(healing, PATIENT_STEPS)  # The time may end before the model answers.
         for goal in healing.missed_goals():
-            if found := self._in_model(partial(model_checks.endless_stall, self, healing, goal)):
+            if found := self._endless_stall(healing, goal):
                 return self._shrunk_stall(healing, goal, found)
-        self._note_false_goals(healing)
+        return None
+
+    def _endless_stall(self, healing: Healing, goal: Predicate) -> Found | None:
+        """Let the model follow ``healing`` until it repeats, unless that takes more than the search's overtime."""
+        with self.limits.within_overtime():
+            return self._in_model(partial(model_checks.endless_stall, self, healing, goal))
         return None
 
     def _shrunk_stall(self, healing: Healing, goal: Predicate, found: Found) -> Found:
@@ -381,16 +404,16 @@ class FaultSampler(Sampler):
             return bool(healed(execution, length).missed_goals())
 
         before_healing = healing.execution.moves[: healing.first_move]
-        moves = shrink(system, before_healing, test, tries_other_endings=False, steps_max=STALL_SHRINKING_STEPS)
+        moves = self._shrink(before_healing, test, steps_max=STALL_SHRINKING_STEPS)
         shrunk = healed(system.run(moves), length + model_checks.STEADY_STEPS)
-        if not shrunk.missed_goals():
+        if not shrunk.missed_goals() or time.monotonic() > self.limits.begin_overtime():
             return found
-        other = self._in_model(partial(model_checks.endless_stall, self, shrunk, goal))
+        other = self._endless_stall(shrunk, goal)
         return min(found, other or found, key=lambda one: len(one.failure.steps))
 
-    def _note_false_goals(self, healing: Healing) -> None:
+    def _note_false_goals(self, healing: Healing, steps: int) -> None:
         """Note the goals that are still false at the end of ``healing``, although the model has found no cycle."""
-        when = "at its end" if healing.is_idle else f"{PATIENT_STEPS:,} steps after the last fault"
+        when = "at its end" if healing.is_idle else f"{steps:,} steps after the last fault"
         for goal in healing.missed_goals():
-            text = f"in one execution it is still false {when}, but {NO_CYCLE}"
+            text = f"in one execution it is still false {when}, but no cycle was found that keeps it false for ever"
             self._false_goals.setdefault(goal, with_witness(text, goal))

@@ -7,6 +7,7 @@ raise a suspicion. The model then has to confirm that the reply, the delivery or
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from operator import itemgetter
 from random import Random
@@ -35,9 +36,11 @@ class Healing:
 
     ``first`` is the moment at which it begins. ``is_idle`` says that nothing is left to happen. ``active_steps`` counts
     the steps of the execution up to the latest request, restart, result, random draw or reading of a clock.
+    The clients send at most so many further ``requests``.
     """
 
-    def __init__(self, execution: Execution, goals: Sequence[Predicate], seed: int) -> None:
+    def __init__(self, execution: Execution, goals: Sequence[Predicate], seed: int, requests: float = math.inf) -> None:
+        self._requests_max = execution.requests + requests
         self.execution = execution
         self.seed = seed
         self.is_idle = False
@@ -114,9 +117,12 @@ class Healing:
     def _has_lasted(self, goal: Predicate) -> bool:
         return len(self.execution.steps) - self._false_at[goal] > LASTING_STEPS_PER_NODE * self._rules.count
 
+    def _ready_clients(self) -> list[tuple[int, int]]:
+        return self.execution.ready_clients() if self.execution.requests < self._requests_max else []
+
     def _has_healed(self) -> bool:
         execution = self.execution
-        if self.missed_goals() or execution.ready_clients():
+        if self.missed_goals() or self._ready_clients():
             return False
         clients = self._rules.clients
         is_waiting = len(clients.waiting(execution.clients)) > len(clients.states[execution.clients].lost)
@@ -144,7 +150,7 @@ class Healing:
         seed = rng.getrandbits(SEED_BITS)
         if execution.down and not self._rules.has_final_crashes:
             return Move(StepKind.RESTART, execution.down[0], None, seed)
-        ready = execution.ready_clients()
+        ready = self._ready_clients()
         is_busy = bool(channels.in_flight) or execution.needs_round()
         if ready and (not is_busy or rng.random() < 0.3):
             return Move(StepKind.REQUEST, *rng.choice(ready), seed)

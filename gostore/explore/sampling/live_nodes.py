@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Final
 
-from gostore.check.run_records import Crash, Entry, with_records
+from gostore.check.run_records import Crash, Entry, GrowingRecords, with_records
 from gostore.explore.model.copying.hidden_state import is_immutable
 from gostore.explore.model.copying.state_copy import UncomparableValue, key_of
 from gostore.explore.model.copying.state_recipes import FrozenState
@@ -21,11 +21,14 @@ from gostore.explore.sampling.nodes import CrashPoint, Effects, choose_cut
 from gostore.explore.sampling.seeded_draws import SeededDraws
 from gostore.explore.search_config import Setup
 from gostore.protocol.actions import Action, Deliver, Failed, Reply, Send, Write
+from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.durable_state import state_after
 from gostore.protocol.node import Core
 from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
 from gostore.protocol.suspending_core import InputHistory
 from gostore.protocol.topology import peers_for, topology_in
+
+_RESULTS: Final = frozenset({Deliver, Reply})
 
 
 def can_run_live(config: Setup) -> bool:
@@ -91,10 +94,11 @@ class _LiveNode:
         self._loaded = None if self._draws.draws else self._instance.freeze()
 
     def _new_core(self) -> Core:
-        core = self._program.core(
-            self.name, self._peers, life=self.life, rng=self._draws, clock=self._read_clock,
-            saved=None, note=lambda text: None,
-        )  # fmt: skip
+        with contextlib.nullcontext() if is_byzantine(self._program) else self._log.lines.probing():
+            core = self._program.core(
+                self.name, self._peers, life=self.life, rng=self._draws, clock=self._read_clock,
+                saved=None, note=lambda text: None,
+            )  # fmt: skip
         self._log.add_class(core)
         if isinstance(history := getattr(core, "history", None), InputHistory):
             history.drop()
@@ -125,13 +129,17 @@ class LiveNodes:
         self._draws = SeededDraws()
         self._nodes = [_LiveNode(config, index, self._draws, on_clock_read) for index in range(len(config.names))]
         self._running: list[_LiveNode] = []
-        self._abstraction = Abstraction()
+        self.abstraction = Abstraction()
+        self._source = GrowingRecords(self._records)
+        self._recorded: dict[str, Any] | None = None
+        """Caches :meth:`objects`, and with it the properties' view, until a record or the running nodes change."""
 
     def begin(self, node: int, seed: int, cut: int) -> Effects:
         if not node:
             self._draws.taken_ids.clear()
             self._running = []
             self._records = {name: [] for name in self._names}
+            self._source = GrowingRecords(self._records)
         live = self._nodes[node]
         live.writes = []
         live.life = 0
@@ -151,10 +159,12 @@ class LiveNodes:
             actions = live.core.timer(ROUND_TIMER)
         else:
             actions = live.start()
+            self._recorded = None
             self._running = [one for one in self._nodes if one is live or one in self._running]
         draws = tuple(self._draws.draws)
         actions, cut = self._save(live, actions, cut) if live.core.is_writing else (actions, 0)
-        if self._monitor is not None:
+        if self._monitor is not None and (kind == "request" or not _RESULTS.isdisjoint(map(type, actions))):
+            self._recorded = None
             delivered = [action.data for action in actions if type(action) is Deliver]
             replies = [(int(action.request), action.ok, action.data) for action in actions if type(action) is Reply]
             packed = self._monitor.extended((), what if kind == "request" else None, delivered, replies, is_up=True)
@@ -181,14 +191,22 @@ class LiveNodes:
     def crash(self, node: int) -> None:
         self._running.remove(self._nodes[node])
         self._records[self._names[node]].append(Crash())
+        self._recorded = None
 
     def objects(self) -> dict[str, Any]:
+        if self._recorded is not None:
+            return self._recorded
         objects = {live.name: live.core.app for live in self._running}
-        return objects if self._monitor is None else with_records(objects, self._names, self._records)
+        if self._monitor is None:
+            return objects
+        recorded = with_records(objects, self._names, self._source)
+        if recorded.topology is None:  # On a graph, it also holds copies of the nodes' attributes.
+            self._recorded = recorded
+        return recorded
 
     def abstract_state(self) -> AbstractState:
         # The last state of a crashed node counts too: it shows what that node knew and the others do not.
-        state = self._abstraction.state_of({live.name: live.core.app for live in self._nodes})
+        state = self.abstraction.state_of({live.name: live.core.app for live in self._nodes})
         latest_writes = [live.writes[-1:] for live in self._nodes]
         state[LATEST_WRITE] = tuple(map(latest_writes.count, latest_writes))
         if len(self._running) == len(self._nodes):

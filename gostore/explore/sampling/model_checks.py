@@ -32,9 +32,12 @@ STEADY_STEPS: Final = 1_000
 """The number of steps without any result within which the retransmissions and heartbeats of a stall must repeat."""
 
 
-def reproduce(sampler: Sampler, steps: Sequence[TokenStep], ending: str | Predicate) -> Found | None:
+def reproduce(
+    sampler: Sampler, steps: Sequence[TokenStep], ending: str | Predicate, remembered: str = ""
+) -> Found | None:
     """Return ``steps`` as a counterexample or a witness, if they have the same ``ending`` in the model.
 
+    ``remembered`` is the violation of an invariant that may depend on earlier states. Only a simulation confirms it.
     Raises :class:`ViolationFound` if the initial state has a violation.
     """
     rules = _with_old_messages(sampler)
@@ -46,7 +49,7 @@ def reproduce(sampler: Sampler, steps: Sequence[TokenStep], ending: str | Predic
             return Found(rules, Failure(str(run.error), run.error.kind, run.steps))
         if callable(ending) and is_reached_in(rules, ending, run.state):
             return Found(rules, Failure("", "sometimes", run.steps), ending)
-        if what := violation_in(rules, sampler.config.invariants, run.state):
+        if what := violation_in(rules, sampler.config.invariants, run.state) or remembered:
             return Found(rules, Failure(what, "always", run.steps))
     return None
 
@@ -54,7 +57,7 @@ def reproduce(sampler: Sampler, steps: Sequence[TokenStep], ending: str | Predic
 def owes_outputs(execution: Execution) -> bool:
     """Return whether the check demands every reply and delivery after the faults that ``execution`` has had."""
     rules = execution.system.rules
-    if not (rules.checks_end and rules.clients.is_calm and execution.channels.is_calm):
+    if not (rules.checks_end and rules.clients.is_calm) or execution.channels.faults:
         return False
     if execution.crashes_left == rules.budget.crashes:
         return True

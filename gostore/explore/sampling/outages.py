@@ -17,13 +17,12 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import replace
-from random import Random
 from typing import Final
 
 from gostore.explore.model.step import StepKind
-from gostore.explore.sampling.execution import RESULT, Execution, System
+from gostore.explore.sampling.execution import RESULT, Execution
 from gostore.explore.sampling.phases import Mixture, Phase, Style, draw_cut
 from gostore.explore.sampling.random_search import RandomSearch
 from gostore.explore.sampling.scheduler import RETRYING_SHARE, Scheduler, first_starts
@@ -54,27 +53,23 @@ CRASH_SHARE: Final = 0.2
 class TimedSearch(RandomSearch):
     """A search that gives :data:`OUTAGES_SHARE` of its steps to executions with outages."""
 
-    def __init__(self, system: System, rng: Random, on_phase: Callable[[], None]) -> None:
-        super().__init__(system, rng, on_phase)
-        self._outage_steps = 0
-
     def sample(self) -> Execution:
         system = self._system
-        all_steps = self._outage_steps + sum(self._steps.values())
-        if self._outage_steps >= OUTAGES_SHARE * all_steps or system.rules.rounds is not None:
+        all_steps = self._guidance.outage_steps + sum(self._guidance.steps.values())
+        if self._guidance.outage_steps >= OUTAGES_SHARE * all_steps or system.rules.rounds is not None:
             return super().sample()
         rng = self._rng
         before = system.steps
         mixture = Mixture.drawn(rng, Style.TIMELY).without_faults()
         mixture = replace(mixture, overtake=rng.choice((0.0, 0.3, 1.0)), pause=rng.choice((0.0, 0.0, 0.05)))
         execution = system.begin(first_starts(rng, system.rules.count, mixture))
-        scheduler = OutageScheduler(execution, mixture, rng, self._outputs)
+        scheduler = OutageScheduler(execution, mixture, rng, self._guidance.outputs)
         for _ in range(rng.choice(OUTAGES)):
             scheduler.run_outage()
             if execution.ending is not None or not execution.ready_clients():
                 break
             self._on_phase()
-        self._outage_steps += system.steps - before
+        self._guidance.outage_steps += system.steps - before
         return execution
 
 

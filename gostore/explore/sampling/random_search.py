@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable
+from dataclasses import dataclass, field
 from random import Random
 from typing import Final
 
@@ -58,6 +59,24 @@ STEPS_MAX: Final = 1_000
 """The length beyond which an execution does not become a checkpoint."""
 
 
+@dataclass
+class Guidance:
+    """What a search has learnt from its ``executions``, and how many ``steps`` each style has had."""
+
+    coverage: Coverage = field(default_factory=Coverage)
+    outputs: Counter[Hashable] = field(default_factory=Counter)
+    steps: Counter[Style] = field(default_factory=Counter)
+    outage_steps: int = 0
+    executions: int = 0
+    latest_discovery: int = 0
+    """The number of the latest execution that has reached a new situation."""
+
+    @property
+    def is_stagnant(self) -> bool:
+        """Whether the latest third of the executions has reached no new situation."""
+        return self.executions > 1.5 * self.latest_discovery + FRESH_EXECUTIONS
+
+
 class RandomSearch:
     """Runs random executions of ``system``. ``on_phase`` is called after each phase, and may raise an exception."""
 
@@ -65,41 +84,42 @@ class RandomSearch:
         self._system = system
         self._rng = rng
         self._on_phase = on_phase
-        self._executions = 0
-        self._latest_discovery = 0
-        """The number of the latest execution that has reached a new situation."""
-        self._steps = dict.fromkeys(Style, 0)
-        self._outputs: Counter[Hashable] = Counter()
-        self._coverage = Coverage()
-
-    @property
-    def is_stagnant(self) -> bool:
-        """Whether the latest third of the executions has reached no new situation."""
-        return self._executions > 1.5 * self._latest_discovery + FRESH_EXECUTIONS
+        self._guidance = Guidance()
 
     def sample(self) -> Execution:
         """Run one more execution, and return it."""
         rng = self._rng
         before = self._system.steps
-        self._executions += 1
+        self._guidance.executions += 1
         shares = self._shares()
-        style = min(shares, key=lambda one: self._steps[one] / shares[one])
-        is_calm = self._executions % CALM_EVERY == 1
+        style = min(shares, key=lambda one: self._guidance.steps[one] / shares[one])
+        is_calm = self._guidance.executions % CALM_EVERY == 1
         mixture = Mixture.drawn(rng, style).without_faults() if is_calm else Mixture.drawn(rng, style)
         fresh_share = FRESH_SCENES_SHARE if style is Style.SCENES else FRESH_SHARE
-        is_fresh = is_calm or self._executions <= FRESH_EXECUTIONS or rng.random() < fresh_share
-        checkpoint = None if is_fresh else self._coverage.choose(rng)
+        is_fresh = is_calm or self._guidance.executions <= FRESH_EXECUTIONS or rng.random() < fresh_share
+        checkpoint = None if is_fresh else self._choose()
         if checkpoint is None:
             execution = self._system.begin(first_starts(rng, self._system.rules.count, mixture))
         else:
             execution = self._resume(checkpoint)
-        scheduler = Scheduler(execution, mixture, rng, self._outputs)
+        scheduler = self._scheduler(execution, mixture)
         if checkpoint is not None and rng.random() < SAME_CAST_SHARE:
             scheduler.phases.cast = checkpoint.cast
         phases = FRESH_PHASES if is_fresh and not is_calm else FURTHER_PHASES
-        self._run_phases(execution, scheduler, rng.choice(SCENES if style is Style.SCENES else phases))
-        self._steps[style] += self._system.steps - before
+        self._run_phases(
+            execution, scheduler, rng.choice(SCENES if style in (Style.SCENES, Style.FAILOVERS) else phases)
+        )
+        self._guidance.steps[style] += self._system.steps - before
         return execution
+
+    def _choose(self) -> Checkpoint | None:
+        return self._guidance.coverage.choose(self._rng)
+
+    def _scheduler(self, execution: Execution, mixture: Mixture) -> Scheduler:
+        return Scheduler(execution, mixture, self._rng, self._guidance.outputs)
+
+    def _checkpoint(self, execution: Execution, cast: Cast) -> Checkpoint:
+        return Checkpoint.of(execution, cast)
 
     def _shares(self) -> dict[Style, float]:
         system = self._system
@@ -112,21 +132,26 @@ class RandomSearch:
         for _ in range(phases):
             earlier = state
             for advance in (scheduler.inject_faults, scheduler.run_phase):
-                moves = len(execution.moves)
-                advance()
-                if execution.ending is None and moves < len(execution.moves) < STEPS_MAX:
-                    state = self._keep(execution, scheduler.phases.cast)
+                state = self._advance(execution, scheduler, advance) or state
             if execution.ending is not None:
                 return
             self._on_phase()
             if state == earlier and self._rng.random() < IDLE_END_SHARE:
                 return
 
-    def _resume(self, checkpoint: Checkpoint) -> Execution:
+    def _advance(self, execution: Execution, scheduler: Scheduler, advance: Callable[[], None]) -> AbstractState | None:
+        """Call ``advance``. If that has taken moves, keep a checkpoint, and return its abstract state."""
+        moves = len(execution.moves)
+        advance()
+        if execution.ending is None and moves < len(execution.moves) < STEPS_MAX:
+            return self._keep(execution, scheduler.phases.cast)
+        return None
+
+    def _resume(self, checkpoint: Checkpoint, *, may_trim: bool = True) -> Execution:
         rng = self._rng
         moves = checkpoint.moves
         first = self._system.rules.count
-        is_trimmed = len(moves) > first and rng.random() < TRIMMED_SHARE
+        is_trimmed = may_trim and len(moves) > first and rng.random() < TRIMMED_SHARE
         known = len(moves)
         if is_trimmed:
             known = rng.randrange(first, len(moves))
@@ -142,10 +167,10 @@ class RandomSearch:
 
     def _keep(self, execution: Execution, cast: Cast) -> AbstractState:
         """Count the situations that ``execution`` has reached, and return its abstract state."""
-        known = len(self._coverage)
+        known = len(self._guidance.coverage)
         state = self._system.nodes.abstract_state()
         state[WAITING_CLIENTS] = execution.waiting_clients()
-        self._coverage.visit(state, Checkpoint.of(execution, cast))
-        if len(self._coverage) > known:
-            self._latest_discovery = self._executions
+        self._guidance.coverage.visit(state, self._checkpoint(execution, cast))
+        if len(self._guidance.coverage) > known:
+            self._guidance.latest_discovery = self._guidance.executions
         return state

@@ -59,11 +59,12 @@ class Sampler(ABC):
         """Count a state that a search for cycles visits."""
         self.limits.count()
 
-    def new_rules(self) -> Rules:
+    def new_rules(self, *, keeps_one_order: bool = False) -> Rules:
         """Return rules that track each copy of a message, and that have memoized nothing yet."""
         network = Network.of(self.config.channels)
         budget = self._budget._replace(doubles=DOUBLES_MAX * network.is_lossy)
-        return self.config.rules(network, budget, EXACT if self.config.spec.is_timed else SAMPLING)
+        answers = EXACT if self.config.spec.is_timed else SAMPLING
+        return self.config.rules(network, budget, answers, keeps_one_order=keeps_one_order)
 
     @abstractmethod
     def sample(self) -> Iterator[Found]:
@@ -77,11 +78,6 @@ class Sampler(ABC):
     @property
     def has_stepped(self) -> bool:
         """Whether a callback has run after the first start that the model's transitions do not show."""
-        return False
-
-    @property
-    def is_stagnant(self) -> bool:
-        """Whether the executions are known to have stopped reaching new situations."""
         return False
 
     def doubts(self) -> list[Approximation]:

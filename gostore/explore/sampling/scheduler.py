@@ -61,7 +61,8 @@ class Scheduler:
         self._outputs = outputs
         self._count = execution.system.rules.count
         self._nodes = range(self._count)
-        have_clients = {request.node for requests in execution.system.rules.clients.asks for request in requests}
+        asks = enumerate(execution.system.rules.clients.asks)
+        have_clients = {one.node for client, own in asks if client not in execution.system.final_readers for one in own}
         self.phases = Phases(self._count, have_clients, mixture, rng, outputs)
         self._is_timed = execution.system.rules.timing is not None
         durations_s = sorted(execution.system.durations_s)
@@ -192,12 +193,14 @@ class Scheduler:
         _, node, name = self._rng.choice(expiries) if is_chaotic else min(expiries, key=itemgetter(0))
         return self._move(StepKind.TIMER, node, name)
 
-    def _request(self, phase: Phase, nodes: Sequence[int]) -> Move | None:
+    def _request(self, phase: Phase, nodes: Sequence[int], *, is_final: bool = False) -> Move | None:
         if not phase.requests:
             return None
         asked = [node for node in nodes if node not in phase.refusing]
         ready_clients = self._execution.ready_clients(may_retry=phase.may_retry)
         ready = [(node, client) for node, client in ready_clients if node in asked]
+        if readers := self._execution.system.final_readers:
+            ready = [(node, client) for node, client in ready if (client in readers) == is_final]
         return self._move(StepKind.REQUEST, *self._rng.choice(ready)) if ready else None
 
     # between phases

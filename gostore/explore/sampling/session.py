@@ -63,39 +63,44 @@ class RandomSession:
         self._limits = limits
         needs_exact_runs = (config.spec.is_timed or config.sees_losses) and not can_run_live(config)
         new_sampler = new_sampler or (ExactSampler if needs_exact_runs else FaultSampler)
-        self._sampler = new_sampler(config, budget, limits, Random(seed))
+        self.sampler = new_sampler(config, budget, limits, Random(seed))
         self.executions = 0
+        self._witnesses: list[Found] = []
+        self._wrong: Found | None = None
 
     @property
     def steps(self) -> int:
         """The number of steps so far."""
         return self._limits.states
 
-    @property
-    def is_stagnant(self) -> bool:
-        """Whether the executions have stopped reaching new situations."""
-        return self._sampler.is_stagnant
-
     def run(self, is_done: Callable[[RandomSession], bool] = lambda session: False) -> list[Findings]:
         """Run executions until one is wrong or a limit is reached. ``is_done`` may end the session after each."""
-        config = self._config
-        witnesses = []
-        wrong = None
+        self.advance(is_done)
+        return self.conclude()
+
+    def advance(self, is_done: Callable[[RandomSession], bool]) -> bool:
+        """Run further executions as :meth:`run` does, and return whether the session can go on."""
         with self._limits.applied():
             for found in self._found(is_done):
                 if found.failure.kind != "sometimes":
-                    wrong = found
+                    self._wrong = found
                     break
-                witnesses.append(found)
+                self._witnesses.append(found)
+        return self._wrong is None and not self._limits.stopped
+
+    def conclude(self) -> list[Findings]:
+        """Confirm what the executions have found. Return the witnesses, and then the other findings."""
+        config = self._config
+        wrong = self._wrong
         findings = replace(self._findings(), counterexample=None if wrong is None else wrong[:2])
         goal = None if wrong is None else wrong.predicate
         findings = confirm(config if goal is None else with_goal(config, goal), findings)
         if findings.violation is not None and findings.violation.kind is FailureKind.LIVENESS:
             findings = replace(findings, violation=findings.violation._replace(hint=describe_witness(goal)))
-        return [*map(self._witness, witnesses), findings]
+        return [*map(self._witness, self._witnesses), findings]
 
     def _found(self, is_done: Callable[[RandomSession], bool]) -> Iterator[Found]:
-        sampler = self._sampler
+        sampler = self.sampler
         spec = self._config.spec
         while sampler.sought or not only_seeks_witnesses(spec):
             self.executions += 1
@@ -118,7 +123,7 @@ class RandomSession:
     def _findings(self) -> Findings:
         config = self._config
         spec = config.spec
-        sampler = self._sampler
+        sampler = self.sampler
         stopped = self._limits.stopped
         coverage = SearchCoverage(config, sampler.rules, has_stepped=sampler.has_stepped)
         executions = self.executions

@@ -8,6 +8,8 @@ The shrinker therefore also removes pairs of moves, and tries other endings for 
 
 from __future__ import annotations
 
+import math
+import time
 from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
 from itertools import combinations, takewhile
@@ -34,10 +36,19 @@ Test = Callable[[Execution], bool]
 
 
 def shrink(
-    system: System, moves: Sequence[Move], test: Test, *, tries_other_endings: bool, steps_max: int = STEPS_MAX
+    system: System,
+    moves: Sequence[Move],
+    test: Test,
+    *,
+    tries_other_endings: bool,
+    steps_max: int = STEPS_MAX,
+    end_s: float = math.inf,
 ) -> list[Move]:
-    """Return the moves of a short execution that passes ``test``, or ``moves`` if even these do not pass it."""
-    shrinker = _Shrinker(system, test, steps_max)
+    """Return the moves of a short execution that passes ``test``, or ``moves`` if even these do not pass it.
+
+    Shrinking ends at the monotonic time ``end_s`` at the latest.
+    """
+    shrinker = _Shrinker(system, test, steps_max, end_s)
     best = shrinker.reduced(list(moves))
     best = shrinker.without_pairs(best)
     if tries_other_endings and len(best) <= OTHER_ENDING_MOVES_MAX:
@@ -48,15 +59,19 @@ def shrink(
 class _Shrinker:
     """The attempts to shrink one execution. The first moves, which start the nodes, always stay."""
 
-    def __init__(self, system: System, test: Test, steps_max: int) -> None:
+    def __init__(self, system: System, test: Test, steps_max: int, end_s: float) -> None:
+        self._end_s = end_s
         self._system = system
         self._test = test
         self._first = system.rules.count
         self._end = system.steps + steps_max
 
+    def _is_over(self) -> bool:
+        return self._system.steps >= self._end or time.monotonic() > self._end_s
+
     def _tried(self, moves: list[Move], candidate: list[Move]) -> list[Move]:
         """Return the moves of ``candidate`` that happen, if they pass the test and are no more than ``moves``."""
-        if self._system.steps >= self._end:
+        if self._is_over():
             return moves
         self._system.rules.nodes.work.check()  # An interrupt may be waiting.
         unchanged = sum(1 for _ in takewhile(bool, map(is_, moves, candidate)))
@@ -87,7 +102,7 @@ class _Shrinker:
         """Remove two moves at once, such as the timeouts by which two nodes keep up with each other."""
         end = self._system.steps + POLISHING_STEPS
         pairs = self._pairs(moves)
-        while pairs and self._system.steps < end:
+        while pairs and self._system.steps < end and not self._is_over():
             removed = pairs.pop()
             shorter = self._tried(moves, [move for index, move in enumerate(moves) if index not in removed])
             if len(shorter) < len(moves):
@@ -106,7 +121,7 @@ class _Shrinker:
         rng = Random(0)
         outputs: Counter[Hashable] = Counter()
         end = system.steps + min(POLISHING_STEPS, 20 * len(moves) ** 2)
-        while system.steps < end and len(moves) > self._first + 1:
+        while system.steps < end and len(moves) > self._first + 1 and not self._is_over():
             system.rules.nodes.work.check()
             execution = system.run(moves[: rng.randrange(self._first, len(moves))])
             scheduler = Scheduler(execution, Mixture.drawn(rng, rng.choice(BASIC_STYLES)), rng, outputs)

@@ -14,6 +14,7 @@ from gostore.check.predicates import functions_in
 from gostore.core.errors import BadRequest
 from gostore.explore.diagnosis.shortening import is_enabled
 from gostore.explore.liveness.fair_model import FairModel
+from gostore.explore.model.approximations import UnconfirmedRun
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
 from gostore.explore.search.state_checker import is_reached_in, violation_in
@@ -22,7 +23,7 @@ from gostore.explore.search_config import Setup
 from gostore.explore.timing.ticks import MOMENT_S
 from gostore.explore.walk import TokenStep, Walk, encode_steps
 
-NEEDS_STOPPED_CLOCKS: Final = (
+NEEDS_STOPPED_CLOCKS: Final = UnconfirmedRun(
     "the search stopped at a counterexample that is possible only if the clocks do not advance"
 )
 

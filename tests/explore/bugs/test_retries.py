@@ -4,7 +4,6 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import ConfigError
-from gostore.explore.bugs import batches
 from gostore.play import violation_search
 
 
@@ -191,8 +190,7 @@ class AtLeastOnce(OrdersEveryAttempt):
     pass
 
 
-def test_clients_retry_if_the_problem_promises_that_a_request_takes_effect_once(monkeypatch):
-    monkeypatch.setattr(batches, "INSTANCE_STEPS", 300)
+def test_clients_retry_if_the_problem_promises_that_a_request_takes_effect_once():
     found = gs.find_bugs(OrdersEveryAttempt, runs=200, seed=0, jobs=1)
     assert any("(a retry)" in step for step in found.steps), found
     assert gs.replay(found.token, found.spec).outcome == "violated"
@@ -201,7 +199,6 @@ def test_clients_retry_if_the_problem_promises_that_a_request_takes_effect_once(
     assert (clean.violation, "retried requests" in clean.untried) == ("", True)
 
 
-def test_a_verdict_does_not_list_retries_as_untried_if_one_instance_has_had_them(monkeypatch):
-    monkeypatch.setattr(batches, "INSTANCE_STEPS", 100)
+def test_a_verdict_does_not_list_retries_as_untried_if_one_instance_has_had_them():
     result = gs.find_bugs(gs.algorithms.Raft, runs=30, seed=0, jobs=1)
     assert (result.violation, "retried requests" in result.untried) == ("", False)

@@ -183,6 +183,11 @@ def messaging():
     for order in ("fifo", "causal", "total"):
         steps = [broadcast("v"), broadcast("w", n1=right, n2=right, n3=right[::-1])]
         yield case("n3", steps, promises={"order": order})
+    steps = [broadcast("v"), broadcast("w", n1=right, n2=right[1:])]
+    yield case("after the start", steps, promises={"order": "total", "gapless": True})
+    case = partial(case, focus="deliveries_can_still_agree")
+    yield case("delivery 1 is", promises={"order": "total"}, base="DeliversLocally")
+    yield case("delivered before it", promises={"order": "total", "agreement": "uniform"}, base="RelaysAllButTheFirst")
     case = partial(Case, "synchronizer", nodes=2)
     yield case("had begun it", delivers={"n1": [(1, {})]})
     yield case("instead of", [ask("n1", "round", {"n2": 1}), ask("n2", "round", {}, n2=[(1, {})])])

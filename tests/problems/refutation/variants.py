@@ -72,3 +72,26 @@ class KnowsTheOwners(KnowsEverybody):
 
 def identifier(text):
     return int(hashlib.sha1(str(text).encode()).hexdigest(), 16)
+
+
+class DeliversLocally:
+    def on_request(self, request):
+        self.me.deliver((self.me.name, request.args[0]))
+        request.reply()
+
+
+class RelaysAllButTheFirst:
+    """Only n1 broadcasts, and it keeps its first value to itself."""
+
+    has_delivered = False
+
+    def on_request(self, request):
+        if self.me.name == "n1":
+            self.on_message("n1", request.args[0])
+            for peer in self.me.peers if self.has_delivered else ():
+                self.me.send(peer, request.args[0])
+            self.has_delivered = True
+        request.reply()
+
+    def on_message(self, sender, value):
+        self.me.deliver((sender, value))

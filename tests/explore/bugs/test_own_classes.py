@@ -1,0 +1,273 @@
+"""``gs.find_bugs`` and ``gs.run`` on classes that owe nothing to the library: what they find, and what they claim."""
+
+import inspect
+
+import pytest
+
+import gostore as gs
+from gostore.explore.bugs import search
+from gostore.explore.bugs.instances import Instances
+from gostore.explore.sampling import shrinking
+
+
+@pytest.fixture(autouse=True)
+def only_random_runs(monkeypatch):
+    monkeypatch.setattr(search, "EXHAUSTIVE_STATES", 1)
+    monkeypatch.setattr(search.DeadlineStage, "perform", lambda *arguments: None)
+
+
+def find(subject, runs=300, **options):
+    return gs.find_bugs(subject, runs=runs, jobs=1, **options)
+
+
+@gs.solves("register")
+@gs.assumes(channels="reliable")
+class OneCopy:
+    value = None
+
+    async def on_request(self, request):
+        request.reply(await self.me.call("n1", (request.kind, *request.args)))
+
+    def on_call(self, sender, message):
+        if message[0] == "read":
+            return self.value
+        if message[0] == "clear":
+            self.value = None  # never reached
+        self.value = message[-1]
+        return None
+
+
+def test_a_verdict_names_the_faults_requests_and_lines_that_never_occurred():
+    lines, first = inspect.getsourcelines(OneCopy)
+    [unreached] = [number for number, line in enumerate(lines, first) if "never reached" in line]
+    *others, last = find(OneCopy, 10).untried
+    assert others == [
+        "retried requests",
+        'crashes (declare gs.assumes(faults="crash-recovery"))',
+        "Byzantine nodes",
+        "lost messages",
+        "duplicated messages",
+        "the request cas (add it to kinds=)",
+        "requests with a key (has_keys=True)",
+        "deliveries, as no node has delivered anything",
+    ]
+    assert last.startswith(f"line {unreached} of ")
+
+
+def test_faults_that_have_occurred_are_not_named():
+    untried = find(gs.algorithms.ABD, 40).untried
+    assert not {"crashes", "restarts", "lost messages", "duplicated messages"} & set(untried)
+
+
+def test_the_runs_depend_on_the_seed_and_on_nothing_else():
+    for subject in (OneCopy, gs.problems.specify(gs.algorithms.ABD, 3, progress=None)):
+        one, same, other = (find(subject, 12, seed=seed).states for seed in (1, 1, 2))
+        assert one == same != other
+
+
+@gs.solves("register", has_keys=True)
+class IgnoresKeys(OneCopy):
+    pass
+
+
+class SkipsKnownValues(OneCopy):
+    known = ()
+
+    def on_call(self, sender, message):
+        if message[0] == "write" and message[1] in self.known:
+            return None
+        self.known += tuple(message[1:])
+        return super().on_call(sender, message)
+
+
+@pytest.mark.parametrize("cls", [IgnoresKeys, SkipsKnownValues])
+def test_workloads_have_keys_and_equal_values(cls):
+    found = find(cls, 1_000)
+    assert found.kind == "check"
+    assert gs.replay(found.token, found.spec).outcome == "violated"
+
+
+def test_a_class_that_declares_it_gets_a_server_removed_and_added():
+    @gs.solves("state machine replication", adds_servers=True)
+    class Rejoins(gs.algorithms.ReconfigurableRaft):
+        pass
+
+    instances = Instances(Rejoins, 0)
+    spec = next(spec for number in range(0, 60, 2) if (spec := instances.drawn(0, number)).kinds)
+    result = find(spec, 10)
+    assert not result.violation
+    assert result.checked.seen["executions"] == 10
+    assert "add_server" in str(spec.ask)
+    assert "a completed request add_server" not in result.untried
+
+
+@gs.solves("state machine replication", exactly_once=False, kinds=("write", "read"))
+class NeverDelivers(OneCopy):
+    pass
+
+
+def test_empty_logs_are_not_checked():
+    verdict = gs.run(NeverDelivers, 3).verdict
+    assert (verdict.outcome, "me.deliver" in verdict.reason) == ("inconclusive", True)
+    for result in (verdict, find(NeverDelivers, 5)):
+        assert "register" in result.checked.properties
+        assert "logs_are_prefixes_of_one_log" not in f"{result.checked.properties} {result}"
+
+
+def test_a_run_that_observes_nothing_is_inconclusive():
+    assert gs.run(gs.algorithms.PerfectLinks, 2, ask={}).verdict.outcome == "inconclusive"
+
+
+class Monotonic(gs.Problem):
+    highest = {}  # noqa: RUF012
+
+    @gs.safety
+    def never_decreases(self, view):
+        for node, count in view.attribute("count").items():
+            assert count >= self.highest.get(node, 0), f"{node} went back to {count}"
+            self.highest[node] = count
+
+
+@gs.solves(Monotonic)
+@gs.assumes(channels="reliable")
+class Counts:
+    count = 0
+
+    def on_start(self):
+        for number in (1, 2):
+            self.me.send(self.me.peers[0], number)
+
+    def on_message(self, sender, number):
+        self.count += number
+
+
+class KeepsTheLatest(Counts):
+    def on_message(self, sender, number):
+        self.count = number
+
+
+def test_a_property_remembers_its_own_run_and_no_other():
+    assert not find(Counts, 40).violation
+    found = find(KeepsTheLatest)
+    assert "went back to 1" in found.violation
+    assert gs.replay(found.token, found.spec).outcome == "violated"
+    assert "remembers earlier states" in gs.explore(gs.problems.specify(KeepsTheLatest, 2)).reason
+
+
+class ReplaysItsLog:
+    position = 0
+
+    def on_request(self, request):
+        self.me.deliver(request.args[0][self.position % 2])
+        self.position += 1
+        request.reply()
+
+
+@pytest.mark.parametrize(("second_log", "outcome"), [("ab", "holds"), ("ba", "violated")])
+def test_total_order_distinguishes_the_lives_of_a_node(second_log, outcome):
+    with gs.simulate(ReplaysItsLog, 2) as cluster:
+        for node, log, lives in (("n1", "ab", (2, 1)), ("n2", second_log, (1, 2) if outcome == "holds" else (2, 2))):
+            for deliveries in lives:
+                for _ in range(deliveries):
+                    cluster.ask_sync(node, "apply", log)
+                cluster.faults.restart_sync(node)
+        assert gs.check(cluster.deliveries, "total-order").outcome == outcome
+
+
+class ReplaysOnce(ReplaysItsLog):
+    def on_request(self, request):
+        super().on_request(request) if self.position < 2 else request.reply()
+
+
+def test_the_model_checker_distinguishes_them_too():
+    ask = {node: [("apply", "ab")] * 3 for node in ("n1", "n2")}
+    assert gs.explore(ReplaysOnce, 2, ask=ask, check="total-order", crashes=2).outcome == "holds"
+
+
+class Asks:
+    heard = 1
+
+    async def on_request(self, request):
+        self.heard = await self.me.call("n2", 1)
+
+    def on_call(self, sender, number):
+        self.heard = number
+        return 1
+
+
+@pytest.mark.parametrize(("liar", "victim"), [("n1", "n2"), ("n2", "n1")], ids=["call", "reply"])
+def test_tampering_alters_calls_and_replies(liar, victim):
+    spec = gs.Specification(
+        Asks, 2, ask={"n1": ["ask"]}, byzantine={liar: "tampering"}, always=lambda nodes: nodes[victim].heard == 1
+    )
+    assert find(spec).outcome == "violated"
+
+
+@gs.solves("consensus")
+@gs.assumes(channels="reliable")
+class FirstDecides:
+    def on_start(self):
+        self.data = self.me.data
+        for node in self.me.nodes() if self.me.name == "n1" else ():
+            self.me.send(node, self.data["proposal"])
+
+    def on_message(self, sender, value):
+        self.me.deliver(value)
+
+
+def test_every_engine_gives_a_node_its_proposal():
+    assert gs.run(FirstDecides, 3).result == "n1"
+    assert gs.explore(gs.problems.specify(FirstDecides, 2))
+    assert not find(FirstDecides, 5).violation
+
+
+def test_a_run_says_that_a_timer_could_still_undo_its_result():
+    @gs.solves("election")
+    class Fickle:
+        def on_start(self):
+            self.me.deliver("n1")
+            self.me.timer("doubt", 30)
+
+        def on_timer(self, name):
+            self.me.deliver(self.me.name)
+
+    assert "with a timer still set" in str(gs.run(Fickle, 2).verdict)
+
+
+class LosesOneWrite(OneCopy):
+    async def on_request(self, request):
+        if request.args == (4,):
+            await self.me.until(lambda: False)
+        await super().on_request(request)
+
+
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_a_stall_keeps_only_the_requests_that_it_needs(jobs, monkeypatch):
+    monkeypatch.setattr("gostore.explore.sampling.model_checks.owes_outputs", lambda execution: False)
+    found = gs.find_bugs(LosesOneWrite, runs=300, jobs=jobs)
+    assert (found.kind, len(found.spec.ask)) == ("liveness", 1)
+    assert gs.replay(found.token, found.spec).outcome == "violated"
+
+
+def test_shrinking_ends_with_the_time_limit_and_keeps_the_violation(monkeypatch):
+    shrunk = find(IgnoresKeys, 1_000)
+    monkeypatch.setattr(shrinking, "time", type("Late", (), {"monotonic": lambda: float("inf")}))
+    assert len(find(IgnoresKeys, 1_000, limit_s=600).steps) > len(shrunk.steps)
+
+
+def test_random_runs_with_peek_and_time_find_a_violation():
+    class Late:
+        has_expired = False
+
+        def on_start(self):
+            self.me.timer("late", 1)
+
+        def on_timer(self, name):
+            self.has_expired = True
+
+        def on_request(self, request):
+            request.reply(self.has_expired)
+
+    options = {"peek": "state", "max_delay_s": 0.1, "mode": "random", "max_states": 50}
+    assert gs.explore(Late, 1, always=lambda nodes: not nodes["n1"], **options).outcome == "violated"
+    assert not gs.explore(Late, 1, always=lambda nodes: None, **options).violation
