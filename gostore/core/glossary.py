@@ -138,7 +138,7 @@ GLOSSARY: Final = {
     "total-order broadcast": "Reliable broadcast in which all nodes deliver the messages in the same order; also "
     "called atomic broadcast. It is equivalent to consensus.",
     "turning point": "The step of a counterexample after which the violation can no longer be avoided. GoStore's name "
-    "for it; it often shows the bug better than the last step.",
+    "for it; it is often not the faulty step.",
     "two-phase commit": "An atomic commit protocol: a coordinator collects votes, and commits only if every "
     "participant has voted yes.",
     "vector clock": "A timestamp with one counter for each node. Comparing two of them tells whether one event "
