@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.protocol.call_messages import CALL, PREFIXES
 from gostore.protocol.groups import entry_of, is_from_library
 from gostore.protocol.layer_messages import LAYER_PREFIX, LayerPath, is_layer_message
-from gostore.protocol.notices import notify
 from gostore.protocol.values import unpack
 
 if TYPE_CHECKING:
@@ -58,7 +57,7 @@ def report_ignored(core: Core, sender: str, data: bytes) -> None:
             f"{core.name} ignores the messages of {sender}, whose role is outside the group of {core.cls.__name__}. "
             'If that node is meant to be a member, give the roles the same group, as in gs.role(..., group="all").'
         )
-        notify(core.me, text, topic="outside the group")
+        core.me.notify(text, topic="outside the group")
 
 
 def _is_librarys_message(core: Core, data: bytes) -> bool:
