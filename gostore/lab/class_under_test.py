@@ -11,6 +11,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.check.history import Outcome
+from gostore.check.predicates import Predicate
 from gostore.check.specification import Specification
 from gostore.compat.renames import renamed_keywords, renamed_members
 from gostore.core.errors import GoStoreError
@@ -362,7 +363,7 @@ class ProtocolSubject(Subject):
     @renamed_keywords(worlds_max="max_states")
     def explore(
         self, spec: Specification | int | NetworkxGraph = 3, /, *, max_states: int, answers: bool = True,
-        start: SearchStart | None = None,
+        start: SearchStart | None = None, reach: Predicate | None = None,
         mode: str = "exhaustive", seed: int | str | None = None, **fields: object,
     ) -> None:  # fmt: skip
         """Model-check the student's class like :func:`gostore.explore`, visiting at most ``max_states`` global states.
@@ -375,6 +376,8 @@ class ProtocolSubject(Subject):
             max_states: The largest number of global states; in the random mode, of steps.
             answers: If true, a request that never gets a reply fails the check.
             start: A simulation from whose present state the search starts.
+            reach: A predicate, as for ``sometimes``, without which the search has checked nothing, such as that there
+                is a leader. The budget of timers is raised until it is reached. If it never is, no points are earned.
             mode: ``"exhaustive"`` or ``"random"``.
             seed: The seed of the random mode.
             **fields: New values for fields of the specification, such as ``ask``, ``crashes`` and ``restarts``.
@@ -383,7 +386,27 @@ class ProtocolSubject(Subject):
             Wrong: The class violates a property.
         """
         spec = spec if isinstance(spec, Specification) else Specification(nodes=spec)
-        self._search(spec.replace(**fields), start, max_states, answers, mode=mode, seed=seed)
+        self._search(spec.replace(**fields), start, max_states, answers, mode=mode, seed=seed, reach=reach)
+
+    def find_bugs(self, spec: Specification, /, *, runs: int, seed: int, reach: Predicate, **fields: object) -> None:
+        """Look for a bug in the student's class with :func:`gostore.find_bugs`, in addition to a check's own runs.
+
+        If the runs cannot judge the class, the check is inconclusive, but its other runs still earn its points.
+
+        Args:
+            spec: A :class:`Specification` without a class.
+            runs: The number of random runs.
+            seed: Their seed.
+            reach: A predicate, as for ``sometimes``, that some run must reach, such as that a command is committed.
+                If none does, a tenth as many further runs get the largest budget of timers.
+            **fields: New values for fields of the specification.
+
+        Raises:
+            Wrong: The class violates a property.
+        """
+        from gostore.lab.model_checking import sample_runs
+
+        sample_runs(self, spec.replace(**fields), runs, seed, reach)
 
     def _search(self, spec: Specification, start: Any, max_states: int, answers: bool, **options: Any) -> None:
         from gostore.lab.model_checking import model_check

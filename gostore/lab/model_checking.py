@@ -7,12 +7,15 @@ A search earns its points only if it has judged the class:
 * If this version of Python hides the state of suspended callbacks, a short search earns them, and the result says why.
 * What the model leaves out for any class (see :data:`EXCUSED`) costs no points either, and the result names it.
 * A violation that a simulation reproduces fails the check.
+* A search with ``reach`` gets as many timers as the class needs to reach that predicate, and is vacuous if it cannot.
 * A class that cannot be model-checked, a counterexample that cannot be replayed and a vacuous search earn nothing. The
   check goes on nevertheless, because a violation that it finds later is more useful to the student.
 """
 
 from __future__ import annotations
 
+import math
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -21,12 +24,13 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.history import Outcome
 from gostore.check.observed_properties import in_scenario, reads_records
 from gostore.check.planned_requests import PlannedRequest, parse_client_requests
-from gostore.check.predicates import functions_in
+from gostore.check.predicates import Predicate, functions_in, name_of
 from gostore.check.run_view import HiddenObjectsError, Scenario
-from gostore.check.specification import Specification
+from gostore.check.specification import TIMERS_MAX, Specification
 from gostore.check.user_properties import Replied
 from gostore.core.errors import GoStoreError, PolicyError
 from gostore.core.plural import plural
+from gostore.explore.bugs import find_bugs
 from gostore.explore.diagnosis.step_listing import rows_of, table_of
 from gostore.explore.diagnosis.turning_point import NOT_THE_FAULT, TurningPoint
 from gostore.explore.findings import FailureKind
@@ -56,6 +60,9 @@ SEARCH_BYTES: Final = 1 << 30
 FUTURES_MAX: Final = 5_000
 """The number of global states explored to find the step after which a violation was unavoidable."""
 
+TRIAL_SHARE: Final = 0.1
+"""The share of a search's states or runs with which a larger budget of timers is tried."""
+
 UNMERGED_STATES_MAX: Final = 1_000
 """The limit of a search on a Python that hides the state of suspended callbacks. There, every step runs a callback."""
 
@@ -67,6 +74,8 @@ NOT_SEARCHABLE: Final = "Replace that value with plain data, such as numbers, li
 NOT_REPLAYABLE: Final = "Does your class keep state outside its attributes, such as in a default argument or a module?"
 
 NOT_JUDGED: Final = "the search was inconclusive for your class"
+
+NOT_REACHED: Final = "The search has tried more and more timeouts. Does your class make progress without faults?"
 
 TOO_MANY_STATES: Final = "The search reached its limit first. Does your class answer, and can it send fewer messages?"
 
@@ -111,12 +120,17 @@ def _check_with_sandbox(
     subject: ProtocolSubject, spec: Specification, start: Any, max_states: int, answers: bool, options: dict[str, Any]
 ) -> None:
     """Do the work of :func:`model_check` for a specification that needs no object of a node."""
+    reach = options.pop("reach", None)
+    search_options = SearchOptions(start, **options)
     try:
         with_class = spec.replace(protocol=subject.program())
         with subject.on_one_cpu():
-            run = partial(
-                search, with_class, SearchOptions(start, **options), limit_s=UNLIMITED_S, max_memory=SEARCH_BYTES
-            )
+            if reach is not None:
+                with_class, search_options, max_states = _reaching(
+                    subject, with_class, search_options, max_states, reach
+                )
+                spec = spec.replace(timers=with_class.timers)
+            run = partial(_search, with_class, search_options)
             result = None if frame_state.is_readable() else run(max_states=min(max_states, UNMERGED_STATES_MAX))
             if result is None or not result.unidentified:
                 result = run(max_states=max_states)
@@ -124,10 +138,6 @@ def _check_with_sandbox(
         # Random runs restart the nodes that they crash.
         _refuse_class(subject, spec.replace(crashes=0) if spec.has_final_crashes else spec, error, start, answers)
         return
-    if result.stopped == INTERRUPTED:  # the search returns what it has seen, but a grade must not rest on that
-        raise KeyboardInterrupt
-    if isinstance(result.stopped, MachineIsFull):
-        raise GraderError(f"{result.stopped}; free some memory, or grade fewer submissions at once. {NO_GRADE}")
     subject.evidence += _evidence_of(result, max_states)
     if result.kind is FailureKind.UNREACHABLE:
         raise Wrong(f"{result.violation} ({plural(result.states, 'state')})")
@@ -144,6 +154,82 @@ def _check_with_sandbox(
     if answers and spec.ask and (unanswered := _ask_all(subject, spec)) and result.stopped:
         gap = f"it did not finish, and in a run without faults no request {unanswered[0]!r} gets an answer"
         subject.withhold_points(f"{NOT_JUDGED}: {gap}", UNANSWERED)
+
+
+def _search(spec: Specification, options: SearchOptions, max_states: int) -> Exploration:
+    return _undisturbed(search(spec, options, limit_s=UNLIMITED_S, max_memory=SEARCH_BYTES, max_states=max_states))
+
+
+def _undisturbed(result: Exploration) -> Exploration:
+    """Return ``result``, unless the user or the machine has stopped the search. A grade must not rest on that."""
+    if result.stopped == INTERRUPTED:
+        raise KeyboardInterrupt
+    if isinstance(result.stopped, MachineIsFull):
+        raise GraderError(f"{result.stopped}; free some memory, or grade fewer submissions at once. {NO_GRADE}")
+    return result
+
+
+def _reaching(
+    subject: ProtocolSubject, spec: Specification, options: SearchOptions, max_states: int, reach: Predicate
+) -> tuple[Specification, SearchOptions, int]:
+    """Return a search that gets as far as ``reach``. If there is none, withhold the points and return the given one."""
+    unchecked = dict.fromkeys(["always", "check", *spec.predicates])
+    probe = _without_objects(spec.replace(**unchecked | {"sometimes": reach}, deadlock=False))
+    result = _search(probe, options, max_states)
+    if result.witness:
+        return spec, options, max_states
+    factor = 1
+    trial_states = math.ceil(TRIAL_SHARE * max_states)
+    while not (result.witness or result.stopped) and factor < TIMERS_MAX:
+        factor *= 2
+        result = _search(_with_timers(probe, factor), options, trial_states)
+    # A class that counts ticks has spent that budget on one timeout, and the lab has asked for several.
+    raised = _with_timers(spec, factor * spec.timer_budget)
+    if result.witness and not _search(raised, options, trial_states).stopped:
+        return raised, options, max_states
+    # A search would spend its states on the interleavings of ticks, but random runs get past them.
+    sampling = replace(options, mode="random")
+    if result.witness or result.stopped:
+        result = _search(_with_timers(probe, TIMERS_MAX), sampling, max_states)
+    if result.witness:
+        subject.evidence += CheckEvidence(gaps=("your class needs so many timeouts that the search was random",))
+        # A random step costs more than a state, because its callback is rarely in the cache.
+        return _with_timers(spec, TIMERS_MAX), sampling, result.states + 2 * trial_states
+    subject.withhold_points(f"{NOT_JUDGED}: it reached no state with {name_of(reach)}", NOT_REACHED)
+    return spec, options, max_states
+
+
+def _with_timers(spec: Specification, factor: int) -> Specification:
+    """Return ``spec`` with ``factor`` times its budget of timers, as far as the model checker allows."""
+    factor = min(factor, TIMERS_MAX // max(spec.timer_budget, 1))
+    if isinstance(spec.timers, Mapping):
+        return spec.replace(timers={node: factor * most for node, most in spec.timers.items()})
+    return spec.replace(timers=factor * spec.timer_budget)
+
+
+def sample_runs(subject: ProtocolSubject, spec: Specification, runs: int, seed: int, reach: Predicate) -> None:
+    """Do the work of :meth:`~gostore.lab.class_under_test.ProtocolSubject.find_bugs`."""
+    spec = _without_objects(spec.replace(sometimes=reach))
+    executions = 0
+    try:
+        for factor, count in ((1, runs), (TIMERS_MAX, math.ceil(TRIAL_SHARE * runs))):
+            spec = _with_timers(spec, factor)
+            with_class = spec.replace(protocol=subject.program())
+            with subject.on_one_cpu():
+                result = _undisturbed(find_bugs(with_class, seed=seed, runs=count, jobs=1))
+            if result.violation and result.kind is not FailureKind.UNREACHABLE:
+                raise _replayed_failure(subject, spec, result)
+            executions += result.checked.seen.get("executions", 0)
+            if result.witness:
+                break
+    except PolicyError as error:
+        subject.evidence += CheckEvidence(gaps=(f"gs.find_bugs cannot run your class: {error.message}",))
+        return
+    gaps = [_approximations(result, Cause.NOT_REPRODUCED)]
+    if not result.witness:
+        gaps.append(f"gs.find_bugs reached no state with {name_of(reach)}")
+    seen = {"executions": executions}
+    subject.evidence += CheckEvidence(result.checked.properties, seen=seen, gaps=tuple(filter(None, gaps)))
 
 
 def _approximations(result: Exploration, *causes: Cause) -> str:

@@ -104,7 +104,7 @@ class ScriptedNetwork:
         """Wait until the nodes have handled the delivered messages, finished their saves and sent their responses."""
         was_saving = False
         for _ in range(STEPS_MAX):
-            await self._cluster.sleep(STEP_S)
+            await self._sleep(STEP_S)
             is_saving = any(driver.saves for driver in self._cluster.drivers().values())
             if not (is_saving or was_saving):
                 return
@@ -114,6 +114,9 @@ class ScriptedNetwork:
         """Lose the held messages, and let the cluster's usual network carry all later ones."""
         self.drop()
         self._network.release()
+
+    async def _sleep(self, seconds: float) -> None:
+        await self._cluster.sleep(seconds)
 
     def _sent(self, message: Message) -> SentMessage:
         return self._network.sent[message.sender][message.number]

@@ -365,6 +365,11 @@ class Driver:
         now = self._loop.time()
         return [(name, max(timer.when() - now, 0.0)) for name, timer in self._timers.items()]
 
+    def postpone_timers(self, seconds: float) -> None:
+        """Make every pending timer expire ``seconds`` later."""
+        for name, left_s in self.timers_left():
+            self._set_timer(SetTimer(name, left_s + seconds))
+
     def has_timer(self) -> bool:
         """Return whether a timer of the protocol is pending. The timer for the end of a round does not count."""
         round_timers = 1 if ROUND_TIMER in self._timers else 0

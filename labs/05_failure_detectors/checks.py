@@ -13,6 +13,7 @@ SOON_S = 5.0  # so long after a change, every list is right
 LONG_S = 620.0
 CALLBACKS_MAX = 300_000  # for the run that lasts LONG_S
 NOTICE = "A crashed node sends nothing. Which node notices that, and how does the news reach all others in time?"
+REVIVED = "A restarted node knows nothing of earlier crashes. Does old news of a dead node count as a sign of life?"
 ALARM = "This node is running. Which node declared it dead, and after how long a silence?"
 
 SYSTEM_MODEL = FaultModel(loss=[0.1], max_down=25, max_partitioned=12, pauses=True, disk_loss=True, clock_skew=True)
@@ -154,8 +155,29 @@ def every_node_detects_a_crash(watch, rng):
         hint = "With 25 nodes, a node probes each peer rarely. How does the news of a restart reach all in time?"
         await compare(cluster, [nodes], f"n13 came back {SOON_S:g} s ago", hint)
 
+    async def stays_dead(cluster, nodes):
+        """n2 restarts long after n4 has crashed. Only its initial list may have n4, and no list may get it back."""
+        await cluster.sleep(1.0)
+        await cluster.faults.kill("n4")
+        await cluster.sleep(2 * SOON_S)
+        await cluster.faults.kill("n2")
+        cut = await cluster.faults.partition(["n2"])
+        await cluster.faults.restart("n2")
+        running = [node for node in nodes if node != "n4"]
+        unaware = {"n2"} if "n4" in (await lists(cluster, ["n2"]))["n2"] else set()
+        await cluster.faults.heal(cut)
+        for _ in range(round(SOON_S / 0.1)):
+            await cluster.sleep(0.1)
+            listing = {node for node, found in (await lists(cluster, running)).items() if "n4" in found}
+            if revived := sorted(listing - unaware):
+                raise Wrong(f"n4 died long ago, but after the restart of n2, {revived[0]} has put it on its list again",
+                            hint=REVIVED, about=gone(cluster, revived[0], "n4"))  # fmt: skip
+            unaware = listing
+        await compare(cluster, [running], f"n4 died long ago, and n2 came back {SOON_S:g} s ago", NOTICE)
+
     play(watch, rng, script)
     play(watch, rng, then_restart, 25)
+    play(watch, rng, stays_dead)
 
 
 @check(

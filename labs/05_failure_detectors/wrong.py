@@ -322,4 +322,12 @@ MISTAKES = [
         ),
         ("for _ in range(PROBES):", "for _ in range(1):"),
     ),
+    Mistake(
+        "a restarted node lists every node that it hears of",
+        "every_node_detects_a_crash",
+        "A restarted node knows nothing of earlier crashes. Does old news of a dead node count as a sign of life?",
+        ("if state != DEAD])", "if state != DEAD and peer in self.known])"),
+        ("self.probe_order = []\n", "self.probe_order = []\n        self.known = me.peers if me.life == 1 else ()\n"),
+        ("        for update in message", "        self.known = self.me.peers\n        for update in message"),
+    ),
 ]

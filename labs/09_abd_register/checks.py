@@ -23,6 +23,7 @@ WAITS = "How many replies has the node received, and how many does it wait for?"
 VERSION = "The nodes have restarted. Did they save the version together with the value?"
 TYPES = "Values may have any type. Do you compare, sort or hash values, or only versions?"
 EQUAL = "This write has a value that was written before. Does it still get a new version, on a majority?"
+SAME_VALUE = "All replies to a read had the same value. Did they have the same version, too?"
 STALLED = "A write was stalled for a minute. Did it take effect twice, with two different versions?"
 VALUES = [1, "one", None, [1, "a"], {"a": [1]}, 2.5]
 TROUBLE = FaultModel(
@@ -409,6 +410,23 @@ def no_stale_reads(register, rng):
         await cluster.sleep(10.0)
         await ask(cluster, "n4", "read", "x")
 
+    async def equal_values(cluster, reader):
+        """n4 and n5 have an old "a", and an unfinished write brings n2 a new one. These three serve a read."""
+        await ask(cluster, "n1", "write", "x", "a")
+        await cluster.sleep(1.0)
+        cut = await cluster.faults.partition(["n4", "n5"])
+        await ask(cluster, "n1", "write", "x", "b")
+        await cluster.faults.delay(0.2, source=NODES[1:], target="n1")
+        writing = asyncio.create_task(cluster.ask("n1", "write", "x", "a", timeout_s=1.0))
+        await cluster.sleep(0.1)  # n1 has asked for the versions, and the replies are in flight
+        await cluster.faults.partition(["n1"], ["n3"], one_way=True)
+        await asyncio.gather(writing, return_exceptions=True)
+        await cluster.faults.power_cut("n1")
+        for node, absent in ((reader, "n3"), ("n3", "n2")):
+            await cluster.faults.heal(cut)
+            cut = await cluster.faults.partition([absent])
+            await ask(cluster, node, *READ)
+
     async def overlapping_reads(cluster):
         """A write at n2 completes between the starts of two reads at n1, while the first still waits for replies."""
         await ask(cluster, "n2", "write", "x", "old")
@@ -466,6 +484,8 @@ def no_stale_reads(register, rng):
         (lambda cluster: stalled_write(cluster, power=True), STALLED),
         (overlapping_reads, "The second read began after the write had completed. Whose replies did it use?"),
         (many_clients, crowd),
+        (lambda cluster: equal_values(cluster, "n2"), SAME_VALUE),
+        (lambda cluster: equal_values(cluster, "n4"), SAME_VALUE),
     ):
         simplest(
             lambda script=script, hint=hint: in_order(play(register, rng, script), hint),

@@ -302,4 +302,15 @@ MISTAKES = [
         "me.save replaces the saved value. Does it contain all keys?",
         ("self.me.save(self.copies)", "self.me.save({key: copy})"),
     ),
+    Mistake(
+        "skips the write-back for equal values",
+        "no_stale_reads",
+        "All replies to a read had the same value. Did they have the same version, too?",
+        (
+            "        # A read writes its result back",
+            "        elif all(other[1] == copy[1] for other in replies.values()):\n"
+            "            return request.reply(copy[1])\n"
+            "        # A read writes its result back",
+        ),
+    ),
 ]

@@ -7,11 +7,13 @@ import asyncio
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
+from itertools import product
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_fault, simplest
 from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, hold_back_vote
+from gostore.lab.attacks.scripted_timeouts import ScriptedTimeouts
 from gostore.lab.attacks.search import FORGOTTEN
 
 NODES = 5
@@ -45,6 +47,8 @@ ONE_VOTE = "n1 and n2 cannot reach each other, and both ask n3. For whom did n3 
 FEW = "How many votes does this leader have, and how many of five nodes does it need?"
 SAVED_VOTE = "A node voted, restarted, and is asked again in the same term. Did it save its vote?"
 LATE_VOTE = "A vote arrives late. Does it belong to the present term and round of the election?"
+OWN_VOTE = "A leader restarted, and is asked for its vote in the same term. Did it save its vote for itself?"
+CLEARED_VOTE = "A node voted, heard from the winner, and is asked again in the same term. Does it still know its vote?"
 SUCCESSOR = "The leader is silent. Which node notices that, and who votes in the next term?"
 TWICE = "One reply was duplicated. Do you count messages, or distinct senders?"
 EXPECTED = "; expected [term, name]"
@@ -461,11 +465,29 @@ def one_vote_per_term(leader, rng):
         arrival_s = await hold_back_vote(cluster, candidate, voter, old, has_pre_vote)
         await observer.watch(arrival_s + 0.2 - cluster.sim.now)
 
+    async def race(cluster, observer, nodes, hops, case):
+        """n1 and n2 time out together. The request of n2 arrives only when n3 has elected n1."""
+        winner, rival, voter = nodes
+        network = ScriptedTimeouts(cluster)
+        stalled = await network.race(winner, rival, voter, *hops)
+        await observer.all()
+        asked_again = winner if case == "the winner restarts" else voter
+        if case != "nobody restarts":
+            await network.restart(asked_again)
+        network.drop()
+        network.deliver(message for message in stalled if message.receiver == asked_again)
+        await network.settle()
+        await network.flow([rival, asked_again])
+        await observer.all()
+
     for _ in range(3):
         play(leader, rng, asked_twice, 3, ONE_VOTE)
         play(leader, rng, all_restart, 3, "Every node was restarted. Did they save their terms?")
         play(leader, rng, asked_twice, 3, SAVED_VOTE)
         rng.number += 1
+    hints = {"nobody restarts": CLEARED_VOTE, "the voter restarts": CLEARED_VOTE, "the winner restarts": OWN_VOTE}
+    for hops, case in product([(0, 2), (0, 4), (2, 4), (2, 6)], hints):  # without and with a pre-vote
+        play(leader, rng, partial(race, hops=hops, case=case), 3, hints[case])
     for _ in range(8):
         play(leader, rng, late_votes, 3, LATE_VOTE)
         rng.number += 1
@@ -607,7 +629,12 @@ def model_checking_finds_no_violation(leader, rng):
     """Every order of messages among three nodes, with two timeouts and a power cut: the shortest failure."""
 
     with hinted():
-        leader.explore(SPECIFICATION, ask=None, timers=2, crashes=1, max_states=40_000)
+        leader.explore(SPECIFICATION, ask=None, timers=2, crashes=1, reach=a_leader, max_states=40_000)
+
+
+def a_leader(answers):
+    """Some node names a leader."""
+    return any(is_answer(answer) and answer[1] is not None for answer in answers.values())
 
 
 @contextmanager
@@ -730,9 +757,15 @@ def voters_crash(leader, rng):
         raise
 
 
+def random_runs(leader, rng):
+    with hinted():
+        leader.find_bugs(SPECIFICATION, ask=None, reach=a_leader, runs=60, seed=rng.number)
+
+
 def searches_and_attacks(leader, rng):
     any_order_of_a_later_election(leader, rng)
     adversary_attacks(leader, rng)
+    random_runs(leader, rng)
 
 
 @check(points=3, title="Each term has one leader under random faults", hint=VOTED, directed=searches_and_attacks)

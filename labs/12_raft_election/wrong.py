@@ -301,4 +301,16 @@ MISTAKES = [
         ('self.count_vote(sender, "vote", term)', 'self.count_vote(sender, "vote", self.current_term)'),
         origin=GUIDE,
     ),
+    Mistake(
+        "a candidate's own vote is not saved",
+        "one_vote_per_term",
+        "A leader restarted, and is asked for its vote in the same term. Did it save its vote for itself?",
+        ("self.set_term(term, self.me.name)", "self.set_term(term, None)\n        self.voted_for = self.me.name"),
+    ),
+    Mistake(
+        "a heartbeat clears the vote",
+        "one_vote_per_term",
+        "A node voted, heard from the winner, and is asked again in the same term. Does it still know its vote?",
+        ("case Heartbeat():\n", "case Heartbeat():\n                self.voted_for = None\n"),
+    ),
 ]

@@ -7,6 +7,7 @@ import asyncio
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import product
 
 import gostore as gs
 from gostore.check.deliveries import Delivered
@@ -22,6 +23,7 @@ from gostore.lab.adversary import (
     hold_back_vote,
     restart_around,
 )
+from gostore.lab.attacks.scripted_timeouts import ScriptedTimeouts
 
 NODES = 5
 THREE_OR_FIVE = None
@@ -53,6 +55,7 @@ EARLY_RESTART = "A node restarted during an election, and then got a reply. Does
 LATE_VOTE = "A vote arrives late. Does it belong to the present term and round of the election?"
 DUPLICATED_VOTE = "Two of five nodes got each other's messages twice. Do you count votes, or voters?"
 EARLIER_VOTES = "A former leader is a candidate again. Does it still count the votes of its earlier election?"
+SECOND_VOTE = "Two nodes were candidates together. Does a vote outlast the leader's first message, and a restart?"
 OLD_MATCH = "This node leads for the second time. Does it still use the old matchIndex?"
 STALE_ACK = "A node leads for the second time, and gets an acknowledgement from its first term. Does it count it?"
 FORGETS = "Every node was restarted. Had a majority saved the committed entries, and do the nodes restore them?"
@@ -258,6 +261,17 @@ async def elect_and_cut_off(cluster, candidate, voter, messages):
             )
     await cluster.faults.partition([candidate], [voter], one_way=True)
     await cluster.sleep(0.1)
+
+
+async def submit(network, client, node, command, followers):
+    """Send a command to a node that can reach only ``followers``, and let it send one more heartbeat."""
+    asking = asyncio.create_task(client.try_once(node, command))
+    await network.settle()
+    await network.flow([node, *followers])
+    if not asking.done():
+        await network.wake(node)
+        await network.flow([node, *followers])
+    asking.cancel()
 
 
 COMMANDS = {"n1": ["a", "x"], "n2": ["b", "x"], "n3": ["c", "x"]}
@@ -562,6 +576,27 @@ def committed_commands_are_never_lost(log, rng):
         await cluster.sleep(6.0)
         await client.try_once(old, "other")
 
+    async def race(cluster, client, nodes, hops, restarted, lags):
+        """n1 and n2 time out together. The request of n2 arrives only when n3 has elected n1.
+
+        A voter that ``lags`` refuses the winner's first entries, so its log is no reason to refuse a second vote.
+        """
+        winner, rival, voter = nodes
+        network = ScriptedTimeouts(cluster)
+        if lags:
+            await network.elect(winner, [rival])
+            await submit(network, client, winner, "first", [rival])
+            network.drop()
+            await network.restart(*nodes)
+        stalled = await network.race(winner, rival, voter, *hops)
+        await network.restart(*restarted)
+        network.drop([winner], [rival])
+        network.deliver(stalled)
+        await network.settle()
+        network.deliver(network.take(receivers=[rival]))
+        await submit(network, client, winner, "one", [voter])
+        await submit(network, client, rival, "other", [voter])
+
     for _ in range(12):
         play(log, rng, crowded, LATE_VOTE)
         rng.number += 1
@@ -589,6 +624,9 @@ def committed_commands_are_never_lost(log, rng):
     play(log, rng, duplicated_votes, DUPLICATED_VOTE)
     play(log, rng, partial(slow_third_vote, is_duplicated=False), EARLIER_VOTES)
     play(log, rng, partial(slow_third_vote, is_duplicated=True), DUPLICATED_VOTE)
+    elections = [(0, 2), (0, 3), (2, 4), (2, 5)]  # without and with a pre-vote
+    for hops, restarted, lags in product(elections, ([], ["n3"], ["n1"]), (False, True)):
+        play(log, rng, partial(race, hops=hops, restarted=restarted, lags=lags), SECOND_VOTE, answers=False, nodes=3)
 
 
 @check(
@@ -703,6 +741,27 @@ def uncommitted_entries_are_replaced(log, rng):
         await asking
         none_is_delivered(cluster, client.hint)
 
+    async def first_command_of_second_term(cluster, client, nodes):
+        """A leader's tail is replaced, and it leads again. Its very first command then reaches only one follower."""
+        old, friend, new, voter, witness = nodes
+        network = ScriptedTimeouts(cluster)
+        await network.elect(old, nodes)
+        await submit(network, client, old, "first", nodes)
+        for number in range(log.at_most(6)):
+            await submit(network, client, old, f"tail {number}", [friend])
+        network.drop()
+        await network.restart(new, voter, witness)
+        await network.elect(new, [voter, witness])
+        await submit(network, client, new, "kept", [old, voter, witness])
+        await network.wake(new)
+        await network.flow([new, old, voter, witness])
+        network.drop()
+        await network.restart(voter, witness)
+        await network.elect(old, [voter, witness])
+        await cluster.faults.partition([old, voter])
+        await submit(network, client, old, "lost again", [voter])
+        none_is_delivered(cluster, OLD_MATCH)
+
     async def restarts(cluster, client, nodes):
         old, friend, new, _ = await shorten_two_logs(cluster, client, nodes)
         for node in (old, friend, new):
@@ -717,6 +776,7 @@ def uncommitted_entries_are_replaced(log, rng):
     play(log, rng, restarts, "A node deletes entries, and restarts. Are they gone from its disk?", answers=False)
     play(log, rng, partial(old_acknowledgements, are_late=False), OLD_MATCH, answers=False)
     play(log, rng, partial(old_acknowledgements, are_late=True), STALE_ACK, answers=False)
+    play(log, rng, first_command_of_second_term, OLD_MATCH, answers=False)
 
 
 @check(
@@ -886,12 +946,27 @@ def adversary_attacks(log, rng):
     attack(log, rng, Appends, nodes=(3, 3, 3, 3, 5), budget=14_000)
 
 
+@gs.check.observed
+def a_commit(run):
+    """Some node has delivered a command."""
+    return bool(run.last)
+
+
+def random_runs(log, rng):
+    log.find_bugs(SPECIFICATION, deadlock=False, reach=a_commit, runs=60, seed=rng.number)
+
+
+def attacks_and_random_runs(log, rng):
+    adversary_attacks(log, rng)
+    random_runs(log, rng)
+
+
 @check(
     points=4,
     title="All logs agree under random faults",
     stage=ROBUSTNESS,
     hint="Open the diagram at this moment. Which node had which entry, and which was the leader?",
-    directed=adversary_attacks,
+    directed=attacks_and_random_runs,
 )
 def all_logs_agree(log, rng):
     """Random: nodes lose their power and come back, links are cut, messages are lost, late, and come twice."""

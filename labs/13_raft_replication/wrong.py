@@ -271,4 +271,21 @@ MISTAKES = [
         ('self.count_vote(sender, "vote", term)', 'self.count_vote(sender, "vote", self.current_term)'),
         origin=GUIDE,
     ),
+    Mistake(
+        "AppendEntries clears the vote",
+        "committed_commands_are_never_lost",
+        "Two nodes were candidates together. Does a vote outlast the leader's first message, and a restart?",
+        ("def follow(self, leader):\n", "def follow(self, leader):\n        self.voted_for = None\n"),
+    ),
+    Mistake(
+        "the old matchIndex is only cut to the log's length",
+        "uncommitted_entries_are_replaced",
+        "This node leads for the second time. Does it still use the old matchIndex?",
+        (
+            "dict.fromkeys(self.me.peers, 0)",
+            "{peer: min(self.match_index.get(peer, 0), len(self.log) + 2) for peer in self.me.peers}",
+        ),
+        ("[0] if index else 0", "[0] if 0 < index <= len(self.log) else 0"),
+        ("self.match_index[sender] + 1", "match_index + 1"),
+    ),
 ]

@@ -7,7 +7,7 @@ import asyncio
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from itertools import pairwise
+from itertools import pairwise, product
 
 import gostore as gs
 from gostore.check import Outcome
@@ -24,6 +24,7 @@ from gostore.lab.adversary import (
     hold_back_vote,
     restart_around,
 )
+from gostore.lab.attacks.scripted_timeouts import ScriptedTimeouts
 
 NODES = 5
 THREE_OR_FIVE = None
@@ -320,6 +321,87 @@ async def elect_and_cut_off(cluster, candidate, voter, messages):
             )
     await cluster.faults.partition([candidate], [voter], one_way=True)
     await cluster.sleep(0.1)
+
+
+async def compact_before_acknowledgement(store, network, clients, roles, sizes, is_reordered):
+    """Make a leader send a snapshot that its follower does not need, if these requests fill its log.
+
+    The follower ``late`` gets ``head + tail`` requests, and its replies are held. The leader commits the head with the
+    third node, and may then compact its log. Only after its next heartbeat does it commit the tail with ``late``.
+    With ``is_reordered``, ``late`` first refuses a message that has overtaken others, so the leader steps back.
+
+    Return the messages to ``late`` from between the two commits, and whether the leader has compacted its log then.
+    """
+    leader, late, other = roles
+    head, tail = sizes
+    requests = [clients.request(f"client {number}") for number in range(head + tail)]
+    asking, to_other = [], []
+    for request in requests:
+        asking.append(asyncio.create_task(clients.try_once(leader, request, WITHIN_S)))
+        await network.settle()
+        if len(asking) <= head:
+            to_other += network.take([leader], [other])
+    network.drop([leader], [other])
+    to_late = network.take([leader], [late])
+    network.deliver(to_late[head - 1 : head] if is_reordered else [])
+    await network.settle()
+    refusals = network.take([late])
+    before = store.stored_bytes(leader), store.held(leader)
+    network.deliver(to_late + to_other)
+    await network.settle()
+    network.deliver(network.take([other], [leader]) + refusals)
+    await network.settle()
+    has_compacted = store.stored_bytes(leader) < before[0] - GROWTH_MAX or store.held(leader) < 0.7 * before[1]
+    await network.wake(leader)
+    delayed = network.take([leader], [late])
+    network.deliver(network.take([late], [leader]))
+    await network.settle()
+    await network.settle()  # the replies reach the clients
+    for task in asking:
+        task.cancel()
+    return delayed, has_compacted
+
+
+async def needless_snapshots(store, cluster, clients, nodes, *, bursts, is_reordered, is_stale):
+    """A snapshot reaches a follower that has acknowledged later entries, or with ``is_stale`` has applied them."""
+    leader = await clients.add("ann", nodes)
+    await clients.shown(nodes)
+    late, other = [node for node in nodes if node != leader]
+    for sizes in bursts:
+        network = ScriptedTimeouts(cluster)
+        roles = leader, late, other
+        delayed, has_compacted = await compact_before_acknowledgement(
+            store, network, clients, roles, sizes, is_reordered
+        )
+        if is_stale:
+            await network.wake(leader)
+            await network.flow(nodes)
+        before, shown = (await clients.totals(late) or {}).get("x", 0), cluster.history.latest
+        # Only the last one arrives, because one from before the compaction could tell the follower of the commit.
+        network.deliver(delayed[-1:])
+        await network.settle()
+        if (after := (await clients.totals(late) or {}).get("x", 0)) < before:
+            raise Wrong(f"{late} showed {before} for 'x', and later only {after}", hint=clients.hint,
+                        about=[shown, cluster.history.latest])  # fmt: skip
+        if has_compacted and not is_stale:
+            await cluster.faults.power_cut(leader)
+            network.release()
+            await clients.add("ann", [late, other])
+            return
+        await network.flow(nodes)
+        network.release()
+        for request in list(clients.latest.values()):
+            if request not in clients.answers:
+                await clients.repeat(request, clients.nodes)
+        await clients.shown(nodes)
+
+
+def late_snapshots(store, rng):
+    for is_reordered, is_stale in product((False, True), repeat=2):
+        # Bursts of different sizes make the leader and the follower compact their logs at different indexes.
+        bursts = [(rng.randint(2, 9), rng.choice((1, 1, 6)) if is_stale else 1) for _ in range(25)]
+        script = partial(needless_snapshots, store, bursts=bursts, is_reordered=is_reordered, is_stale=is_stale)
+        play(store, rng, script, STALE_SNAPSHOT, nodes=3)
 
 
 # Each amount has its own decimal digit, so a total shows which requests have counted, and how often.
@@ -1063,6 +1145,7 @@ def new_leader_continues(store, rng):
         play(store, rng, partial(old_vote, has_pre_vote=has_pre_vote), LATE_VOTE, nodes=3)
         rng.number += 1
     play(store, rng, old_vote_after_new_leader, LATE_VOTE, nodes=3)
+    late_snapshots(store, rng)
 
 
 class Adds(Target):

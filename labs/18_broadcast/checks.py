@@ -61,6 +61,7 @@ REORDERED = (
 )
 RELAY = "The origin crashed after it had reached only one node. That node must relay the message to the others."
 RELAY_AGAIN = "A node that relays a message may crash too. Every node must relay, whoever sent it the message."
+RELAY_TO_ALL = "A node cannot know which nodes have crashed, so it must relay to every node that may lack the message."
 SURVIVOR = (
     "Any nodes may crash, even all but one. "
     "A broadcast cannot depend on a sequencer, on a majority or on an acknowledgement from every node."
@@ -419,6 +420,15 @@ async def crash_chain(run, path):
     await run.crash(*path[:-1])
 
 
+async def only_relay(run, relay, survivor):
+    """All nodes but two crash. The last of them broadcasts a message that reaches only ``relay``."""
+    origin, *others = [node for node in run.correct if node not in (relay, survivor)]
+    await run.crash(*others)
+    await run.lose(origin, but=relay)
+    await run.broadcast(origin, "a")
+    await run.crash(origin)
+
+
 async def crashes_first(run, crashed):
     await run.broadcast(crashed[0], "a")
     await run.crash(*crashed)
@@ -555,6 +565,8 @@ def reliable_schedules(cls, rng):
     schedule(gap, missing=GAP)
     schedule(detour, LONG_S, twice=FORGOTTEN)
     schedule(detour, SLOW_S, 110, twice=FORGOTTEN)
+    for pair in permutations([f"n{number}" for number in range(1, 7)], 2):
+        schedule(only_relay, *pair, nodes=6, missing=RELAY_TO_ALL)
 
 
 @check(

@@ -276,4 +276,10 @@ MISTAKES = [
         "stops waiting for timestamps after an hour", "total_order_in_every_interleaving", checks.TOTAL_SEARCH,
         source=IMPATIENT_LAMPORT,
     ),
+    Mistake(
+        "relays to all but the node before it, if there are six", "broadcast_is_reliable", checks.RELAY_TO_ALL,
+        ("            if peer != message.origin:",
+         "            distance = (int(peer[1:]) - int(self.me.name[1:])) % len(self.me.nodes())\n"
+         "            if peer != message.origin and (message.origin == self.me.name or distance < 5):"),
+    ),
 ]  # fmt: skip

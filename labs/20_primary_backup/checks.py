@@ -30,6 +30,7 @@ OUTAGE = "The network was down for a minute. Keep retrying, and limit the pause 
 LOST = "The new primary lacks an operation. Did the state transfer and every later operation reach it as the backup?"
 VIEW_SAVED = "The view service must save the view and its acknowledgement before any node learns of them."
 SUCCESSION = "Only the backup has the state. If it cannot take over, the view service must wait."
+SILENT_BACKUP = "Promote only a backup that is alive. If both servers are silent, the primary may still return."
 SPURIOUS = "Replace only a primary or backup that has been silent for well over a second, or has restarted."
 GRACE = "After its restart, the view service has not heard from any server yet. Wait before you declare them failed."
 OLD_LIFE = "This heartbeat was sent before the server restarted. Ignore it if you know a later me.life (incarnation)."
@@ -293,8 +294,28 @@ def failed_servers_are_replaced(cls, rng):
         await run.wait_for(lambda now: now.number > view.number, f"a new view, as {view.backup} restarted", RESTARTED)
         await run.stays(await run.settled(), 4.0, "when a late heartbeat arrived", OLD_LIFE)
 
+    async def both_silent(run):
+        """The backup falls silent, and the primary after one more heartbeat."""
+        for _ in range(3):  # at different moments between two of the view service's timeouts
+            view = await run.settled()
+            await run.sleep(rng.uniform(1.0, 3.0))
+            await run.faults.isolate(view.backup)
+            await run.sleep(0.1)
+            with suppress(Timeout):
+                await run.cluster.events.wait_for(
+                    "recv", node="view", where=lambda event, view=view: event.data["from"] == view.primary
+                )
+            await run.faults.isolate(view.primary)
+            await run.sleep(SILENCE_S)
+            if (now := await run.view()).primary != view.primary:
+                raise Wrong(f"{view} became {now}, although {view.backup} had been silent for longer than the primary",
+                            hint=SILENT_BACKUP, about=[last_fault(run.cluster, "isolate"), run.reported])  # fmt: skip
+            await run.faults.heal()
+            await run.sleep(SILENCE_S)
+
     play(cls, rng, failures, servers=4, clients=0, clocks_differ=True)
     play(cls, rng, late_heartbeat, servers=2, clients=0)
+    play(cls, rng, both_silent, servers=2, clients=0)
 
 
 @check(points=2, title="Get, put and append work without failures", hint=VALUES, once=True)
@@ -619,6 +640,26 @@ def the_backup_has_everything(cls, rng):
         await run.crash(primary)
         await run.read("client1", "new", OTHER_VIEW)
 
+    async def operation_of_earlier_view(run):
+        """The servers swap their roles twice. Then an append arrives that the primary has long since abandoned."""
+        primary, backup = await run.start()
+        await run.delay(primary, backup, 30.0)
+        arrival_s = run.cluster.sim.now + 30.0
+        await run.begin("client1", "append", "k", "a")
+        await run.sleep(0.2)
+        await run.faults.kill("client1")
+        for deposed in (primary, backup):
+            await run.cut(deposed, "view")
+            await run.without(deposed)
+            await run.wait_for(lambda view: view.acknowledged, "an acknowledgement", NO_ACK)
+            await run.faults.heal()
+            await run.settled()
+        await run.sleep(max(0.0, arrival_s + 1.0 - run.cluster.sim.now))
+        await run.ask("client2", "append", "k", "b", hint=NEW_PRIMARY)
+        value = await run.ask("client2", *GET)
+        await run.crash(primary)
+        await run.read("client2", value, OTHER_VIEW)
+
     async def late_transfer(run):
         primary, backup, idle = await run.start()
         await run.delay(primary, idle, 4.0)
@@ -719,6 +760,7 @@ def the_backup_has_everything(cls, rng):
         play(cls, rng, scenario, servers=2, clients=1)
     for scenario in (operation_overtakes_transfer, confirmation_of_former_backup):
         play(cls, rng, scenario, clients=1)
+    play(cls, rng, operation_of_earlier_view, servers=2)
 
 
 @check(points=3, title="A restarted server is never promoted without the state", hint=RESTARTED, once=True)

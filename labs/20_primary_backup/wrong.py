@@ -211,4 +211,17 @@ MISTAKES = [
          "            self.me.timer(member.name, FAILED_AFTER_S)\n\n    def on_request"),
         ("del self.alive[server]", "self.alive.pop(server, None)"),
     ),
+    Mistake(
+        "checks the sender of a forwarded operation, but not its view", "the_backup_has_everything", hints.OTHER_VIEW,
+        ("if number == self.view.number == self.ready:",
+         "if self.view.number == self.ready > 0 and sender == self.view.primary.name:"),
+    ),
+    Mistake(
+        "looks for failures periodically, and promotes a silent backup", "failed_servers_are_replaced",
+        hints.SILENT_BACKUP,
+        ("        del self.alive[server]\n        self.replace_failed()",
+         "        self.alive.pop(server, None)\n"
+         "        self.replace_failed() if server == 'sweep' else self.me.timer('sweep', 1.0)"),
+        ("self.acknowledged and backup in alive", "self.acknowledged and backup"),
+    ),
 ]  # fmt: skip

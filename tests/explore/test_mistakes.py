@@ -89,6 +89,7 @@ REASONS = {
         "truncates long texts": WORDS,
     },
     "05": {
+        "a restarted node lists every node that it hears of": GUESSES,
         "everybody pings everybody": COSTS,
         "one missed answer is death": GUESSES,
         "dead for ever": WAITS,
@@ -133,6 +134,7 @@ REASONS = {
         "only the first three names take turns": UNFAIR,
     },
     "09": {
+        "skips the write-back for equal values": VALUES,
         "answers when its patience is over": LASTS,
         "never asks again": WAITS,
         "waits for all": WAITS,
@@ -191,6 +193,8 @@ REASONS = {
         "ignores the term of a vote": ELECTIONS,
     },
     "13": {
+        "AppendEntries clears the vote": LARGER,
+        "the old matchIndex is only cut to the log's length": LARGER,
         "never decides what an old leader left": WAITS,
         "keeps decisions to itself": WAITS,
         "sends everything to everybody always": COSTS,

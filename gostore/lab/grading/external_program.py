@@ -12,6 +12,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any, Final
 
+from gostore.check.predicates import Predicate
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
 from gostore.lab.check_coverage import CheckEvidence
@@ -67,15 +68,19 @@ class ProgramSubject(ProtocolSubject):
             raise GraderUnavailable(f"{SUPERVISOR_EXITED}. {NO_GRADE}")
         return super().trouble()
 
+    def find_bugs(self, spec: Specification, /, *, runs: int, seed: int, reach: Predicate, **fields: object) -> None:
+        self.evidence += CheckEvidence(gaps=("gs.find_bugs cannot run a program, so only simulations have judged it",))
+
     def _search(self, spec: Specification, start: Any, max_states: int, answers: bool, **options: Any) -> None:
         """Run the requests with random message orders instead of model checking. Raises :class:`Wrong` on a failure.
 
         The random runs earn the points, because no change to the program would make a search possible. Raises
         :class:`Inconclusive` for a specification that they cannot judge.
         """
-        if spec.predicates or spec.partition is not None or spec.prune is not None:
+        if spec.predicates or options.get("reach") or spec.partition is not None or spec.prune is not None:
             raise Inconclusive(
-                "sometimes=, eventually=, partition= and prune= need the model checker, which cannot run a program",
+                "sometimes=, reach=, eventually=, partition= and prune= need the model checker, "
+                "which cannot run a program",
                 hint="Submit a Python class for this lab.",
             )
         gap = f"a program cannot be model-checked, so {ORDERS} runs with random message orders replaced the search"
