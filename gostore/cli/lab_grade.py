@@ -21,10 +21,12 @@ from gostore.cli.common import (
     seed_option,
     wants_json,
 )
+from gostore.cli.lab_roster import load_roster, roster_column_option, roster_encoding_option
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.system.process.command_line import split_command
 
 if TYPE_CHECKING:
+    from gostore.lab.gradebook.roster import Roster
     from gostore.lab.gradebook.student_records import ClassRecords, Row, StudentRecord, Submitter
     from gostore.lab.labs import Lab
     from gostore.lab.results import GradedCheck
@@ -74,6 +76,8 @@ class _Outputs(NamedTuple):
     help="Finds the student in a file's name, as its one group. Downloads of Canvas and Moodle need none.",
 )  # fmt: skip
 @click.option("--roster", type=INPUT_FILE, help="A CSV file that lists the students; each file is assigned to one.")
+@roster_column_option
+@roster_encoding_option
 @click.option("--per-file", is_flag=True, help="Count every file, also in the table.")
 @click.option("--gradescope", type=FILE, help="Write Gradescope's results.json.")
 @click.option("--junit", type=FILE, help="Write JUnit XML, which every CI reads.")
@@ -94,7 +98,8 @@ class _Outputs(NamedTuple):
 def lab_grade(
     name: str, files: tuple[Path, ...], reference: bool, program: str | None, schedules: bool, jobs: int,
     secret: Path | None, student: str | None, student_pattern: str | None, folder: str | None, seed: int,
-    seeds: int | None, per_file: bool, roster: Path | None, **written: Path | None,
+    seeds: int | None, per_file: bool, roster: Path | None, roster_columns: tuple[str, ...],
+    roster_encoding: str | None, **written: Path | None,
 ) -> None:  # fmt: skip
     """Grade FILES: notebooks, Python files, zip or tar archives, or folders of them.
 
@@ -111,6 +116,8 @@ def lab_grade(
     if schedules:
         entry = schedules_lab(entry)
     _check_one(files, reference, program)
+    if roster is None and (roster_columns or roster_encoding):
+        raise BadRequest("--roster-column and --roster-encoding describe a roster; name it with --roster")
     if program is not None:
         _grade_program(entry, program, seed, seeds)
     outputs = _Outputs(**written)
@@ -119,7 +126,8 @@ def lab_grade(
         submitters = {str(_reference_of(entry)): Submitter("reference", "reference")}
     else:
         ignored = [*outputs, secret, roster]
-        submitters = _find_submitters(entry, files, student_pattern, roster, ignored, is_one_student=is_one_student)
+        course = None if roster is None else load_roster(roster, roster_columns, roster_encoding)
+        submitters = _find_submitters(entry, files, student_pattern, course, ignored, is_one_student=is_one_student)
     for file, found in submitters.items():
         submitters[file] = found._replace(name=student or found.name, key=file if per_file else found.key)
     keys = {submitter.key for submitter in submitters.values()}
@@ -158,7 +166,7 @@ def lab_grade(
 
 
 def _find_submitters(
-    entry: Lab, paths: Sequence[Path], pattern_text: str | None, roster: Path | None, ignored: Sequence[Path | None],
+    entry: Lab, paths: Sequence[Path], pattern_text: str | None, roster: Roster | None, ignored: Sequence[Path | None],
     *, is_one_student: bool,
 ) -> dict[str, Submitter]:  # fmt: skip
     """Return the submitter of each file to grade. ``ignored`` has the instructor's own files and folders.
@@ -166,7 +174,6 @@ def _find_submitters(
     A student without a notebook or Python file is included too, so that the table says what was handed in. With
     ``is_one_student``, such files are that student's notes instead.
     """
-    from gostore.lab.gradebook.roster import read_roster
     from gostore.lab.lms.submission_folders import left_out, submissions_in
     from gostore.lab.lms.submitter_identity import matched_student, student_pattern
     from gostore.lab.lms.submitters import submitters_of
@@ -185,7 +192,7 @@ def _find_submitters(
     if unmatched:
         names = ", ".join(unmatched[:NAMES_MAX]) + (", ..." if len(unmatched) > NAMES_MAX else "")
         say(f"--student-pattern finds no student in {names}; these are named as without the option")
-    submitters, messages = submitters_of(files, paths, pattern, None if roster is None else read_roster(roster))
+    submitters, messages = submitters_of(files, paths, pattern, roster)
     for message in messages:
         say(message)
     return submitters

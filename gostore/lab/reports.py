@@ -201,7 +201,7 @@ def write_csv(records: Sequence[StudentRecord], file: Path) -> None:
     out = io.StringIO(newline="")
     table = csv.writer(out)
     names = [check.name for check in records[0].best.grade.checks]
-    about = ["error", "student", "inconclusive", "remarks", "name", "roster_id"]
+    about = ["error", "student", "inconclusive", "remarks", "name", "roster_id", "late", "points_on_time"]
     table.writerow(["file", "points", "points_max", *names, *about])
     for record in records:
         row = record.best
@@ -209,7 +209,8 @@ def write_csv(records: Sequence[StudentRecord], file: Path) -> None:
         reasons = [f"{check.name}: {check.reason}" for check in row.grade.checks if check.reason and not row.error]
         notes = [row.error, record.student.name, _in_one_line(reasons), _in_one_line(record.remarks)]
         notes += [record.student.shown_name, record.student.roster_id]
-        table.writerow([as_text(row.file), *points, *map(as_text, notes)])
+        lateness = ["yes", record.points_on_time] if record.student.is_late else ["", ""]
+        table.writerow([as_text(row.file), *points, *map(as_text, notes), *lateness])
     replace_table(file, out.getvalue(), GRADE_TABLE)
 
 

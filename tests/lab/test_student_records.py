@@ -138,7 +138,7 @@ def test_a_copied_solution_is_remarked_on_in_every_output(five, inbox, tmp_path)
     (inbox / "ann.py").write_text(GOOD)
     (inbox / "bo.py").write_text(WRONG)
     rows, result = grade(five, inbox, "--feedback", tmp_path / "pages", "--junit", tmp_path / "junit.xml")
-    assert list(rows[0])[-6:] == ["error", "student", "inconclusive", "remarks", "name", "roster_id"]
+    assert list(rows[0])[-8:-2] == ["error", "student", "inconclusive", "remarks", "name", "roster_id"]
     outputs = [rows[0]["remarks"], result.stderr, Page(tmp_path / "pages/ann.html").text]
     for text in [*outputs, (tmp_path / "junit.xml").read_text()]:
         assert "a copy of the lab's own reference.py" in text

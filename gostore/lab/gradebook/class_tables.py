@@ -5,10 +5,11 @@ from __future__ import annotations
 import csv
 import io
 import itertools
+import re
 import unicodedata
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from gostore.core.errors import BadRequest
 from gostore.lab.submissions import decoded
@@ -27,7 +28,19 @@ Cells = dict[str, str]
 """The cells of a row, by the :func:`plain` form of their column's heading."""
 
 
-def table_text(file: Path, what: str) -> str:
+class Table(NamedTuple):
+    """The headings of a CSV file as they are written, and the rows below them by their line numbers.
+
+    Each row has a cell for each heading.
+    """
+
+    file: Path
+    headings: list[str]
+    header_line: int
+    rows: dict[int, list[str]]
+
+
+def table_text(file: Path, what: str, encoding: str | None = None) -> str:
     """Return the text of a CSV file. ``what`` names it in an error, as in "the roster". Raises :class:`BadRequest`."""
     with file.open("rb") as source:
         data = source.read(SIZE_BYTES_MAX + 1)
@@ -35,31 +48,68 @@ def table_text(file: Path, what: str) -> str:
         raise BadRequest(f"{file}: larger than {SIZE_BYTES_MAX >> 20} MiB; expected {what}")
     if data.startswith(_WORKBOOKS):
         raise BadRequest(f"{file}: this is a spreadsheet program's own format. Save {what} as CSV, in UTF-8")
-    return decoded(data).removeprefix("\ufeff")
+    try:
+        text = decoded(data) if encoding is None else data.decode(encoding)
+    except (UnicodeError, LookupError) as error:
+        raise BadRequest(f"{file} cannot be read as {encoding} ({error}); name its encoding, such as cp1250") from None
+    return text.removeprefix("\ufeff")
 
 
 def read_rows(file: Path, what: str, is_header: Callable[[Collection[str]], bool]) -> dict[int, Cells] | None:
     """Return the rows below the header by their line numbers, or None if ``is_header`` accepts no row."""
-    text = table_text(file, what)
-    found: list[tuple[list[str], list[tuple[int, list[str]]]]] = []
+    table = read_table(file, what, is_header)
+    if table is None:
+        return None
+    columns = list(map(plain, table.headings))
+    return {line: dict(zip(columns, row, strict=True)) for line, row in table.rows.items()}
+
+
+def read_table(
+    file: Path, what: str, score: Callable[[Collection[str]], int], encoding: str | None = None
+) -> Table | None:
+    """Return the table below the first row with the highest ``score``, or None if all have 0.
+
+    ``score`` receives the :func:`plain` forms of a row's cells. Raises :class:`BadRequest` for a malformed file.
+    """
+    lines = io.StringIO(table_text(file, what, encoding), newline="").readlines()
+    headers = []
     try:
         for separator in SEPARATORS:
-            table = csv.reader(io.StringIO(text, newline=""), delimiter=separator, skipinitialspace=True)
-            headers = ([plain(cell) for cell in row] for row in itertools.islice(table, ROWS_ABOVE_MAX))
-            if columns := next(filter(is_header, headers), None):
-                found.append((columns, [(table.line_num, row) for row in table if plain("".join(row))]))
+            reader = csv.reader(lines, delimiter=separator, skipinitialspace=True)
+            rows = itertools.islice(reader, ROWS_ABOVE_MAX)
+            scored = [(score(list(map(plain, row))), row, reader.line_num, separator) for row in rows]
+            headers.append(max(scored, key=lambda one: one[0], default=(0, [], 0, separator)))
+        # The right separator gives the most columns.
+        best, headings, header_line, separator = max(headers, key=lambda one: (one[0], len(one[1])))
+        if not best:
+            return None
+        below = dict(_rows_below(file, lines, header_line, separator, len(headings)))
     except csv.Error as error:
         raise BadRequest(f"{file}: expected {what} as CSV: {error}") from None
-    if not found:
-        return None
-    columns, rows = max(found, key=lambda one: len(one[0]))  # the right separator gives the most columns
-    for line, row in rows:
-        if any(cell.strip() for cell in row[len(columns) :]):
+    return Table(file, list(map(str.strip, headings)), header_line, below)
+
+
+def _rows_below(
+    file: Path, lines: list[str], header_line: int, separator: str, width: int
+) -> Iterator[tuple[int, list[str]]]:
+    reader = csv.reader(lines[header_line:], delimiter=separator, skipinitialspace=True)
+    line = header_line
+    for row in reader:
+        start, line = line, header_line + reader.line_num
+        if line > start + 1:  # A cell may have several lines, but then its quotation marks must be in order.
+            try:
+                list(csv.reader(lines[start:line], delimiter=separator, skipinitialspace=True, strict=True))
+            except csv.Error:
+                raise BadRequest(
+                    f"{file}, line {start + 1}: a quotation mark is not closed, and hides the next rows; close it"
+                ) from None
+        if any(cell.strip() for cell in row[width:]):
             raise BadRequest(
-                f"{file}, line {line}: expected {len(columns)} cells, as in the header, and found {len(row)}. Put a "
+                f"{file}, line {line}: expected {width} cells, as in the header, and found {len(row)}. Put a "
                 "text that contains the separator between quotation marks"
             )
-    return {line: dict(zip(columns, map(str.strip, row), strict=False)) for line, row in rows}
+        if plain("".join(row)):
+            yield line, [cell.strip() for cell in row[:width]] + [""] * (width - len(row))
 
 
 def plain(text: str) -> str:
@@ -69,6 +119,8 @@ def plain(text: str) -> str:
 
 def number_in(cell: str) -> float | None:
     """Parse a number with a decimal point or comma, so that ``80,00`` equals ``80``. Return None for other text."""
+    if grouped := re.fullmatch(r"\d{1,3}(?:([.,\s])\d{3})+(?!\1)[.,]\d+", cell):  # 1,000.00 or 1.000,00
+        cell = cell.replace(grouped[1], "")
     try:
         return float(cell.replace(",", "."))
     except ValueError:

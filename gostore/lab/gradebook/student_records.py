@@ -63,6 +63,8 @@ class StudentRecord:
     student: Submitter
     best: Row
     others: tuple[Row, ...] = ()
+    points_on_time: int | None = None
+    """The points of the best file that was not late, below which no penalty takes the student."""
 
     @property
     def replaced(self) -> list[Row]:
@@ -116,7 +118,8 @@ class ClassRecords:
 
     def _record(self, key: str) -> StudentRecord:
         best, *others = _best_first(self._graded[file] for file in self._files[key] if file in self._graded)
-        return StudentRecord(self.submitters[best.file], best, tuple(others))
+        on_time = [row.grade.points for row in (best, *others) if not self.submitters[row.file].is_late]
+        return StudentRecord(self.submitters[best.file], best, tuple(others), max(on_time, default=None))
 
 
 def _best_first(rows: Iterable[Row]) -> list[Row]:

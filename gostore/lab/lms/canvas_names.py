@@ -2,6 +2,7 @@
 
 A file is called ``NAME[_LATE]_USER_FILE_original``, where USER and FILE are numbers. Typed text and links end in
 ``_USER_text.html`` and ``_USER_link.html``. With anonymous grading, ``[LATE_]anon_CODE`` replaces name and user.
+The upload for a question of a quiz is called ``NAMEUSER_question_QUESTION_FILE_original``.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import Final, NamedTuple
 _END: Final = r"(?:(?P<file>[1-9]\d*)_.+|(?:text|link)\.html)"
 _ANONYMOUS: Final = re.compile(rf"(?P<late>LATE_)?(?P<name>anon_[A-Za-z0-9]{{5}})_{_END}")
 _AFTER_NAME: Final = re.compile(rf"_(?P<late>LATE_)?(?P<user>[1-9]\d*)_{_END}")
+_QUIZ: Final = re.compile(r"(?P<name>\D*?)_?(?P<user>[1-9]\d*)_question_\d+_(?P<file>[1-9]\d*)_.+")
 
 GROUP_DIGITS_MAX: Final = 2
 """A number with so few digits belongs to a group's name, as in ``team_1``, if the name can be read that way."""
@@ -38,16 +40,23 @@ def parse_name(file_name: str) -> CanvasName | None:
     """Return the parts of a name that has Canvas's form, or None."""
     if match := _ANONYMOUS.fullmatch(file_name):
         return CanvasName(match["name"], "", match["file"] or "", bool(match["late"]))
+    if match := _QUIZ.fullmatch(file_name):
+        return CanvasName(match["name"], match["user"], match["file"], is_late=False)
     readings = []
     for underscore in re.finditer("_", file_name):
         name = file_name[: underscore.start()]
         match = _AFTER_NAME.fullmatch(file_name, underscore.start())
-        if match and re.fullmatch(r"\w+", name) and name == name.lower():
+        if match and _is_name(name):
             readings.append(CanvasName(name, match["user"], match["file"] or "", bool(match["late"])))
     # Canvas removes a number between two underscores from a name, so only its last part can be one.
     if len(readings) > 1 and len(readings[0].user) <= GROUP_DIGITS_MAX and not readings[0].is_late:
         return readings[1]
     return readings[0] if readings else None
+
+
+def _is_name(text: str) -> bool:
+    """Return whether Canvas can have made ``text`` of a name. It keeps the marks and joiners that many scripts need."""
+    return text == text.lower() and all(letter.isalnum() or letter == "_" or not letter.isascii() for letter in text)
 
 
 def is_download(file_names: Iterable[str]) -> bool:
