@@ -10,6 +10,7 @@ from typing import Final
 import click
 
 from gostore.cli.common import FILE, FOLDER, INPUT_FILE, checking_command, command, print_json, say
+from gostore.cli.lab_roster import load_roster, roster_column_option, roster_encoding_option
 from gostore.core.errors import BadRequest
 from gostore.system.files.output_files import FileKind
 
@@ -28,6 +29,8 @@ def lab_exam() -> None:
 @lab_exam.command("create")
 @click.argument("title")
 @click.option("--roster", "roster_file", required=True, type=INPUT_FILE, help="A CSV file that lists the students.")
+@roster_column_option
+@roster_encoding_option
 @click.option("--secret", required=True, metavar="FILE", type=INPUT_FILE, help="A file with your secret seed.")
 @click.option("--to", "target", required=True, type=FOLDER, help="A new folder.")
 @click.option(
@@ -36,7 +39,7 @@ def lab_exam() -> None:
 )  # fmt: skip
 @click.option(
     "--kinds", metavar="NAMES", multiple=True,
-    help="Some of clocks, history, next-step and counterexample, with commas.  [default: all]",
+    help="Some of clocks, history, next-step, counterexample and outcome, with commas.  [default: all]",
 )  # fmt: skip
 @click.option(
     "--questions", "count", type=click.IntRange(1, QUESTIONS_MAX),
@@ -45,7 +48,7 @@ def lab_exam() -> None:
 @command
 def exam_create(
     title: str, roster_file: Path, secret: Path, target: Path, topics: tuple[str, ...], kinds: tuple[str, ...],
-    count: int | None,
+    count: int | None, roster_columns: tuple[str, ...], roster_encoding: str | None,
 ) -> None:  # fmt: skip
     """Write the sheets to print, the pages for a browser, and the keys of the exam TITLE.
 
@@ -53,13 +56,12 @@ def exam_create(
     """
     from gostore.lab.exam import exam_folder
     from gostore.lab.exam.sheets import choose_forms, draw_sheets
-    from gostore.lab.gradebook.roster import read_roster
     from gostore.lab.lms.submitter_identity import read_secret
 
     if not title.strip() or not title.isprintable():
         raise BadRequest(f"{title!r:.60} cannot be the title; give one line of text, such as Midterm")
     exam_folder.check_unused(target)
-    roster = read_roster(roster_file)
+    roster = load_roster(roster_file, roster_columns, roster_encoding)
     seed = read_secret(secret)
     forms = choose_forms(seed, title, _names_in(topics), _names_in(kinds), count)
     sheets = draw_sheets(seed, title, roster.students, forms)
@@ -69,7 +71,7 @@ def exam_create(
         for form, question in zip(forms, sheets[0].questions, strict=True)
     ]
     for number, row in enumerate(rows, 1):
-        click.echo("{:>2}. {title:<34} {topic:<14} {kind:<15} {points} points".format(number, **row))
+        click.echo("{:>2}. {title:<41} {topic:<14} {kind:<15} {points} points".format(number, **row))
     points = sum(question.points for question in sheets[0].questions)
     click.echo(f"{target}: {len(sheets)} different sheets of {points} points")
     say(
@@ -88,8 +90,11 @@ def _names_in(options: Sequence[str]) -> list[str]:
 @click.argument("files", type=click.Path(path_type=Path), nargs=-1)
 @click.option("--paper", metavar="TABLE", type=INPUT_FILE, help="The table into which the paper sheets were typed.")
 @click.option("--csv", "table", type=FILE, help="Write a table of the marks, which `gostore lab total` reads.")
+@click.option("--feedback", metavar="DIR", type=FOLDER, help="Write a marked copy for each student into this folder.")
 @checking_command
-def exam_mark(folder: Path, files: tuple[Path, ...], paper: Path | None, table: Path | None) -> None:
+def exam_mark(
+    folder: Path, files: tuple[Path, ...], paper: Path | None, table: Path | None, feedback: Path | None
+) -> None:
     """Mark the answers to the exam in the folder EXAM. FILES are saved answers, or folders or archives of them.
 
     The exit status is 0 if every file and row belongs to one student, 1 if some are reported instead, and 2 for a usage
@@ -97,9 +102,10 @@ def exam_mark(folder: Path, files: tuple[Path, ...], paper: Path | None, table: 
     """
     from gostore.lab.exam.answer_files import AnswerCollection
     from gostore.lab.exam.mark_table import class_marks, table_rows
+    from gostore.lab.exam.marked_copies import MARKED_COPY, write_marked_copies
     from gostore.lab.exam.sheets import read_exam
     from gostore.lab.gradebook.term_totals import write_table
-    from gostore.system.files.output_files import check_kind
+    from gostore.system.files.output_files import check_kind, is_of_kind
 
     if not files and paper is None:
         raise BadRequest("name the FILES with the saved answers, or the table of paper sheets with --paper")
@@ -107,13 +113,16 @@ def exam_mark(folder: Path, files: tuple[Path, ...], paper: Path | None, table: 
         check_kind(table, _MARK_TABLE)
     exam = read_exam(folder)
     collection = AnswerCollection(exam)
-    collection.add_files(files, [file for file in (paper, table) if file is not None])
+    copies = [file for file in feedback.glob("*.html") if is_of_kind(file, MARKED_COPY)] if feedback else []
+    collection.add_files(files, [file for file in (paper, table, *copies) if file is not None])
     if paper is not None:
         collection.add_paper(paper)
     counted, notes = collection.settle()
     marks = class_marks(exam, counted)
     if table is not None:
         write_table(table, _MARK_TABLE, table_rows(exam, marks))
+    if feedback is not None:
+        write_marked_copies(folder, exam, counted, feedback)
     for mark in marks:
         click.echo(f"{mark.points:>3} of {mark.points_max}  {mark.roster_id}  {mark.name}".rstrip())
         for remark in mark.remarks:
@@ -121,6 +130,8 @@ def exam_mark(folder: Path, files: tuple[Path, ...], paper: Path | None, table: 
     absent = [student.id for student in exam.roster.students if student not in counted]
     if absent:
         notes.append(f"{len(absent)} of {len(exam.sheets)} students have no mark: {', '.join(absent)}")
+    if unread := [f"{mark.roster_id} ({' '.join(mark.provisional)})" for mark in marks if mark.provisional]:
+        notes.append(f"these marks are provisional, because an answer could not be read: {', '.join(unread)}")
     for message in (*notes, *(f"not counted: {problem}" for problem in collection.problems)):
         say(message)
     print_json({"students": [mark._asdict() for mark in marks], "absent": absent, "problems": collection.problems})

@@ -1,12 +1,11 @@
 """A student answers an exam's page from the file system with the network off, and the saved file is marked."""
 
-from functools import reduce
 from random import Random
 
 import pytest
 
-from gostore.explore.search_config import setup_for
-from gostore.lab.exam.executions import setup_of, state_graph
+from gostore.lab.exam.executions import unchecked_graph_of
+from gostore.lab.exam.puzzles import NODES, renamed
 from gostore.lab.exam.questions import AnswerType
 from gostore.lab.exam.sheets import read_exam
 from tests.lab.exam.exams import create, mark, parts_of
@@ -48,17 +47,17 @@ def test_a_page_is_answered_saved_and_marked(tools, chromium, tmp_path):
         if part.answer_type is AnswerType.CHOICE:
             click(chromium, chromium.find_element("css selector", f"input[name='{label}'][value='{part.key}']"))
         elif part.scenario is None:
-            chromium.find_element("name", label).send_keys("0 0 0" if label == "1a" else part.key)
+            chromium.find_element("name", label).send_keys("" if label == "1a" else part.key)
         else:
-            first, *rest = part.key.split("; ")
+            first, *rest = part.key.replace("impossible", "This is impossible").split("; ")
             for text in (first, "Undo the last step", first, *rest):
                 click(chromium, game_button(chromium, label, text))
     chromium.refresh()  # The answers survive a reload.
-    assert chromium.find_element("id", "status").text == f"{len(parts)} of {len(parts)} parts are answered."
+    assert chromium.find_element("id", "status").text == f"{len(parts) - 1} of {len(parts)} parts are answered."
     chromium.find_element("id", "save").click()
     tools.wait_for("the saved file", lambda: [file for file in inbox.glob("*.json") if file.stat().st_size])
     (student,) = mark(exam, *inbox.glob("*.json"))["students"]
-    assert (student["roster_id"], student["points_max"] - student["points"], student["remarks"]) == ("1012", 1, [])
+    assert (student["roster_id"], student["points_max"] - student["points"], student["remarks"]) == ("1012", 2, [])
     assert tools.errors_of(chromium) == []
     assert [url for url in tools.requests_of(chromium) if url.startswith(("http", "ws"))] == []
     chromium.execute_script(axe_source())
@@ -67,20 +66,21 @@ def test_a_page_is_answered_saved_and_marked(tools, chromium, tmp_path):
 
 def test_a_page_offers_exactly_the_steps_of_the_engine_also_after_a_violation(tools, chromium, tmp_path):
     _, parts = open_page(chromium, tmp_path, "--kinds", "counterexample")
+    parts = {label[0]: (label, part) for label, part in parts.items() if part.key != "impossible"}
     assert len(parts) == 5
     rng = Random(1)
-    for label, part in parts.items():
-        setup = setup_of(part.scenario.puzzle, part.scenario.roles)
-        graph = state_graph(setup_for(setup.spec.replace(check=None, always=None)))
+    for label, part in parts.values():
+        graph = unchecked_graph_of(part.scenario.puzzle, NODES)
         for beginning in (part.key.split("; "), [], [], []):
-            state = reduce(lambda one, step: graph.successors[one][step], part.scenario.prefix, graph.first)
+            state = graph.first
             while True:
                 offered = chromium.execute_script(f"return {STEP_BUTTONS}.map((one) => one.textContent)", label)
-                assert sorted(offered) == sorted(graph.successors[state])
+                enabled = {renamed(name, part.scenario.roles): to for name, to in graph.successors[state].items()}
+                assert sorted(offered) == sorted(enabled)
                 if not offered:
                     break
                 step = beginning.pop(0) if beginning else rng.choice(offered)
                 chromium.execute_script(f"{STEP_BUTTONS}[arguments[1]].click()", label, offered.index(step))
-                state = graph.successors[state][step]
+                state = enabled[step]
             chromium.execute_script(UNDO_ALL, label)
     assert tools.errors_of(chromium) == []

@@ -19,8 +19,9 @@ from gostore.lab.archives import has_archive_suffix, open_archive, own_files
 from gostore.lab.exam.sheets import ExamKeys, SheetKey, labelled_parts
 from gostore.lab.gradebook.class_tables import plain, read_rows
 from gostore.lab.gradebook.roster import Student
+from gostore.lab.gradebook.student_records import Submitter
 from gostore.lab.lms.submitter_identity import platform_key
-from gostore.lab.lms.submitters import submitters_of
+from gostore.lab.lms.submitters import canvas_names_of, submitters_of
 from gostore.lab.submissions import decoded
 
 FORMAT: Final = "gostore-exam-answers"
@@ -43,6 +44,7 @@ class Answers(NamedTuple):
     by_label: dict[str, str]
     saved_ms: float | None
     sender: str = ""
+    is_late: bool = False
 
 
 class _File(NamedTuple):
@@ -73,12 +75,13 @@ class AnswerCollection:
         given = {file.resolve(): file for path in paths for file in _files_in(path) if file.resolve() not in skipped}
         with TemporaryDirectory() as scratch:
             files = [file for path in given.values() for file in self._unpacked(_File(path, str(path), path), scratch)]
-            from_platform = [file.handed_in for file in files if platform_key(file.handed_in)]
+            handed_in = [file.handed_in for file in files]
+            from_canvas = canvas_names_of(handed_in, self._exam.roster)
+            from_platform = [path for path in handed_in if path in from_canvas or platform_key(path)]
             submitters, _ = submitters_of(from_platform, [], None, self._exam.roster)
             for file in files:
-                submitter = submitters.get(str(file.handed_in))
                 try:
-                    self._add_file(file, submitter.roster_id if submitter else "")
+                    self._add_file(file, submitters.get(str(file.handed_in), Submitter("", "")))
                 except BadRequest as error:
                     self.problems.append(f"{file.shown}: {error.message}")
 
@@ -93,12 +96,13 @@ class AnswerCollection:
         except BadRequest as error:
             self.problems.append(error.message)
             return
+        is_of_one_student = platform_key(file.handed_in) or canvas_names_of([file.handed_in], self._exam.roster)
         for name in names:
             path = Path(folder, name)
-            handed_in = file.handed_in if platform_key(file.handed_in) else path
+            handed_in = file.handed_in if is_of_one_student else path
             yield from self._unpacked(_File(path, f"{file.shown}/{name}", handed_in), scratch, depth + 1)
 
-    def _add_file(self, file: _File, submitter_id: str) -> None:
+    def _add_file(self, file: _File, submitter: Submitter) -> None:
         content = _content_of(file.path)
         sheet = self._by_code.get(content["sheet"])
         if sheet is None:
@@ -109,12 +113,12 @@ class AnswerCollection:
         owner = sheet.student
         if content["student"] != owner.id:
             raise BadRequest(f"it names the student {content['student']!r:.60}, but answers the sheet of {owner.id}")
-        if submitter_id not in ("", owner.id):
-            raise BadRequest(f"{submitter_id} has handed it in, but it answers the sheet of {owner.id}")
+        if submitter.roster_id not in ("", owner.id):
+            raise BadRequest(f"{submitter.roster_id} has handed it in, but it answers the sheet of {owner.id}")
         if unknown := sorted(content["answers"].keys() - set(labels_of(sheet))):
             raise BadRequest(f"it answers the part {unknown[0]!r:.20}, which the sheet of {owner.id} does not have")
-        sender = platform_key(file.handed_in)
-        self._found[owner].append(Answers(file.shown, content["answers"], content["saved_ms"], sender))
+        answers = Answers(file.shown, content["answers"], content["saved_ms"], submitter.key, submitter.is_late)
+        self._found[owner].append(answers)
 
     def add_paper(self, table: Path) -> None:
         """Read the table into which paper sheets were typed. Raises :class:`BadRequest` if it lacks a column."""
@@ -150,7 +154,7 @@ class AnswerCollection:
         counted = {}
         notes = []
         for student, found in self._found.items():
-            last = max(found, key=lambda answers: answers.saved_ms or 0)
+            last = max(found, key=lambda answers: (answers.saved_ms or 0, not answers.is_late))
             others = [answers for answers in found if answers is not last]
             if rivals := [other.source for other in others if not _replaces(last, other)]:
                 self.problems.append(

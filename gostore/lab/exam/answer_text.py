@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-import unicodedata
 from collections.abc import Sequence
 from string import ascii_uppercase
 from typing import Final
 
 from gostore.core.errors import BadRequest
+from gostore.core.plural import plural
 from gostore.lab.exam.questions import NONE, AnswerType, Part
+from gostore.lab.exam.step_wording import can_mean, words_of
 
 CHARACTERS_MAX: Final = 4_000
 """The length of the longest answer. An execution of 40 steps needs about half of it."""
@@ -25,11 +26,6 @@ _BETWEEN_STEPS: Final = re.compile(r"[;\n]|,(?![^()]*(?:\([^()]*\)[^()]*)*\))")
 """A comma separates steps too, unless it is within the parentheses of a message, which may contain further ones."""
 
 
-def words_of(text: str) -> list[str]:
-    """Return the runs of letters and digits in lower case, without the punctuation, brackets and arrows around them."""
-    return re.findall(r"[^\W_]+", unicodedata.normalize("NFKC", text).casefold())
-
-
 def normal_form(part: Part, answer: str) -> str:
     """Return an answer in the spelling of the part's key. Raises :class:`BadRequest` if it cannot be read."""
     words = words_of(answer)
@@ -38,19 +34,46 @@ def normal_form(part: Part, answer: str) -> str:
             if words in (words_of(letter), words_of(choice), words_of(f"{letter} {choice}")):
                 return letter
     elif part.answer_type is AnswerType.NUMBERS:
+        words = [word for word in words if word not in ("and", "case")]
+        if sorted(words[::2]) == list(part.letters):  # Each number follows the letter of its case.
+            words = [number for _, number in sorted(zip(words[::2], words[1::2], strict=False))]
         if words and all(map(str.isdecimal, words)) and not re.search(r"(?<!\d)-\d", answer):
+            if part.has_fixed_length and len(words) != (length := len(part.key.split())):
+                raise BadRequest(
+                    f"{answer!r:.60} cannot be read; expected {plural(length, 'number')}, not {len(words)}"
+                )
             return " ".join(str(int(word)) for word in words)
     elif words in ([NONE], ["nothing"]) or answer.strip() in ("-", "–", "{}", "[]", "∅"):
         return NONE
-    elif (letters := "".join(word for word in words if word != "and")).isalpha():
+    elif (letters := "".join(word for word in words if word not in ("and", "case", "cases", "only"))).isalpha():
+        if not set(letters) <= set(part.letters):
+            raise BadRequest(f"{answer!r:.60} cannot be read; expected some of {' '.join(part.letters)}, or {NONE}")
         return " ".join(sorted(set(letters)))
     raise BadRequest(f"{answer!r:.60} cannot be read; expected {HINTS[part.answer_type]}")
 
 
 def steps_in(answer: str) -> list[str]:
     """Split an execution into its steps, and drop their numbers."""
-    steps = (re.sub(r"^\s*\d+\s*[.):]?", "", step).strip() for step in _BETWEEN_STEPS.split(answer))
-    return [step for step in steps if words_of(step)]
+    steps = (re.sub(r"(?i)^\s*(?:step\s*)?\d+\s*[.):]?", "", step).strip() for step in _BETWEEN_STEPS.split(answer))
+    text = "\n".join(filter(words_of, steps))
+    # A crash and the restart after it are one step, even if they are written as two.
+    text = re.sub(r"(?im)^(n\d+)\W+crash\w*\W*\n(?:\1\W+|and |then )?(?=restart|recover|reboot)", r"\1 ", text)
+    return text.split("\n") if text else []
+
+
+def says_impossible(answer: str) -> bool:
+    """Return whether an answer begins by saying that there is no such execution. A reason may follow."""
+    claim = "(impossible|not possible|unreachable|not reachable|cannot happen|no (such )?execution)"
+    return bool(re.match(rf"(1 )?((it|this|that|there|the)( outcome)? i?s )?{claim}\b", " ".join(words_of(answer))))
+
+
+def fitting_steps(written: str, names: Sequence[str]) -> list[str]:
+    """Return the ``names`` that begin as ``written`` does, or else those that it describes in other words."""
+    words = [word for word in words_of(written) if word != "to"]
+    described = [name for name in names if can_mean(written, name)]
+    if len(words) < 2 or (described and re.search("←|<-", written)):
+        return described
+    return [name for name in names if words_of(name)[: len(words)] == words] or described
 
 
 def matching_step(written: str, names: Sequence[str]) -> str:
@@ -58,12 +81,11 @@ def matching_step(written: str, names: Sequence[str]) -> str:
 
     Raises :class:`BadRequest` if no name fits, or several.
     """
-    words = [word for word in words_of(written) if word != "to"]
-    if len(words) < 2:
+    if len(words_of(written)) < 2:
         raise BadRequest("it names no step; write the node and what it does, or a sender, a receiver and a type")
-    fitting = [name for name in names if words_of(name)[: len(words)] == words]
+    fitting = fitting_steps(written, names)
     if len(fitting) == 1:
         return fitting[0]
     if fitting:
         raise BadRequest(f"it could mean {' or '.join(fitting)}")
-    raise BadRequest(f"it is not possible here; the possible steps are: {'; '.join(names) or NONE}")
+    raise BadRequest(f"it cannot be read as one of the possible steps: {'; '.join(names) or NONE}")

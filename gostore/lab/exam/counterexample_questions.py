@@ -88,7 +88,7 @@ def draw_counterexample(puzzle: Puzzle, rng: Random) -> Question:
     algorithm = puzzle.algorithm
     why = named(
         "Any execution that reaches the goal is right. This is a shortest one, with the node's state after each step:",
-        *_narrate(puzzle, solver.graph, state, answer, len(prefix)),
+        *narrate(puzzle, solver.graph, state, answer, len(prefix)),
         f"Now {algorithm.goal}.",
     )
     part = Part(
@@ -99,11 +99,9 @@ def draw_counterexample(puzzle: Puzzle, rng: Random) -> Question:
         points=POINTS,
         scenario=Scenario(puzzle.name, named(*roles), named(*prefix)),
     )
-    groups = step_groups(setup_of(puzzle.name, roles).spec)
-    others = "; ".join(map(_group_text, groups))
     text = named(
         f"{algorithm.setting.format(*roles)} The correct algorithm has these rules:",
-        _NOTATION.format(*roles, others=others),
+        notation_of(puzzle, roles),
     )
     svg, description = _figure(solver.graph, prefix)
     figure = Figure(renamed(svg, names), named(*description))
@@ -111,10 +109,16 @@ def draw_counterexample(puzzle: Puzzle, rng: Random) -> Question:
     return Question(f"Break {algorithm.title}", text, figure, (part,), rules, f"The mistake: {puzzle.change}")
 
 
+def notation_of(puzzle: Puzzle, roles: tuple[str, ...]) -> str:
+    """Return the paragraph that says which steps an execution may have, and how to write them."""
+    groups = step_groups(setup_of(puzzle.name, roles).spec)
+    return _NOTATION.format(*roles, others="; ".join(map(_group_text, groups)))
+
+
 def step_groups(spec: Specification) -> list[list[str]]:
     """Return the steps other than arrivals in groups, of each of which an execution may contain one step."""
     groups = [
-        [" ".join([spec.names[request.node], request.kind, *request.args])]
+        [" ".join([spec.names[request.node], request.kind, *map(str, request.args)])]
         for (request,) in parse_client_requests(spec.ask, spec.names)
     ]
     if not isinstance(spec.timers, int):
@@ -132,7 +136,8 @@ def _group_text(group: Sequence[str]) -> str:
     return f"only one of {names}" if len(group) > 1 else names
 
 
-def _narrate(puzzle: Puzzle, graph: StateGraph, start: GlobalState, answer: Path, taken: int) -> list[str]:
+def narrate(puzzle: Puzzle, graph: StateGraph, start: GlobalState, answer: Path, taken: int) -> list[str]:
+    """Return each step of ``answer`` with its number and its node's state. ``taken`` steps have led to ``start``."""
     rules = graph.rules
     lines = []
     state = start

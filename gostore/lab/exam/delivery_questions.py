@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from itertools import permutations
 from random import Random
 from typing import Final, NamedTuple
 
 from gostore.check.broadcasts import BroadcastRun, Submission
 from gostore.check.deliveries import CAUSAL_ORDER, FIFO, order
+from gostore.lab.exam.cases.case_lists import Case, CaseList
 from gostore.lab.exam.figures import delivery_figure
 from gostore.lab.exam.questions import Question, choice_part, draw_until, listed, yes_no_part
 
@@ -51,6 +53,34 @@ def draw_delivery_orders(rng: Random) -> Question:
             yes_no_part("Do all nodes deliver the values in the same order (total order)?", is_total, why_total),
         )
         return Question("Orders of broadcast", (_TEXT,), delivery_figure(actions), parts)
+
+    return draw_until(draw)
+
+
+def draw_listener_orders(rng: Random) -> Question:
+    """Ask which of six orders of delivery at a further node are FIFO, and which are causal."""
+    levels = [0, 1, 2, *rng.choices(range(len(CHOICES)), k=3)]
+
+    def draw() -> Question | None:
+        actions, run = _draw_run(rng, is_total=False)
+        if run.violation(CAUSAL_ORDER):
+            return None
+        shown = [tuple(value for verb, value in own if verb == "deliver") for own in actions.values()]
+        by_level: list[list[Case]] = [[] for _ in CHOICES]
+        for values in permutations(rng.sample(VALUES, len(VALUES))):
+            longer = BroadcastRun([*run.deliveries, *(_Delivery("n4", value) for value in values)], run.submissions)
+            not_fifo = longer.violation(FIFO)
+            worst = not_fifo or longer.violation(CAUSAL_ORDER)
+            why = _sentence(worst.text) if worst else "Every value follows all that precede it at its origin."
+            if values not in shown:  # Otherwise, it would be enough to compare the rows.
+                case = Case(f"n4 delivers {', '.join(values)}", (not not_fifo, not worst), why)
+                by_level[bool(not_fifo) + bool(worst)].append(case)
+        if any(len(own) < levels.count(level) for level, own in enumerate(by_level)):
+            return None
+        cases = CaseList((one for at, own in enumerate(by_level) for one in rng.sample(own, levels.count(at))), rng)
+        parts = cases.parts("In which cases does n4 keep FIFO order?", "In which cases does it keep causal order?")
+        text = f"{_TEXT} A fourth node, n4, broadcasts nothing. The cases are alternatives for its order of delivery."
+        return Question("Orders of delivery", (text,), cases.figure(delivery_figure(actions)), parts)
 
     return draw_until(draw)
 

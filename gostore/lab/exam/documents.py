@@ -21,7 +21,7 @@ from gostore.lab.exam.questions import AnswerType, Part, Question
 from gostore.lab.exam.sheets import Sheet, labelled_parts
 from gostore.lab.exam.step_tables import step_table
 
-STEP_LINES: Final = 14
+STEP_LINES: Final = 12
 """The number of lines for an execution on paper."""
 
 _PATTERNS: Final = {AnswerType.NUMBERS: r"[\d\s,;\[\]\(\)]*", AnswerType.LETTERS: r"[A-Za-z\s,;]*"}
@@ -53,7 +53,10 @@ def _static(name: str) -> str:
 def sheets_html(title: str, sheets: Iterable[Sheet]) -> Iterator[str]:
     """Yield the document with all sheets to print. Each begins on a new page."""
     yield _head(title)
-    note = "Circle one letter where there are choices. A wrong answer gets no points, and costs none."
+    note = (
+        "A part about several cases earns its points only if all are right. An execution that gets at least halfway "
+        "earns a share of its points. A wrong answer costs no points."
+    )
     for sheet in sheets:
         yield _sheet(title, sheet, note, _paper_part)
     yield _FOOT
@@ -84,6 +87,11 @@ def page_html(title: str, sheet: Sheet) -> str:
             f"</footer>\n{_data('identity', identity)}\n<script>{script}</script>\n{_FOOT}",
         ]
     )
+
+
+def document_html(title: str, body: str) -> str:
+    """Return a document in the style of the sheets."""
+    return f"{_head(title)}{body}{_FOOT}"
 
 
 def question_text(question: Question) -> str:

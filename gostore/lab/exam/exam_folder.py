@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -11,7 +11,7 @@ from gostore.core.errors import BadRequest
 from gostore.lab.exam.documents import keys_html, page_html, sheets_html
 from gostore.lab.exam.sheets import EXAM_FILE, Sheet, exam_file_text, labelled_parts
 from gostore.lab.gradebook.feedback_pages import unused_page_name
-from gostore.lab.gradebook.roster import Roster
+from gostore.lab.gradebook.roster import Roster, Student
 from gostore.lab.gradebook.term_totals import write_table
 from gostore.system.files.output_files import FileKind, write_output
 
@@ -40,11 +40,16 @@ def write_exam(folder: Path, title: str, roster: Roster, sheets: Sequence[Sheet]
         write_output(draft / KEYS, None, keys_html(title, sheets))
         write_output(draft / EXAM_FILE, None, exam_file_text(title, roster, sheets))
         write_table(draft / PAPER_ANSWERS, _PAPER_TABLE, _paper_rows(sheets))
-        taken: set[str] = set()
+        names = page_names(sheet.student for sheet in sheets)
         for sheet in sheets:
-            stem = " ".join(dict.fromkeys([sheet.student.name, sheet.student.id])).strip()
-            write_output(draft / PAGES / unused_page_name(stem, taken), None, page_html(title, sheet))
+            write_output(draft / PAGES / names[sheet.student], None, page_html(title, sheet))
         draft.rename(folder)
+
+
+def page_names(students: Iterable[Student]) -> dict[Student, str]:
+    """Return a different file name for each student."""
+    taken: set[str] = set()
+    return {one: unused_page_name(" ".join(dict.fromkeys([one.name, one.id])).strip(), taken) for one in students}
 
 
 def _paper_rows(sheets: Sequence[Sheet]) -> list[list[str]]:

@@ -1,4 +1,4 @@
-"""The executions of a puzzle: the names of their steps, their state graph, and the replay of an answer.
+"""The executions of a puzzle: the names of their steps, and their state graph.
 
 They follow the model checker's rules, as those of the game do. A step is a request, the arrival of a message, a
 timeout, or a crash with an immediate restart. A message that never arrives is lost. No message is duplicated, and no
@@ -7,20 +7,16 @@ node crashes in the middle of a step.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from functools import cache
+from functools import cache, lru_cache
 from typing import Final, NamedTuple
 
-from gostore.core.errors import BadRequest
 from gostore.explore.model.global_state import Budget, GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.network import Network
 from gostore.explore.model.step import StepKind
 from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search_config import Setup, setup_for
-from gostore.lab.exam.answer_text import matching_step
 from gostore.lab.exam.message_text import message_text
-from gostore.lab.exam.puzzles import PUZZLES, cast_of, renamed
-from gostore.lab.exam.questions import Scenario
+from gostore.lab.exam.outcomes.scenarios import ALL_PUZZLES
 from gostore.protocol.values import unpack
 
 STATES_MAX: Final = 20_000
@@ -43,9 +39,10 @@ class StateGraph(NamedTuple):
 @cache
 def setup_of(puzzle: str, roles: tuple[str, ...]) -> Setup:
     """Return the compiled specification of a puzzle with these nodes in its roles."""
-    return setup_for(PUZZLES[puzzle].specification(roles))
+    return setup_for(ALL_PUZZLES[puzzle].specification(roles))
 
 
+@lru_cache(maxsize=1_024)
 def message_name(rules: Rules, number: int) -> str:
     """Return the name of the step in which a message arrives, as in ``n1 → n3 Prepare(1.n1)``."""
     sender, to, text = message_parts(rules, number)
@@ -71,7 +68,7 @@ def step_name(rules: Rules, state: GlobalState, step: Step) -> str:
         return message_name(rules, step.what)
     if step.kind == StepKind.REQUEST:
         request = rules.clients.next_request(state.clients, step.what)
-        return " ".join([node, request.kind, *request.args])
+        return " ".join([node, request.kind, *map(str, request.args)])
     return f"{node} {'timeout' if step.kind == StepKind.TIMER else 'restart'}"
 
 
@@ -115,21 +112,15 @@ def graph_of(puzzle: str, roles: tuple[str, ...]) -> StateGraph:
     return state_graph(setup_of(puzzle, roles))
 
 
-def reaches_violation(scenario: Scenario, steps: Iterable[str]) -> bool:
-    """Replay the written steps after those of the scenario, up to the first violation.
+@cache
+def unchecked_graph_of(puzzle: str, roles: tuple[str, ...]) -> StateGraph:
+    """Return the state graph without the puzzle's property, which goes on after a violation."""
+    return state_graph(setup_for(ALL_PUZZLES[puzzle].specification(roles).replace(check=None, always=None)))
 
-    Raises :class:`BadRequest` at a step that cannot be taken.
-    """
-    graph = graph_of(scenario.puzzle, cast_of(scenario.roles))
-    state = graph.first
-    for number, written in enumerate([*scenario.prefix, *steps], 1):
-        successors = {renamed(name, scenario.roles): after for name, after in graph.successors[state].items()}
-        try:
-            name = matching_step(written, list(successors))
-        except BadRequest as error:
-            raise BadRequest(f"step {number} is {written!r:.60}, but {error.message}") from None
-        after = successors[name]
-        if after is None:
-            return True
-        state = after
-    return False
+
+def delivery_text(data: bytes) -> str:
+    """Return a decision, or the value of a delivery with its origin. A part of a snapshot shows in the node's state."""
+    value = unpack(data)
+    if isinstance(value, list | tuple):
+        return str(value[1])
+    return value if isinstance(value, str) else "its part"

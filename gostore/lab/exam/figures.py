@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from html import escape
 from math import hypot
@@ -176,6 +177,24 @@ def log_figure(rows: Sequence[LogRow], message: str) -> Figure:
     shapes.append(f'<rect y="{y - 14}" width="{WIDTH_PX}" height="{8 + 20 * len(lines)}" fill="{_GREY}"/>')
     shapes += [_text(8 + 60 * number, y + 20 * number, line, "start") for number, line in enumerate(lines)]
     return _figure(y + 20 * len(lines), shapes, [*description, f"{' '.join(lines)}."])
+
+
+def stacked_figure(rows: Sequence[Figure | str]) -> Figure:
+    """Draw figures and lines of text below each other."""
+    shapes = []
+    description: list[str] = []
+    height = 0
+    for row in rows:
+        if isinstance(row, str):
+            shapes.append(_text(8, height + 12, row, "start"))
+            description.append(row.strip() if row.endswith(": ") else f"{row}.")
+            height += 24
+            continue
+        ((own_height, content),) = re.findall(r'<svg [^>]*height="(\d+)"[^>]*>(.*)</svg>', row.svg)
+        shapes.append(f'<g transform="translate(0 {height})">{content}</g>')
+        description += row.description
+        height += int(own_height)
+    return _figure(height, shapes, description)
 
 
 def _figure(height: float, shapes: Sequence[str], description: Sequence[str]) -> Figure:

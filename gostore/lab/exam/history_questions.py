@@ -13,8 +13,9 @@ from typing import Final
 
 from gostore.check.api import check
 from gostore.check.history import History, Operation
+from gostore.lab.exam.cases.case_lists import Case, CaseList
 from gostore.lab.exam.figures import Interval, interval_figure
-from gostore.lab.exam.questions import Question, choice_part, draw_until, listed
+from gostore.lab.exam.questions import Figure, Question, choice_part, draw_until, listed
 
 MODELS: Final = ("linearizable", "sequential", "causal")
 """From the strongest to the weakest."""
@@ -39,15 +40,7 @@ Predecessors = Mapping[int, Collection[int]]
 def draw_register_history(rng: Random) -> Question:
     """Ask for the strongest model that a history satisfies. Each answer is equally likely."""
     level = rng.randrange(len(CHOICES))
-
-    def draw() -> History | None:
-        history = _draw_history(rng)
-        if history is None or _level_by_search(history.operations) != level:
-            return None
-        # The checker also accepts causal convergence. A history on which the two definitions differ would be unfair.
-        return history if _level_by_checker(history) == level else None
-
-    operations = draw_until(draw).operations
+    operations = _history_at(level, rng, _OPERATIONS_BY_CLIENT, _WRITES)
     part = choice_part(
         "Which is the strongest model that the history satisfies?",
         CHOICES,
@@ -55,16 +48,51 @@ def draw_register_history(rng: Random) -> Question:
         *_explain(operations, level),
         points=2,
     )
-    intervals = [Interval(str(one.process), _text_of(one), one.invoked, one.returned or 0) for one in operations]
-    return Question("Consistency models", _TEXT, interval_figure(intervals), (part,))
+    return Question("Consistency models", _TEXT, _figure_of(operations), (part,))
 
 
-def _draw_history(rng: Random) -> History | None:
+def draw_short_histories(rng: Random) -> Question:
+    """Ask which of five short histories lie between two models. Each model is the strongest of some history."""
+    histories = []
+    for level in [*range(len(CHOICES)), rng.choice((1, 2))]:
+        operations = _history_at(level, rng, (3, 2), 2)
+        histories.append(
+            Case("", (level == 1, level == 2), " ".join(_explain(operations, level)), _figure_of(operations))
+        )
+    cases = CaseList(histories, rng)
+    parts = cases.parts(
+        "Which histories are sequentially consistent, but not linearizable?",
+        "Which are causally consistent, but not sequentially consistent?",
+    )
+    text = _TEXT[0].replace("Three clients", "Each case is a history in which two clients"), _TEXT[1]
+    return Question("Consistency of histories", text, cases.figure(), parts)
+
+
+def _history_at(level: int, rng: Random, sizes: Sequence[int], write_count: int) -> Sequence[Operation]:
+    """Return a history whose strongest model is ``CHOICES[level]``. ``sizes`` counts each client's operations."""
+
+    def draw() -> History | None:
+        history = _draw_history(rng, sizes, write_count)
+        if history is None or _level_by_search(history.operations) != level:
+            return None
+        # The checker also accepts causal convergence. A history on which the two definitions differ would be unfair.
+        return history if _level_by_checker(history) == level else None
+
+    return draw_until(draw).operations
+
+
+def _figure_of(operations: Sequence[Operation]) -> Figure:
+    return interval_figure(
+        [Interval(str(one.process), _text_of(one), one.invoked, one.returned or 0) for one in operations]
+    )
+
+
+def _draw_history(rng: Random, sizes: Sequence[int], write_count: int) -> History | None:
     """Return a history in which each read returns 0 or a write that has begun, or None if it is too plain."""
-    counts = rng.sample(_OPERATIONS_BY_CLIENT, len(_CLIENTS))
-    turns = [client for client, count in zip(_CLIENTS, counts, strict=True) for _ in range(2 * count)]
+    counts = rng.sample(sizes, len(sizes))
+    turns = [client for client, count in zip(_CLIENTS, counts, strict=False) for _ in range(2 * count)]
     rng.shuffle(turns)
-    writes = rng.sample(range(sum(counts) - 1), _WRITES)
+    writes = rng.sample(range(sum(counts) - 1), write_count)
     history = History("register")
     written = {"x": [0], "y": [0]}
     running: dict[str, Operation] = {}
@@ -95,7 +123,8 @@ def _orders(operations: Sequence[Operation], level: int) -> dict[str, list[Opera
     predecessors = _predecessors(operations, level)
     if MODELS[level] != "causal":
         return {"": _legal_order(operations, predecessors, {})}
-    views = {client: [one for one in operations if one.kind == "write" or one.process == client] for client in _CLIENTS}
+    clients = sorted({str(one.process) for one in operations})
+    views = {client: [one for one in operations if one.kind == "write" or one.process == client] for client in clients}
     return {client: _legal_order(view, predecessors, {}) for client, view in views.items()}
 
 

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from gostore.lab.exam.answer_files import Answers
-from gostore.lab.exam.marking import mark_part
+from gostore.lab.exam.marking import PartMark, ProvisionalMark, mark_part
+from gostore.lab.exam.questions import Part
 from gostore.lab.exam.sheets import ExamKeys, SheetKey, labelled_parts
 from gostore.lab.gradebook.roster import Student
 
+LATE: Final = "the platform marks this file as late; no points were deducted for that"
+
 
 class StudentMark(NamedTuple):
-    """A student's points, in total and for each question. Each of the ``remarks`` begins with the label of a part."""
+    """A student's points, in total and for each question. A remark on a part begins with its label."""
 
     roster_id: str
     name: str
@@ -21,6 +24,9 @@ class StudentMark(NamedTuple):
     questions: list[int]
     source: str
     remarks: list[str]
+    is_late: bool
+    provisional: list[str]
+    """The labels of the answers that could not be read."""
 
 
 def class_marks(exam: ExamKeys, answers: Mapping[Student, Answers]) -> list[StudentMark]:
@@ -28,23 +34,43 @@ def class_marks(exam: ExamKeys, answers: Mapping[Student, Answers]) -> list[Stud
     return [_mark_sheet(sheet, answers[sheet.student]) for sheet in exam.sheets if sheet.student in answers]
 
 
+def part_marks(sheet: SheetKey, answers: Answers) -> list[list[tuple[str, Part, PartMark]]]:
+    """Return, for each question, the label of each part, the part and its mark."""
+    questions = (labelled_parts(number, parts) for number, parts in enumerate(sheet.questions, 1))
+    return [
+        [(label, part, mark_part(part, answers.by_label.get(label, ""))) for label, part in parts.items()]
+        for parts in questions
+    ]
+
+
+def remark_of(mark: PartMark) -> str:
+    """Return a mark's remark, which also says if its points are provisional or partial."""
+    if isinstance(mark, ProvisionalMark):
+        return f"{mark.remark} (provisional {mark.points})"
+    return f"{mark.remark} ({mark.points} for the valid beginning)" if mark.remark and mark.points else mark.remark
+
+
 def _mark_sheet(sheet: SheetKey, answers: Answers) -> StudentMark:
-    points = []
-    remarks = []
-    for number, parts in enumerate(sheet.questions, 1):
-        labelled = labelled_parts(number, parts)
-        marks = {label: mark_part(part, answers.by_label.get(label, "")) for label, part in labelled.items()}
-        points.append(sum(mark.points for mark in marks.values()))
-        remarks += [f"{label}: {mark.remark}" for label, mark in marks.items() if mark.remark]
+    questions = part_marks(sheet, answers)
+    points = [sum(mark.points for _, _, mark in question) for question in questions]
+    marks = {label: mark for question in questions for label, _, mark in question}
+    remarks = [f"{label}: {remark_of(mark)}" for label, mark in marks.items() if mark.remark]
+    if answers.is_late:
+        remarks.append(LATE)
+    provisional = [label for label, mark in marks.items() if isinstance(mark, ProvisionalMark)]
     points_max = sum(part.points for parts in sheet.questions for part in parts)
-    return StudentMark(sheet.student.id, sheet.student.name, sum(points), points_max, points, answers.source, remarks)
+    student = sheet.student
+    return StudentMark(
+        student.id, student.name, sum(points), points_max, points, answers.source, remarks, answers.is_late, provisional
+    )
 
 
 def table_rows(exam: ExamKeys, marks: Sequence[StudentMark]) -> list[list[str]]:
     """Return a header and a row for each mark. A student without a mark has no row, which the total then reports."""
     questions = [f"question {number}" for number, _ in enumerate(exam.sheets[0].questions, 1)]
-    rows = [["roster_id", "name", "points", "points_max", *questions, "source", "remarks"]]
+    rows = [["roster_id", "name", "points", "points_max", *questions, "source", "remarks", "late", "provisional"]]
     for mark in marks:
         numbers = map(str, [mark.points, mark.points_max, *mark.questions])
-        rows.append([mark.roster_id, mark.name, *numbers, mark.source, " | ".join(mark.remarks)])
+        notes = " | ".join(mark.remarks), "yes" if mark.is_late else "", " ".join(mark.provisional)
+        rows.append([mark.roster_id, mark.name, *numbers, mark.source, *notes])
     return rows

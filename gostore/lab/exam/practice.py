@@ -15,7 +15,7 @@ from gostore.core.notebook_markup import html_output, without_formulas
 from gostore.core.user_arguments import is_exact_int
 from gostore.explore.model.step import StepKind
 from gostore.lab.exam.answer_text import HINTS
-from gostore.lab.exam.catalog import forms_of, is_available
+from gostore.lab.exam.catalog import forms_of, is_available, practice_forms
 from gostore.lab.exam.documents import prompt_html, question_text
 from gostore.lab.exam.executions import enabled_steps, is_allowed, setup_of, step_name
 from gostore.lab.exam.marking import mark_part
@@ -61,7 +61,7 @@ class Practice:
         self.omitted = tuple(omitted)
 
     def check(self, question: int | str, *answers: object) -> Feedback:
-        """Mark answers as an exam does, without showing the key.
+        """Mark answers as an exam does, without showing the key. An execution that falls short counts as wrong.
 
         Args:
             question: The number of a question, or the label of one part, such as ``"1b"``.
@@ -80,11 +80,13 @@ class Practice:
                 f'write check("{next(iter(parts))}", answer)'
             )
         marks = [mark_part(part, _as_text(answer, part)) for part, answer in zip(parts.values(), answers, strict=True)]
-        lines = (
-            f"{label}: {'right' if mark.points else 'wrong'}{mark.remark and f': {mark.remark}'}"
-            for label, mark in zip(parts, marks, strict=True)
-        )
-        return Feedback(tuple(lines), all(mark.points for mark in marks))
+        lines = []
+        for (label, part), mark in zip(parts.items(), marks, strict=True):
+            line = f"{label}: {'right' if mark.points == part.points else 'wrong'}{mark.remark and f': {mark.remark}'}"
+            if 0 < mark.points < part.points:
+                line += f" (the beginning earns {mark.points} of {part.points} points)"
+            lines.append(line)
+        return Feedback(tuple(lines), sum(mark.points for mark in marks) == sum(one.points for one in parts.values()))
 
     def solution(self, question: int | str) -> Feedback:
         """Return the key and the worked answer of a question.
@@ -100,11 +102,11 @@ class Practice:
             lines += [f"{label}. {part.prompt} {'' if part.scenario else part.key_text}".rstrip(), *part.why]
         return Feedback(tuple(lines))
 
-    def play(self, question: int) -> Player:
+    def play(self, question: int | str) -> Player:
         """Open a question that asks for an execution in the game, after the given steps.
 
         Args:
-            question: The number of the question.
+            question: The number of the question, or the label of one part.
 
         Raises:
             BadRequest: The question does not ask for an execution.
@@ -179,7 +181,8 @@ class Practice:
 
 
 def _how_to_answer(label: str, part: Part) -> str:
-    game = f", or play it with <code>.play({label})</code>" if part.scenario else ""
+    argument = label if label.isdecimal() else f'"{label}"'
+    game = f", or play it with <code>.play({argument})</code>" if part.scenario else ""
     return f'<small>Answer with <code>.check("{label}", "…")</code>: {HINTS[part.answer_type]}{game}.</small>'
 
 
@@ -208,7 +211,9 @@ def _steps_after(game: Game, scenario: Scenario | None) -> list[str]:
     return names[len(scenario.prefix) :]
 
 
-def practice(topic: str | None = None, kind: str | None = None, *, seed: int | None = None) -> Practice:
+def practice(
+    topic: str | None = None, kind: str | None = None, *, seed: int | None = None, exam_style: bool = False
+) -> Practice:
     """Generate exam questions for practice, one of each form that a topic or a kind has.
 
     Example::
@@ -219,8 +224,11 @@ def practice(topic: str | None = None, kind: str | None = None, *, seed: int | N
     Args:
         topic: ``"logical-time"``, ``"broadcast"``, ``"consistency"``, ``"paxos"``, ``"raft"`` or ``"atomic-commit"``.
             The default is all of them.
-        kind: ``"clocks"``, ``"history"``, ``"next-step"`` or ``"counterexample"``. The default is all of them.
+        kind: ``"clocks"``, ``"history"``, ``"next-step"``, ``"counterexample"`` or ``"outcome"``. The default is all
+            of them, but the last only with ``exam_style``.
         seed: The same seed gives the same questions. By default, each call gives new ones.
+        exam_style: If true, a question has several cases, as in an exam. Otherwise it has one, which is easier to learn
+            from.
 
     Returns:
         The questions. If the students' wheel omits an algorithm, its questions are missing, and a notice names it.
@@ -232,6 +240,7 @@ def practice(topic: str | None = None, kind: str | None = None, *, seed: int | N
         seed = secrets.randbelow(SEEDS)
     elif not is_exact_int(seed, at_least=0):
         raise BadRequest(f"seed = {seed!r:.40}: expected an integer from 0 on")
-    forms = forms_of([] if topic is None else [topic], [] if kind is None else [kind], Random(seed))
+    offered = practice_forms(kind, exam_style)
+    forms = forms_of([] if topic is None else [topic], [] if kind is None else [kind], Random(seed), offered)
     questions = [form.draw(Random(f"{seed} {form.name}")) for form in forms if is_available(form)]
     return Practice(questions, seed, sorted({form.entry for form in forms if not is_available(form)}))

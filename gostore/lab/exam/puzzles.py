@@ -37,24 +37,28 @@ class Algorithm(NamedTuple):
     specify: Callable[[type, str, str, str], Specification]
     describe: Callable[[Any], str]
     casts: tuple[tuple[str, ...], ...] = tuple(permutations(NODES))
+    facts: Callable[[Any, Sequence[str]], Sequence[str]] = lambda node, past: ()
+    """What an outcome may say of a node, given its object and its timeouts, restarts and deliveries so far."""
 
 
 class Puzzle(NamedTuple):
     """An algorithm with the mistake ``name`` of ``gostore.algorithms.mistakes``, which ``change`` describes.
 
-    Each question starts after a few random steps, from where the shortest answer has ``answer_steps`` more.
+    Without a ``change``, ``name`` is the correct entry. A question that asks for any violation starts after a few
+    random steps, from where the shortest answer has ``answer_steps`` more.
     """
 
     name: str
     algorithm: Algorithm
     change: str
-    answer_steps: int
+    answer_steps: int = 0
     crashes: int = 0
 
     def specification(self, roles: tuple[str, ...]) -> Specification:
         """Return the scenario and its property. Raises ``EntryOmitted`` if the installation lacks the algorithm."""
-        mistakes = import_module(f"gostore.algorithms.mistakes.{gs.algorithms.MODULES[self.algorithm.entry]}")
-        spec = self.algorithm.specify(getattr(mistakes, self.name), *roles)
+        package = "gostore.algorithms.mistakes" if self.change else "gostore.algorithms"
+        module = import_module(f"{package}.{gs.algorithms.MODULES[self.algorithm.entry]}")
+        spec = self.algorithm.specify(getattr(module, self.name), *roles)
         return spec.replace(crashes=self.crashes, deadlock=False)
 
 
@@ -134,13 +138,13 @@ def _describe_snapshot(node: Any) -> str:
     return f"balance {node.balance}; {progress}: balance {part.state}, {in_channels} in channels"
 
 
-_LOSSY: Final = "Messages may be reordered, and need not arrive."
+LOSSY: Final = "Messages may be reordered, and need not arrive."
 
 PAXOS: Final = Algorithm(
     "Paxos",
     "Paxos",
     "paxos",
-    f"Three nodes run Paxos. No message passes between {{0}} and {{1}}. {_LOSSY}",
+    f"Three nodes run Paxos. No message passes between {{0}} and {{1}}. {LOSSY}",
     (
         "A proposer's ballot has the number of its own promise plus 1; equal numbers are ordered n1 < n2 < n3. It "
         "sends Prepare to all. Its own acceptor handles each of its messages within the same step.",
@@ -159,7 +163,7 @@ RAFT: Final = Algorithm(
     "Raft",
     "Raft's election",
     "raft",
-    f"Three Raft servers start in term 0 with empty logs. No message passes between {{0}} and {{1}}. {_LOSSY}",
+    f"Three Raft servers start in term 0 with empty logs. No message passes between {{0}} and {{1}}. {LOSSY}",
     (
         "At its timeout, a server enters the next term, votes for itself, and sends RequestVote(term, last index, last "
         "term) to the others.",
@@ -176,7 +180,7 @@ COMMIT: Final = Algorithm(
     "TwoPhaseCommit",
     "two-phase commit",
     "atomic-commit",
-    f"Three nodes run two-phase commit with the coordinator {{0}}, and all are willing to commit. {_LOSSY}",
+    f"Three nodes run two-phase commit with the coordinator {{0}}, and all are willing to commit. {LOSSY}",
     (
         "On the request, the coordinator votes yes, sends Prepare to both participants, and starts its timer.",
         "An undecided participant answers Prepare with Vote(yes), and starts its timer.",

@@ -6,14 +6,15 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from random import Random
-from string import ascii_uppercase
+from string import ascii_lowercase, ascii_uppercase
 from typing import Final, NamedTuple, TypeVar
 
 CLOCKS: Final = "clocks"
 HISTORY: Final = "history"
 NEXT_STEP: Final = "next-step"
 COUNTEREXAMPLE: Final = "counterexample"
-KINDS: Final = (CLOCKS, HISTORY, NEXT_STEP, COUNTEREXAMPLE)
+OUTCOME: Final = "outcome"
+KINDS: Final = (CLOCKS, HISTORY, NEXT_STEP, COUNTEREXAMPLE, OUTCOME)
 
 TOPICS: Final = ("logical-time", "broadcast", "consistency", "paxos", "raft", "atomic-commit")
 
@@ -22,6 +23,9 @@ DRAWS_MAX: Final = 20_000
 
 NONE: Final = "none"
 """The answer for an empty set of letters. An empty answer means that the student has not answered."""
+
+IMPOSSIBLE: Final = "impossible"
+"""The answer for an outcome that no execution has."""
 
 T = TypeVar("T")
 
@@ -48,6 +52,8 @@ class Scenario(NamedTuple):
     puzzle: str
     roles: tuple[str, ...]
     prefix: tuple[str, ...]
+    outcome: tuple[str, ...] = ()
+    """The facts that must hold at the end. Without any, the goal is a violation."""
 
 
 @dataclass(frozen=True)
@@ -61,6 +67,10 @@ class Part:
     choices: tuple[str, ...] = ()
     points: int = 1
     scenario: Scenario | None = None
+    letters: str = ascii_lowercase
+    """The letters that an answer can contain."""
+    has_fixed_length: bool = True
+    """Whether the prompt determines how many numbers an answer has."""
 
     @property
     def key_text(self) -> str:
@@ -117,9 +127,9 @@ def numbers_part(prompt: str, numbers: Iterable[int], *why: str) -> Part:
     return Part(prompt, AnswerType.NUMBERS, " ".join(map(str, numbers)), why)
 
 
-def letters_part(prompt: str, letters: Iterable[str], *why: str) -> Part:
-    """Return a part whose answer is a set of letters."""
-    return Part(prompt, AnswerType.LETTERS, " ".join(sorted(letters)) or NONE, why)
+def letters_part(prompt: str, letters: Iterable[str], *why: str, among: str) -> Part:
+    """Return a part whose answer is a set of letters from ``among``."""
+    return Part(prompt, AnswerType.LETTERS, " ".join(sorted(letters)) or NONE, why, letters=among)
 
 
 def draw_until(draw: Callable[[], T | None]) -> T:

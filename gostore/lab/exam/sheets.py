@@ -12,12 +12,13 @@ from string import ascii_lowercase
 from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest, NotFound, NotSupported
-from gostore.lab.exam.catalog import balanced_choice, forms_of
+from gostore.lab.exam.catalog import EXAM_FORMS, balanced_choice, forms_of
 from gostore.lab.exam.questions import AnswerType, Form, Part, Question, Scenario
 from gostore.lab.gradebook.roster import Roster, Student
 
 FORMAT: Final = "gostore-exam"
-VERSION: Final = 1
+VERSION: Final = 2
+"""Version 1 lacks outcomes, and the shapes of answers."""
 
 EXAM_FILE: Final = Path("private", "exam.json")
 
@@ -72,7 +73,7 @@ def choose_forms(
 ) -> list[Form]:
     """Return the forms that all students of an exam get. Raises :class:`BadRequest` for unsuitable topics or kinds."""
     rng = Random(_digest(secret, "forms", title))
-    forms = forms_of(topics, kinds, rng)
+    forms = forms_of(topics, kinds, rng, EXAM_FORMS)
     chosen = balanced_choice(forms, count or min(QUESTIONS, len(forms)), rng)
     covered = {name for form in chosen for name in (form.topic, form.kind)}
     if missing := [name for name in (*topics, *kinds) if name not in covered]:
@@ -141,7 +142,7 @@ def read_exam(folder: Path) -> ExamKeys:
         raise NotFound(f"{file} does not exist; name the folder that `gostore lab exam create` has written")
     try:
         stored = json.loads(file.read_bytes())
-        if stored["format"] == FORMAT and stored["version"] != VERSION:
+        if stored["format"] == FORMAT and stored["version"] not in (1, VERSION):
             raise NotSupported(f"{file} has version {stored['version']!r:.20} of the format; upgrade GoStore")
         sheets = [_sheet_in(sheet) for sheet in stored["sheets"]]
         roster = Roster(file, [sheet.student for sheet in sheets], is_from_canvas=stored["is_from_canvas"])
@@ -158,7 +159,10 @@ def _sheet_in(stored: dict[str, Any]) -> SheetKey:
 def _part_in(stored: dict[str, Any]) -> Part:
     scenario = None
     if stored["scenario"] is not None:
-        puzzle, roles, prefix = stored["scenario"]
-        scenario = Scenario(puzzle, tuple(roles), tuple(prefix))
+        puzzle, *lists = stored["scenario"]
+        scenario = Scenario(puzzle, *map(tuple, lists))
+    shape = {name: stored[name] for name in ("letters", "has_fixed_length") if name in stored}
     answer_type = AnswerType(stored["answer_type"])
-    return Part(stored["prompt"], answer_type, stored["key"], (), tuple(stored["choices"]), stored["points"], scenario)
+    return Part(
+        stored["prompt"], answer_type, stored["key"], (), tuple(stored["choices"]), stored["points"], scenario, **shape
+    )

@@ -11,11 +11,10 @@ from functools import cache
 from typing import Any
 
 from gostore.explore.model.network import Network
-from gostore.explore.search_config import setup_for
 from gostore.lab.exam.counterexample_questions import step_groups
-from gostore.lab.exam.executions import enabled_steps, message_name, state_graph
-from gostore.lab.exam.puzzles import PUZZLES, cast_of, renamed
-from gostore.protocol.values import unpack
+from gostore.lab.exam.executions import delivery_text, enabled_steps, message_name, unchecked_graph_of
+from gostore.lab.exam.outcomes.scenarios import ALL_PUZZLES
+from gostore.lab.exam.puzzles import cast_of, renamed
 
 
 def step_table(puzzle: str, roles: tuple[str, ...]) -> dict[str, Any]:
@@ -30,14 +29,14 @@ def step_table(puzzle: str, roles: tuple[str, ...]) -> dict[str, Any]:
 
 @cache
 def _table_of(puzzle: str, cast: tuple[str, ...]) -> dict[str, Any]:
-    spec = PUZZLES[puzzle].specification(cast).replace(check=None, always=None)
-    graph = state_graph(setup_for(spec))
+    spec = ALL_PUZZLES[puzzle].specification(cast)
+    graph = unchecked_graph_of(puzzle, cast)
     rules = graph.rules
     outcomes: dict[int, dict[str, Any]] = {number: {} for state in graph.successors for number in state.nodes}
     for state in graph.successors:
         for name, step in enabled_steps(rules, state).items():
             outcomes[state.nodes[step.node]][name] = rules.outcome(state, step)
-    texts = {number: PUZZLES[puzzle].algorithm.describe(rules.nodes.view(number)) for number in outcomes}
+    texts = {number: ALL_PUZZLES[puzzle].algorithm.describe(rules.nodes.view(number)) for number in outcomes}
     # The search numbers the states by their distance from the start, which the page should not show.
     order = sorted(outcomes, key=lambda number: (texts[number], sorted(outcomes[number])))
     states = []
@@ -46,7 +45,7 @@ def _table_of(puzzle: str, cast: tuple[str, ...]) -> dict[str, Any]:
             name: [
                 order.index(outcome.state),
                 [message_name(rules, message) for message in rules.travelling(outcome.sent)],
-                [_delivery_text(unpack(data)) for data in outcome.visible.delivered],
+                [delivery_text(data) for data in outcome.visible.delivered],
             ]
             for name, outcome in sorted(outcomes[number].items())
         }
@@ -57,10 +56,3 @@ def _table_of(puzzle: str, cast: tuple[str, ...]) -> dict[str, Any]:
         "groups": step_groups(spec),
         "isFifo": rules.network is Network.FIFO,
     }
-
-
-def _delivery_text(value: Any) -> str:
-    """Return a decision, or the value of a delivery with its origin. A part of a snapshot shows in the node's state."""
-    if isinstance(value, list | tuple):
-        return str(value[-1])
-    return value if isinstance(value, str) else "its part"

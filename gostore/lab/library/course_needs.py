@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore import algorithms
-from gostore.lab.exam.catalog import FORMS
+from gostore.lab.exam.catalog import practice_forms
 from gostore.lab.handout import public_files
 from gostore.lab.labs import Lab
 from gostore.lab.library.library_use import entries_by_module
@@ -82,7 +82,7 @@ def _practised_in(texts: Iterable[str]) -> Iterator[str]:
         arguments: dict[str | None, ast.expr] = dict(zip(("topic", "kind"), call.args, strict=False))
         arguments |= {keyword.arg: keyword.value for keyword in call.keywords}
         given = {name: value.value for name, value in arguments.items() if isinstance(value, ast.Constant)}
-        for form in FORMS:
+        for form in practice_forms(given.get("kind"), bool(given.get("exam_style"))):
             if form.entry and given.get("topic") in (None, form.topic) and given.get("kind") in (None, form.kind):
                 yield algorithms.MODULES[form.entry]
 

@@ -10,12 +10,13 @@ from random import Random
 
 import pytest
 
+from gostore.core.errors import BadRequest
 from gostore.lab.exam import step_tables
-from gostore.lab.exam.catalog import FORMS
+from gostore.lab.exam.catalog import EXAM_FORMS, FORMS
 from gostore.lab.exam.documents import keys_html, page_html, sheets_html
 from gostore.lab.exam.puzzles import PUZZLES, Puzzle
 from gostore.lab.exam.questions import KINDS, TOPICS
-from gostore.lab.exam.sheets import Sheet, choose_forms, read_exam
+from gostore.lab.exam.sheets import Sheet, choose_forms, draw_sheets, read_exam
 from gostore.lab.gradebook.roster import Student
 from tests.lab.exam.exams import ROSTER, SECRET, create, parts_of, question_texts, rows_of
 from tests.lab.test_student_records import Page
@@ -80,7 +81,6 @@ def test_every_exam_covers_the_topics_and_kinds_that_it_can():
         (["--topics", "paxos", "--kinds", "clocks"], {}, "its kinds are next-step, counterexample"),
         (["--topics", "paxos", "--kinds", "next-step,clocks"], {}, "its topics are logical-time"),
         (["--topics", "paxos,raft", "--questions", "1"], {}, "raise --questions"),
-        (["--topics", "atomic-commit", "--kinds", "counterexample"], {"roster": roster_of(200)}, "too few different"),
         ([], {"roster": roster_of(5001)}, "split it"),
         ([], {"secret": "1234"}, "at least 16 characters"),
         ([], {"title": " "}, "cannot be the title"),
@@ -91,6 +91,12 @@ def test_an_impossible_exam_is_refused_and_leaves_nothing(tmp_path, options, arg
     assert sorted(file.name for file in tmp_path.iterdir()) == ["roster.csv", "secret"]
 
 
+def test_two_students_never_get_the_same_sheet():
+    constant = FORMS[0]._replace(draw=lambda _: FORMS[0].draw(Random(0)))
+    with pytest.raises(BadRequest, match="too few different"):
+        draw_sheets(b"", "Exam", [Student(name, "", "", (), "") for name in "ab"], [constant])
+
+
 def test_an_existing_exam_is_not_replaced(tmp_path):
     before = (create(tmp_path, *QUICK) / "private" / "exam.json").read_bytes()
     assert "name a new folder" in create(tmp_path, *QUICK, title="Other", status=1)
@@ -99,6 +105,7 @@ def test_an_existing_exam_is_not_replaced(tmp_path):
 
 def test_pages_and_sheets_do_not_depend_on_the_keys():
     forms = [form for form in FORMS if form.name not in PUZZLES or form.name == "BreaksPromise"]
+    forms += [form for form in EXAM_FORMS if form.topic == "paxos"]
     questions = tuple(form.draw(Random(0)) for form in forms)
     sheet = Sheet(Student("1", "Ada", "", ("1",), ""), "CODE", questions)
     altered = [replace(one, parts=tuple(replace(part, key="A", why=()) for part in one.parts)) for one in questions]
@@ -113,6 +120,7 @@ def test_the_table_of_a_page_does_not_depend_on_the_property(monkeypatch):
     table = json.dumps(step_tables._table_of(*arguments))
     specification = Puzzle.specification
     monkeypatch.setattr(Puzzle, "specification", lambda *given: specification(*given).replace(always=lambda _: False))
+    monkeypatch.setattr(step_tables, "unchecked_graph_of", step_tables.unchecked_graph_of.__wrapped__)
     assert json.dumps(step_tables._table_of.__wrapped__(*arguments)) == table
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from gostore.lab.exam.sheets import read_exam
 from tests.lab.exam.exams import answer_file, create, mark, parts_of, rows_of, run
-from tests.lab.test_student_records import zipped
+from tests.lab.test_student_records import MARKUP, Page, zipped
 
 
 @pytest.fixture(scope="module")
@@ -25,15 +25,16 @@ def hand_in(folder, files):
 
 def test_the_marks_are_an_input_of_the_total(exam, tmp_path):
     first_key = parts_of(read_exam(exam).sheets[1])["1a"].key
-    partial = {"1a": first_key, "1b": "=HYPERLINK(x)", "4": "n1 flies"}
+    partial = {"1a": first_key, "1b": "=HYPERLINK(x)", "4a": "n1 flies"}
     hand_in(tmp_path, {"a.json": answer_file(exam, 0), "z.json": answer_file(exam, 1, answers=partial)})
     for _ in range(2):  # The table in the folder is not taken for an answer.
         result = mark(exam, tmp_path, "--csv", tmp_path / "marks.csv")
-    assert (result["shares"], result["absent"]) == ({"007": 1, "1012": 1 / 11}, ["1013"])
+    assert (result["shares"], result["absent"]) == ({"007": 1, "1012": 2 / 22}, ["1013"])
     row = rows_of(tmp_path / "marks.csv")[1]
-    assert (row["name"], row["question 1"], row["question 4"]) == ("Zoë Müller", "1", "0")
+    assert (row["name"], row["question 1"], row["question 4"]) == ("Zoë Müller", "2", "0")
+    assert row["provisional"] == "1b 4a"
     assert row["remarks"].startswith("1b: '=HYPERLINK(x)' cannot be read")
-    assert "4: step 3 is 'n1 flies'" in row["remarks"]
+    assert "4a: step 1 is 'n1 flies'" in row["remarks"]
     total = run("total", tmp_path / "marks.csv", "--roster", exam.parent / "roster.csv", "--json")
     totals = [round(one["total"]) for one in json.loads(total.stdout.splitlines()[-1])["students"]]
     assert totals == [100, 9, 0]
@@ -181,6 +182,24 @@ def test_usage_errors_say_what_to_do_and_overwrite_nothing(exam, tmp_path):
     assert "expected the columns roster_id, 1a" in run("exam", "mark", exam, "--paper", roster, status=2).output
     assert "left unchanged" in run("exam", "mark", exam, tmp_path, "--csv", roster, status=2).output
     copy = shutil.copytree(exam, tmp_path / "copy")
-    for text, message in [('{"format": "gostore-exam", "version": 2}', "upgrade"), ("[]", "is damaged")]:
+    for text, message in [('{"format": "gostore-exam", "version": 3}', "upgrade"), ("[]", "is damaged")]:
         (copy / "private" / "exam.json").write_text(text)
         assert message in run("exam", "mark", copy, tmp_path, status=2).output
+
+
+def test_each_student_gets_a_marked_copy_of_only_their_own_sheet(exam, tmp_path):
+    hand_in(tmp_path, {"a.json": answer_file(exam, 0), "b.json": answer_file(exam, 2, answers={"1a": MARKUP})})
+    for _ in range(2):
+        mark(exam, tmp_path, "--feedback", tmp_path / "copies")
+    ada, bo = map(Page, sorted((tmp_path / "copies").iterdir()))
+    assert "22 of 22 points" in ada.text
+    assert MARKUP in bo.text
+    assert "script" not in bo.tags
+    assert [sheet.code in bo.text for sheet in read_exam(exam).sheets] == [False, False, True]
+    assert "left unchanged" in run("exam", "mark", exam, tmp_path, "--feedback", exam / "pages", status=2).output
+
+
+def test_a_single_late_file_counts_with_a_remark(exam, tmp_path):
+    (student,) = mark(exam, hand_in(tmp_path, {"libo_LATE_1013_77_a.json": answer_file(exam, 2)}))["students"]
+    assert (student["points"], student["is_late"]) == (22, True)
+    assert "late" in student["remarks"][0]

@@ -52,6 +52,17 @@ def test_an_execution_from_the_game_is_marked():
         questions.check(1, player)
 
 
+def test_an_outcome_is_played_by_the_label_of_its_part():
+    questions = gs.lab.practice("paxos", "outcome", seed=1)
+    label, _ = [label for label in ("1a", "1b", "1c") if not questions.check(label, "Impossible.")]
+    player = questions.play(label)
+    for line in questions.solution(label).lines[2:]:
+        assert not questions.check(label, player)
+        step = line.partition(" ")[2].partition("   ")[0]
+        player.game.act(enabled_steps(player.game.now.walk.rules, player.game.now.walk.state)[step])
+    assert questions.check(label, player)
+
+
 def distance(model):
     try:
         return model.fewest_steps()

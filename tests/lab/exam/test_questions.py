@@ -111,8 +111,8 @@ def test_an_execution_counts_exactly_if_it_reaches_the_goal(name):
             steps.append(rng.choice(model.steps()))
             model.take(steps[-1])
         mark = mark_part(part, "\n".join(steps) or ".")
-        assert bool(mark.points) == model.is_broken, steps
-        assert model.is_broken or "do not reach the goal" in mark.remark
+        assert (mark.points == part.points) == model.is_broken, steps
+        assert model.is_broken or not steps or "do not reach the goal" in mark.remark
         verdicts[model.is_broken] += 1
     assert len(verdicts) == 2
 
@@ -123,8 +123,8 @@ def test_an_execution_may_be_written_in_the_ways_of_paper():
     numbered = "\r\n".join(f"{number}. {step}" for number, step in enumerate(short, 3))
     for answer in (numbered, part.key.replace(";", ","), part.key.replace("→", "to"), f"{part.key}; anything"):
         assert mark_part(part, answer).points == part.points
-    assert "step 3 is 'n9 flies', but it is not possible" in mark_part(part, "n9 flies").remark
-    assert not mark_part(part, "; ".join(steps_in(part.key)[:-1])).points
+    assert "step 3 is 'n9 flies', but it cannot be read" in mark_part(part, "n9 flies").remark
+    assert mark_part(part, "; ".join(steps_in(part.key)[:-1])).points == part.points - 1
     assert "more than 4,000" in mark_part(part, f"{part.key};" + " " * 4000).remark
 
 
@@ -143,7 +143,7 @@ def test_a_comma_within_nested_parentheses_does_not_end_a_step():
 
 def test_the_execution_of_one_student_hardly_ever_fits_the_question_of_another():
     parts = [question.parts[0] for question in drawn("ForgetsDecision", 40)]
-    copies = [mark_part(own, other.key).points > 0 for own, other in permutations(parts, 2)]
+    copies = [mark_part(own, other.key).points == own.points for own, other in permutations(parts, 2)]
     assert sum(copies) / len(copies) < 0.02
 
 
@@ -163,8 +163,8 @@ def test_marking_stops_if_the_algorithm_no_longer_fits_the_key():
         mark_part(replace(part, key="n1 → n2 Renamed"), "n1 → n2 Renamed")
 
 
-NUMBERS = Part("", AnswerType.NUMBERS, "2 0 1", ())
-LETTERS = Part("", AnswerType.LETTERS, "a d", ())
+NUMBERS = Part("", AnswerType.NUMBERS, "2 0 1", (), letters="qrs")
+LETTERS = Part("", AnswerType.LETTERS, "a d", (), letters="abcde")
 CHOICE = choice_part("", ("yes", "no"), "no")
 
 
@@ -173,11 +173,11 @@ CHOICE = choice_part("", ("yes", "no"), "no")
     [
         (
             NUMBERS,
-            ["[2, 0, 1]", "(2,0,1)", " 2 00 1", "２ ０ １", "2-0-1"],
-            ["2 1 0", "201", "2 0 1 1", ""],
-            ["-2 0 1", "two"],
+            ["[2, 0, 1]", "(2,0,1)", " 2 00 1", "２ ０ １", "2-0-1", "r: 0, q: 2, s = 1"],
+            ["2 1 0", ""],
+            ["-2 0 1", "two", "201", "2 0 1 1"],
         ),
-        (LETTERS, ["d a", "AD", "a and d", "{a, d}"], ["a", "a d e", "none", "-"], ["a 4", "?"]),
+        (LETTERS, ["d a", "AD", "a and d", "{a, d}"], ["a", "a d e", "none", "-"], ["a 4", "?", "a z", "no idea"]),
         (CHOICE, ["B", "b)", "No", "B (no)"], ["A", "yes"], ["A B", "C", "B yes"]),
     ],
 )

@@ -55,12 +55,14 @@ def draw_delivery_step(rng: Random) -> Question:
                 f"holds back {listed(message.value for _, message in before.node.held_back)}.",
                 "A value is delivered, and counted, once no entry of its vector exceeds these counts.",
                 f"In this step, n1 delivers {listed(delivered)}.",
+                among=VALUES,
             ),
             letters_part(
                 "Which values does n1 hold back after that step?",
                 (message.value for message in held),
                 f"The counts are now {counts}.",
                 *(f"{message.value} needs {value_text(message.past)}." for message in held),
+                among=VALUES,
             ),
         )
         return Question("Causal broadcast", (_TEXT,), _node().figure(inputs), parts)

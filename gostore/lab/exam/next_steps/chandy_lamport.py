@@ -48,6 +48,7 @@ def draw_marker_step(rng: Random) -> Question:
                 in_flight,
                 "A channel's state is what arrives on it after n1 has recorded its state, and before its marker.",
                 *(f"From {peer}: {listed(values)}." for peer, values in snapshot.channels.items()),
+                among=VALUES,
             ),
         )
         return Question("A Chandy-Lamport snapshot", (_TEXT,), _node().figure(inputs), parts)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import cache
 from random import Random
 from typing import Any, Final
@@ -135,9 +136,10 @@ def _append_question(
     if is_success:
         why_commit = f"It is the minimum of leaderCommit, {request.leader_commit}, and the last new index, {end}."
     has = f"n1 has {'an' if is_success else 'no'} entry of term {request.prev_log_term} at index {previous}."
+    log = numbers_part("Give the terms of all entries in n1's log afterwards.", _terms_of(after), why_log[case])
     parts = (
         yes_no_part("Does n1 reply with success?", is_success, has),
-        numbers_part("Give the terms of all entries in n1's log afterwards.", _terms_of(after), why_log[case]),
+        replace(log, has_fixed_length=False),
         numbers_part("What is n1's commitIndex afterwards?", [after.commit_index], why_commit),
     )
     rows = [

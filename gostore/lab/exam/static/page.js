@@ -3,6 +3,7 @@
 
 const STEPS_MAX = 40;
 const SEPARATOR = "; ";
+const IMPOSSIBLE = "impossible";
 
 const dataOf = (id) => JSON.parse(document.getElementById(id).textContent);
 const identity = dataOf("identity");
@@ -56,7 +57,8 @@ function drawGame(element) {
   const label = element.dataset.label;
   const table = dataOf(`table-${label}`);
   const input = inputs.find((one) => one.name === label);
-  const own = input.value ? input.value.split(SEPARATOR) : [];
+  const isImpossible = input.value === IMPOSSIBLE;
+  const own = input.value && !isImpossible ? input.value.split(SEPARATOR) : [];
   const world = run(table, [...table.prefix, ...own]);
   const change = (steps) => {
     input.value = steps.join(SEPARATOR);
@@ -73,14 +75,17 @@ function drawGame(element) {
     nodes.append(make("div", make("b", node), make("p", text), ...buttons));
   }
   const undo = button("Undo the last step", () => change(own.slice(0, -1)));
-  undo.disabled = own.length === 0;
+  undo.disabled = own.length === 0 && !isImpossible;
+  const impossible = button("This is impossible", () => change([IMPOSSIBLE]));
+  impossible.disabled = isImpossible;
   const lines = world.steps.map((step, index) => {
     const delivered = world.deliveries[index].join(", ");
     const note = [index < table.prefix.length && "given", delivered && `delivers ${delivered}`].filter(Boolean);
     return make("li", step, " ", make("small", note.length ? `(${note.join("; ")})` : ""));
   });
+  const answer = isImpossible ? make("p", "Your answer: impossible") : make("ol", ...lines);
   element.tabIndex = -1;
-  element.replaceChildren(nodes, undo, make("ol", ...lines));
+  element.replaceChildren(nodes, undo, " ", impossible, answer);
 }
 
 // Answers
