@@ -79,11 +79,21 @@ def _next_link(course: Course, unit: Unit) -> str:
     following = units[units.index(unit) + 1 :]
     if not following:
         return f"This is the end of the course. The {contents} list all notebooks and labs."
+    (plan,) = (schedule for schedule in course.schedules if schedule.get("sets_next_links"))
+    planned = list(dict.fromkeys(course.units[name] for week in plan["weeks"] for name in week["units"]))
+    ending = ""
+    if unit in planned[:-1]:
+        in_contents = following[0]
+        following = planned[planned.index(unit) + 1 :]
+        if in_contents != following[0]:
+            ending = f", in which {in_contents.link(unit.file, in_contents.name)} comes next"
     text = f"**Next:** {following[0].link(unit.file)}."
     notebooks = [other for other in following if not other.is_lab]
     if following[0].is_lab and notebooks:
         text += f" Without the labs, continue with {notebooks[0].link(unit.file)}."
-    return f"{text} The {contents} show the whole course."
+    if ending:
+        text += " That is the order of the twelve-week plan."
+    return f"{text} The {contents} show the whole course{ending}."
 
 
 def _notebook(file: Path, header: str, following: str) -> str:

@@ -1,6 +1,7 @@
 """The course has every notebook and lab, in a possible order, and what is generated from it is current."""
 
 import re
+from itertools import pairwise
 
 import pytest
 
@@ -47,6 +48,18 @@ def test_a_text_builds_only_on_the_labs_that_the_course_requires():
             opening = unit.file.read_text(encoding="utf-8").partition("<!--")[0]
             sentences = " ".join(one for one in opening.split(". ") if "builds" in one)
             assert re.findall(r"\blab \d\d\b", sentences) == [name for name in unit.requires if name.startswith("lab")]
+
+
+def test_every_lab_names_a_notebook():
+    for unit in COURSE.units.values():
+        assert not unit.is_lab or any(name.startswith("notebook") for name in unit.requires), unit.name
+
+
+def test_the_next_links_lead_through_the_twelve_weeks():
+    (plan,) = (schedule for schedule in COURSE.schedules if "twelve" in schedule["title"])
+    units = dict.fromkeys(COURSE.units[name] for week in plan["weeks"] for name in week["units"])
+    for unit, following in pairwise(units):
+        assert f"**Next:** {following.link(unit.file)}" in unit.file.read_text(encoding="utf-8")
 
 
 def test_the_generated_parts_are_current():
