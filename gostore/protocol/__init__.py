@@ -75,6 +75,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.core.errors import ConfigError
+from gostore.usercode.program_snapshot import program_snapshot
 
 if TYPE_CHECKING:
     from gostore.core.policy_slots import PolicySource
@@ -99,6 +100,7 @@ nodes are up: ``fifo`` in order, ``reliable`` in any order, and ``synchronous`` 
 """
 
 
+@program_snapshot()
 def prepare(protocol: type | Role | PolicySource | Runnable) -> Runnable:
     """Compile and validate a protocol class, and return it in the form that a cluster can run.
 

@@ -10,7 +10,7 @@ from difflib import get_close_matches
 from typing import Final
 
 from gostore.usercode.protocol_code import CALLBACKS
-from gostore.usercode.syntax_trees import parse
+from gostore.usercode.syntax_trees import shared_nodes
 
 NETWORK_CALLBACKS: Final = {"on_round": "self, inbox", "on_link": "self, peer, is_up"}
 """The callbacks for synchronous channels and for graphs, with their parameters. Elsewhere, they may be helpers."""
@@ -45,39 +45,31 @@ def misspelled(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]) -> t
     Helper methods may have any name, so a method that the class may call itself is not reported. ``texts`` are the
     source code of ``cls`` and of the modules that it imports.
     """
-    tree = _parsed(texts)
     # Names are compared without their prefix, which would make all of them look similar.
     missing = [name.removeprefix(_PREFIX) for name in callbacks if not callable(getattr(cls, name, None))]
-    for name in _methods(tree, cls):
+    for name in _methods(texts, cls):
         if name in CALLBACKS or name in NETWORK_CALLBACKS or not name.startswith(_PREFIX):
             continue
         similar = get_close_matches(name.removeprefix(_PREFIX), missing, 1)
-        if similar and not _may_be_used(name, tree):
+        if similar and not _may_be_used(name, texts):
             return name, _PREFIX + similar[0]
     return None
 
 
 def is_never_called(name: str, cls: type, texts: tuple[str, ...]) -> bool:
     """Return whether a class has the method ``name``, but its own code certainly does not call it."""
-    tree = _parsed(texts)
     may_get_rounds = any(re.search(r"me\.network\b", text) for text in texts)  # from its owner
-    return name in _methods(tree, cls) and not _may_be_used(name, tree) and not may_get_rounds
+    return name in _methods(texts, cls) and not _may_be_used(name, texts) and not may_get_rounds
 
 
-@functools.lru_cache(maxsize=64)
-def _parsed(texts: tuple[str, ...]) -> ast.Module:
-    """Return one syntax tree with the statements of all ``texts``."""
-    return ast.Module([statement for text in texts for statement in parse(text).body], [])
-
-
-def _methods(tree: ast.Module, cls: type) -> list[str]:
+def _methods(texts: tuple[str, ...], cls: type) -> list[str]:
     """Return the names of the methods that the source defines for ``cls`` and its bases.
 
     Decorated methods are omitted, because a decorator may register them.
     """
     class_names = {base.__name__ for base in cls.__mro__}
     names: list[str] = []
-    for class_statement in _class_statements(tree):
+    for class_statement in _class_statements(texts):
         if class_statement.name not in class_names:
             continue
         methods = [part for part in class_statement.body if isinstance(part, ast.FunctionDef | ast.AsyncFunctionDef)]
@@ -86,14 +78,14 @@ def _methods(tree: ast.Module, cls: type) -> list[str]:
 
 
 @functools.lru_cache(maxsize=64)
-def _class_statements(tree: ast.Module) -> list[ast.ClassDef]:
-    return [part for part in ast.walk(tree) if isinstance(part, ast.ClassDef)]
+def _class_statements(texts: tuple[str, ...]) -> list[ast.ClassDef]:
+    return [part for text in texts for part in shared_nodes(text) if isinstance(part, ast.ClassDef)]
 
 
 @functools.lru_cache(maxsize=256)
-def _may_be_used(name: str, tree: ast.Module) -> bool:
+def _may_be_used(name: str, texts: tuple[str, ...]) -> bool:
     """Return whether the code mentions ``name``, or looks up attributes by names that it computes."""
-    for part in ast.walk(tree):
+    for part in (part for text in texts for part in shared_nodes(text)):
         match part:
             case ast.Call(func=ast.Name(id="getattr"), args=[_, ast.Constant(), *_]):
                 continue  # the constant name is matched by the last case when the walk reaches it

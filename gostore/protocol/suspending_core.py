@@ -20,7 +20,7 @@ from typing import Any, Final
 from gostore.protocol.node import ABSENT, Action, Core
 from gostore.protocol.values import pack
 from gostore.usercode.runtime.virtual_time import Clock
-from gostore.usercode.syntax_trees import parse
+from gostore.usercode.syntax_trees import shared_nodes
 
 ENTRIES_MAX: Final = 20_000
 """The maximum number of inputs and clock readings in a history. The model checker replays them for each transition."""
@@ -42,7 +42,7 @@ _WARNING_HOOK: Final = "_warn_unawaited_coroutine"
 def may_suspend(source: str) -> bool:
     """Return whether code with this source may hold a coroutine or generator between two callbacks."""
     consumed: set[ast.AST] = set()
-    for part in ast.walk(parse(source)):  # parents come before their children
+    for part in shared_nodes(source):  # parents come before their children
         match part:
             case ast.AsyncFunctionDef() | ast.Yield() | ast.YieldFrom():
                 return True

@@ -9,8 +9,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from gostore.usercode.program_snapshot import once_per_snapshot
 from gostore.usercode.protocol_code import is_protocol_code
-from gostore.usercode.syntax_trees import parse
+from gostore.usercode.syntax_trees import all_nodes, shared_nodes
 
 _READING_METHODS: Final = frozenset({"get", "items", "keys", "values", "index", "count", "copy"})
 _READING_FUNCTIONS: Final = frozenset({"len", "sorted", "min", "max", "sum", "list", "tuple", "set", "dict"})
@@ -36,9 +37,10 @@ class AssignedNames:
 @functools.lru_cache(maxsize=100)
 def assigned_in_source(source: str) -> AssignedNames:
     """Return what the statements of a captured source assign."""
-    return _assigned(ast.walk(parse(source)))
+    return _assigned(shared_nodes(source))
 
 
+@once_per_snapshot
 def assigned_in_module(name: object) -> AssignedNames:
     """Return what the functions of the module ``name`` assign, in any version of its file, if it is protocol code."""
     from gostore.usercode.capture.source_lookup import texts_of_file
@@ -51,11 +53,11 @@ def assigned_in_module(name: object) -> AssignedNames:
 @functools.lru_cache(maxsize=100)
 def _assigned_in_functions(text: str) -> AssignedNames:
     try:
-        tree = parse(text)
+        nodes = shared_nodes(text)
     except (SyntaxError, ValueError):  # the user is editing the file
         return AssignedNames()
-    functions = [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
-    return _assigned(node for function in functions for node in ast.walk(function))
+    functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
+    return _assigned(node for function in functions for node in all_nodes(function))
 
 
 def _assigned(nodes: Iterable[ast.AST]) -> AssignedNames:

@@ -10,7 +10,7 @@ import types
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from gostore.usercode.syntax_trees import copy_tree, preorder, symbol_table, unparse
+from gostore.usercode.syntax_trees import all_nodes, copy_tree, preorder, symbol_table, unparse
 
 OF_EVERY_MODULE: Final = ("__name__", "__doc__", "__loader__", "__spec__", "__builtins__", "__annotations__")
 """The names that Python defines separately in every module."""
@@ -27,14 +27,14 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
     recognise by name.
     """
     future = ""
-    names = {name for part in ast.walk(node) if isinstance(part, ast.ClassDef) for name in _markers_in(part)}
+    names = {name for part in all_nodes(node) if isinstance(part, ast.ClassDef) for name in _markers_in(part)}
     if not annotations:  # annotations are strings on the nodes, so their names need not exist
         node = _without_annotations(node)
         future = "from __future__ import annotations\n"
     try:
         scopes = [symbol_table(future + unparse(node))]
     except (SyntaxError, ValueError):  # `await` at the top level, or an integer with too many digits to print
-        return frozenset(names).union(part.id for part in ast.walk(node) if isinstance(part, ast.Name))
+        return frozenset(names).union(part.id for part in all_nodes(node) if isinstance(part, ast.Name))
     counted = _counted_in(node)
     while scopes:
         scope = scopes.pop()
@@ -45,7 +45,7 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
             if (symbol.is_referenced() or name in counted) and (outermost or symbol.is_global())
         )
         scopes += scope.get_children()
-    for part in ast.walk(node):
+    for part in all_nodes(node):
         if isinstance(part, ast.ClassDef):
             names |= _outer_names(part)
     return frozenset(names)
@@ -70,8 +70,8 @@ def _counted_in(node: ast.AST) -> set[str]:
     """Return the names in ``count += 1`` and ``del count``, which must exist although Python lists them only as
     assigned.
     """
-    counted = [part.target for part in ast.walk(node) if isinstance(part, ast.AugAssign)]
-    deleted = [part for part in ast.walk(node) if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Del)]
+    counted = [part.target for part in all_nodes(node) if isinstance(part, ast.AugAssign)]
+    deleted = [part for part in all_nodes(node) if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Del)]
     return {part.id for part in (*counted, *deleted) if isinstance(part, ast.Name)}
 
 
@@ -106,7 +106,7 @@ def _without_annotations(statement: ast.stmt) -> ast.stmt:
     """Return a copy without variable annotations. ``symtable`` itself skips function annotations that are strings."""
     # The function that a `nonlocal` statement refers to may be missing.
     stripped = copy_tree(statement, lambda node: ast.Pass() if isinstance(node, ast.Nonlocal) else None)
-    for node in ast.walk(stripped):
+    for node in all_nodes(stripped):
         if isinstance(node, ast.AnnAssign):
             node.annotation = ast.Constant(None)
     return stripped
@@ -130,12 +130,12 @@ def bound_in(node: ast.AST) -> Iterator[str]:
 
 def names_read(node: ast.AST) -> set[str]:
     """Return all names that an expression or statement reads, in any scope."""
-    return {part.id for part in ast.walk(node) if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Load)}
+    return {part.id for part in all_nodes(node) if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Load)}
 
 
 def variables_of(function: ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda) -> frozenset[str]:
     """Return the local variables of a function: its parameters and the names that it binds."""
-    arguments = {part.arg for part in ast.walk(function.args) if isinstance(part, ast.arg)}
+    arguments = {part.arg for part in all_nodes(function.args) if isinstance(part, ast.arg)}
     body = function.body if isinstance(function.body, list) else [function.body]
     return frozenset(arguments.union(*map(bound_in, body)))
 

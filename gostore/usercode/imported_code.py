@@ -19,7 +19,7 @@ from gostore.usercode import module_bundle
 from gostore.usercode.free_names import statements
 from gostore.usercode.module_origin import imported
 from gostore.usercode.protocol_code import LIBRARY, is_protocol_library
-from gostore.usercode.syntax_trees import parse
+from gostore.usercode.syntax_trees import shared_nodes, shared_tree
 
 
 def imported_code(source: str) -> dict[str, str]:
@@ -55,7 +55,7 @@ def imported_in(name: str, text: str, *, is_package: bool) -> tuple[str, ...]:
     """
     imports: dict[str, None] = {}
     package = name if is_package else name.rpartition(".")[0]
-    for node in statements(parse(text)):
+    for node in statements(shared_tree(text)):
         if isinstance(node, ast.Import):
             imports.update(dict.fromkeys(alias.name for alias in node.names))
         elif isinstance(node, ast.ImportFrom) and (package or not node.level):
@@ -76,7 +76,7 @@ def _entries_in(text: str) -> tuple[str, ...]:
     if "algorithms" not in text:
         return ()
     modules: dict[str, None] = {}
-    for name in _names_in_library(parse(text)):
+    for name in _names_in_library(text):
         with contextlib.suppress(ImportError, AttributeError):  # the node reports it at the line that uses it
             library = imported(LIBRARY)
             entry = getattr(library, name) if name in library.__all__ else None
@@ -84,10 +84,10 @@ def _entries_in(text: str) -> tuple[str, ...]:
     return tuple(modules)
 
 
-def _names_in_library(tree: ast.Module) -> Iterator[str]:
+def _names_in_library(text: str) -> Iterator[str]:
     """Yield each ``X`` of ``gs.algorithms.X`` and of the equivalent imports."""
     aliases = {"algorithms"}
-    for node in statements(tree):
+    for node in statements(shared_tree(text)):
         if not isinstance(node, ast.Import | ast.ImportFrom):
             continue
         for alias in node.names:
@@ -96,7 +96,7 @@ def _names_in_library(tree: ast.Module) -> Iterator[str]:
                 aliases.add(alias.asname)
             elif path.startswith(f"{LIBRARY}."):
                 yield path.split(".")[2]
-    for part in ast.walk(tree):
+    for part in shared_nodes(text):
         match part:
             case ast.Attribute(ast.Name(id=owner) | ast.Attribute(attr=owner), name) if owner in aliases:
                 yield name

@@ -79,8 +79,13 @@ def _creates_sets(cls: type) -> bool:
     codes = [code for method in methods if type(method) is types.FunctionType for code in codes_in(method.__code__)]
     if any(not {"set", "frozenset"}.isdisjoint(code.co_names) for code in codes):
         return True
-    instructions = (instruction for code in codes for instruction in dis.get_instructions(code))
-    return any(instruction.opname == "BUILD_SET" for instruction in instructions)
+    return any(operation == "BUILD_SET" for code in codes for operation, _ in _instructions(code))
+
+
+@functools.lru_cache(maxsize=5_000)
+def _instructions(code: types.CodeType) -> tuple[tuple[str, Any], ...]:
+    """Return the operation and the argument of each instruction."""
+    return tuple((instruction.opname, instruction.argval) for instruction in dis.get_instructions(code))
 
 
 def reusable_classes(module: types.ModuleType) -> dict[str, object]:
@@ -249,11 +254,10 @@ def _variables_of(function: types.FunctionType) -> Iterator[tuple[str, Any]]:
             yield name, cell.cell_contents
         except ValueError:
             raise _NotShareable from None
-    for instruction in (each for code in codes_in(function.__code__) for each in dis.get_instructions(code)):
-        name = instruction.argval
-        if instruction.opname in ("STORE_GLOBAL", "DELETE_GLOBAL", "IMPORT_NAME"):
+    for operation, name in (each for code in codes_in(function.__code__) for each in _instructions(code)):
+        if operation in ("STORE_GLOBAL", "DELETE_GLOBAL", "IMPORT_NAME"):
             raise _NotShareable
-        if instruction.opname in ("LOAD_GLOBAL", "LOAD_NAME"):
+        if operation in ("LOAD_GLOBAL", "LOAD_NAME"):
             if name in function.__globals__:
                 yield name, function.__globals__[name]
             elif name in _REPLACED_BUILTINS or not hasattr(builtins, name):

@@ -11,6 +11,7 @@ from __future__ import annotations
 import ast
 import contextlib
 import copy
+import functools
 import io
 import symtable
 import sys
@@ -29,6 +30,9 @@ _UNPARSE_FRAMES: Final = 6
 _PARSE_FRAMES: Final = 300
 """Makes up for the caller's frames, because Python 3.11 counts them against the depth of the source that it parses."""
 
+_SHARED_MAX: Final = 200
+"""The number of texts whose syntax trees are cached."""
+
 THEN: Final = "__then__"
 
 TOO_DEEP: Final = "this statement is too long or too deeply nested for Python to compile; split it into several"
@@ -45,6 +49,31 @@ def parse(text: str, file: str = "<unknown>", flags: int = 0) -> ast.Module:
     return tree
 
 
+@functools.lru_cache(maxsize=_SHARED_MAX)
+def shared_tree(text: str) -> ast.Module:
+    """Return the tree that all analyses of ``text`` share, so none may modify it. Raises ``SyntaxError``."""
+    return parse(text)
+
+
+@functools.lru_cache(maxsize=_SHARED_MAX)
+def shared_nodes(text: str) -> tuple[ast.AST, ...]:
+    """Return the nodes of :func:`shared_tree`, parents before their children."""
+    return tuple(all_nodes(shared_tree(text)))
+
+
+def all_nodes(root: ast.AST) -> list[ast.AST]:
+    """Return what ``ast.walk`` yields, without the cost of its three nested generators."""
+    nodes = [root]
+    for node in nodes:  # grows during the loop
+        for field in node._fields:
+            value = getattr(node, field, None)
+            if isinstance(value, ast.AST):
+                nodes.append(value)
+            elif type(value) is list:
+                nodes += [item for item in value if isinstance(item, ast.AST)]
+    return nodes
+
+
 def compile_tree(tree: ast.Module | ast.Expression, file: str, flags: int = 0) -> types.CodeType:
     """Compile a syntax tree. Raises ``SyntaxError``, with a line number, also if the tree is too deep."""
     mode = "exec" if isinstance(tree, ast.Module) else "eval"
@@ -59,8 +88,10 @@ def compile_tree(tree: ast.Module | ast.Expression, file: str, flags: int = 0) -
 
 def fill_locations(tree: _Node) -> _Node:
     """Give each node without a position that of its parent, like ``ast.fix_missing_locations``. Return the tree."""
-    for parent in ast.walk(tree):  # parents come before their children
+    parents: list[ast.AST] = [tree]
+    for parent in parents:  # grows during the loop
         for child in ast.iter_child_nodes(parent):
+            parents.append(child)
             if isinstance(child, ast.expr | ast.stmt) and not hasattr(child, "lineno"):
                 ast.copy_location(child, parent if hasattr(parent, "lineno") else ast.Pass(lineno=1, col_offset=0))
     return tree
@@ -97,7 +128,7 @@ def wrap_in_calls(tree: _Node, functions: Mapping[ast.AST, str]) -> _Node:
         then = ast.copy_location(ast.Call(ast.copy_location(ast.Name(THEN, ast.Load()), child), [function], []), child)
         return ast.copy_location(ast.BinOp(child, ast.MatMult(), then), child)
 
-    for parent in [*ast.walk(tree)]:
+    for parent in all_nodes(tree):
         for field, value in ast.iter_fields(parent):
             setattr(parent, field, [*map(wrapped, value)] if isinstance(value, list) else wrapped(value))
     return tree

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import importlib
+import subprocess
 import sys
 from pathlib import Path
 
@@ -56,3 +57,22 @@ def test_a_copy_shares_no_node_and_has_the_same_structure() -> None:
     assert syntax_trees.structure_of(copied) == syntax_trees.structure_of(tree)
     others = ["f(a, b)", "f(b, a)", "f(a)(b)", "f(a(b))", "f(1)", "f(1.0)", "f(True)"]
     assert len({syntax_trees.structure_of(ast.parse(text)) for text in others}) == len(others)
+
+
+def test_all_nodes_are_those_that_python_walks():
+    tree = ast.parse("global x\nf({**a, 1: b}, lambda *, c: [d for d in e])")
+    assert syntax_trees.all_nodes(tree) == list(ast.walk(tree))
+
+
+def test_a_demonstration_parses_a_text_once_to_read_it_and_once_to_instrument_it():
+    program = """
+import collections, gostore as gs
+from gostore.usercode import syntax_trees
+texts = collections.Counter()
+parse = syntax_trees.parse
+syntax_trees.parse = lambda text, *rest, **more: texts.update([text]) or parse(text, *rest, **more)
+gs.demo(gs.algorithms.Echo)
+gs.run(gs.algorithms.Echo)
+print(max(texts.values()))
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "2\n"

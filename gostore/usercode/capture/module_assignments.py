@@ -20,6 +20,7 @@ from typing import Any
 from gostore.usercode.capture.source_lookup import cells, texts_of_file
 from gostore.usercode.literals import NOTHING
 from gostore.usercode.module_origin import is_own
+from gostore.usercode.program_snapshot import once_per_snapshot
 from gostore.usercode.syntax_trees import parse, unparse
 
 
@@ -45,6 +46,7 @@ def _part(owner: Any, name: str) -> Any:
     return getattr(owner, name, NOTHING)
 
 
+@once_per_snapshot
 def assigned_by_program() -> set[str]:
     """Return the fully qualified names (``module.attribute``) of all attributes that the user's program assigns."""
     notebook = [_stores(text) for text in cells(history=False)]

@@ -42,6 +42,7 @@ from gostore.usercode.capture.source_match import (
 from gostore.usercode.free_names import codes_in, named_by, statements, variables_of
 from gostore.usercode.ipython_syntax import as_python, defined_at_margin, parse
 from gostore.usercode.module_bundle import is_shipped
+from gostore.usercode.program_snapshot import once_per_snapshot
 
 _FUTURES: Final = functools.reduce(
     int.__or__, (getattr(__future__, name).compiler_flag for name in __future__.all_feature_names)
@@ -94,7 +95,7 @@ class _Text:
         self._lambdas = "lambda" in text
         self.lines = [*io.StringIO(text)]  # `splitlines` would also split at a form feed
         options = flags | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
-        self.tree: Any = syntax_trees.parse(text, "<text>", options)
+        self.tree: Any = syntax_trees.shared_tree(text)
         self.codes: dict[str, list[types.CodeType]] = {}
         self.nodes: dict[str, list[Defining]] = {}
         self._read_codes(syntax_trees.compile_tree(self.tree, "<text>", options))
@@ -257,6 +258,7 @@ def how_to_reload(module: str) -> str:
     return f"has changed since your program loaded it; {again}"
 
 
+@once_per_snapshot
 def module_text(module: types.ModuleType) -> tuple[str, Changes] | None:
     """Return the source from which a user module was loaded, and the changes made to the module since.
 

@@ -126,6 +126,8 @@ class Code:
 
 def copy_code(code: types.CodeType) -> types.CodeType:
     """Return a copy of ``code`` and of the code nested in it, which Python specializes separately."""
+    if types.CodeType not in map(type, code.co_consts):
+        return code.replace()
     constants = [copy_code(value) if isinstance(value, types.CodeType) else value for value in code.co_consts]
     return code.replace(co_consts=tuple(constants))
 

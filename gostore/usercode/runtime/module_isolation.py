@@ -32,7 +32,7 @@ from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_
 from gostore.usercode.runtime.output_interface import display
 from gostore.usercode.runtime.proxies import ProxyModule
 from gostore.usercode.runtime.step_limit import UNCOUNTED
-from gostore.usercode.syntax_trees import parse
+from gostore.usercode.syntax_trees import shared_tree
 
 if TYPE_CHECKING:
     from gostore.usercode.runtime.module_template import ModuleTemplate
@@ -299,5 +299,5 @@ def _times_of(module: types.ModuleType) -> set[str]:
     from gostore.usercode.capture.source_match import assignments_in
 
     text_and_changes = module_text(module)
-    assignments = assignments_in(parse(text_and_changes[0]).body) if text_and_changes is not None else {}
+    assignments = assignments_in(shared_tree(text_and_changes[0]).body) if text_and_changes is not None else {}
     return {name for name, expression in assignments.items() if is_clock_reading(expression, vars(module))}

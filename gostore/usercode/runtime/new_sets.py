@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from typing import Any, Final
 
+from gostore.usercode.syntax_trees import all_nodes
+
 NEW_SET: Final = "__new_set__"
 """The builtin that gets the value of each expression that :func:`set_expressions` finds."""
 
@@ -42,7 +44,7 @@ def set_expressions(tree: ast.AST) -> Iterator[ast.expr]:
     inside: dict[ast.AST, None] = {}
     views = set[str]()
     tested = set[ast.AST]()
-    for node in ast.walk(tree):  # parents come before their children
+    for node in all_nodes(tree):  # parents come before their children
         if node in inside or isinstance(node, _FUNCTIONS):
             inside |= dict.fromkeys(ast.iter_child_nodes(node))
         match node:

@@ -19,7 +19,7 @@ from typing import Any, Final, TypeVar
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop, bounded_iter, bounded_range
 from gostore.usercode.runtime.line_probes import probe_builtins
 from gostore.usercode.runtime.new_sets import NEW_SET, NEW_SETS, set_expressions
-from gostore.usercode.syntax_trees import THEN, Then, wrap_in_calls
+from gostore.usercode.syntax_trees import THEN, Then, all_nodes, wrap_in_calls
 
 STEPS_MAX: Final = 2_000_000
 """The number of loop iterations and function calls allowed in one callback, about half a second of work."""
@@ -163,7 +163,7 @@ def insert_step_counting(tree: ast.Module) -> ast.Module:
     """Insert calls that count loop iterations and function calls into the syntax tree, and return the tree."""
     loop_sources: set[ast.AST] = set()  # the loop itself counts the turns of its `range`
     new_sets: dict[ast.AST, str] = dict.fromkeys(set_expressions(tree), NEW_SET)
-    for node in [*ast.walk(tree)]:  # parents come before their children
+    for node in all_nodes(tree):  # parents come before their children
         match node:
             case ast.While() | ast.FunctionDef() | ast.AsyncFunctionDef():
                 _count_first(node.body)

@@ -1,0 +1,43 @@
+"""Lets the analyses of the user's live program share their results while it cannot change.
+
+A file can be edited, and a module's attribute assigned, between any two calls of GoStore, so these results cannot be
+cached for good. But while one call prepares its classes, the user's program waits.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
+from typing import Any, Final, TypeVar, TypeVarTuple
+
+Arguments = TypeVarTuple("Arguments")
+Result = TypeVar("Result")
+
+_results: Final[ContextVar[dict[object, Any] | None]] = ContextVar("results", default=None)
+
+
+@contextlib.contextmanager
+def program_snapshot() -> Iterator[None]:
+    """Treat the user's modules and their files as constant within the block."""
+    token = _results.set({})
+    try:
+        yield
+    finally:
+        _results.reset(token)
+
+
+def once_per_snapshot(analyse: Callable[[*Arguments], Result]) -> Callable[[*Arguments], Result]:
+    """Cache a function within each :func:`program_snapshot`. Its callers must not modify the result."""
+
+    @functools.wraps(analyse)
+    def cached(*arguments: *Arguments) -> Result:
+        results: dict[object, Result] | None = _results.get()
+        if results is None:
+            return analyse(*arguments)
+        if (analyse, arguments) not in results:
+            results[analyse, arguments] = analyse(*arguments)
+        return results[analyse, arguments]
+
+    return cached
