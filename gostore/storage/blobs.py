@@ -177,20 +177,19 @@ class BlobStore:
                     self._bytes += file.size()
                     self._largest = max(self._largest, self._sizes[name])
 
-    async def put(self, key: str, data: bytes | memoryview) -> bool:
+    async def put(self, key: str, data: bytes | memoryview, *, is_verified: bool = False) -> bool:
         """Store a blob durably, replacing a corrupt copy. Return False if an intact copy already existed.
 
         Raises ``BadRequest`` for a malformed key, and ``Corrupt`` if ``key`` is not the SHA-256 of ``data``. Raises
         ``Unavailable`` if the disk is full (definite: nothing was stored, and the node keeps running) or fails
-        (indefinite).
+        (indefinite). With ``is_verified``, the caller has hashed these very bytes, so they are not hashed again.
         """
         _check(key)
         async with self._exclusive(key):
             if self._holds(key, data):
                 self._statistics["known"] += 1
                 return False
-            digest = sha256(data).hexdigest()
-            if digest != key:
+            if not is_verified and (digest := sha256(data).hexdigest()) != key:
                 raise Corrupt(
                     f"{len(data)} bytes with the SHA-256 {digest} were sent as blob {key}: send them again", key=key
                 )

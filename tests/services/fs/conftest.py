@@ -272,7 +272,7 @@ class FakeBlobs:
         self.rng = rng
         self.data: dict[str, bytes] = {}
 
-    async def put(self, key: str, data: bytes) -> bool:
+    async def put(self, key: str, data: bytes, *, is_verified: bool = False) -> bool:
         if hashlib.sha256(data).hexdigest() != key:
             raise Corrupt("name and data differ")
         if self.data.get(key) == data:

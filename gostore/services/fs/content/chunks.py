@@ -53,7 +53,7 @@ _KEY = re.compile(r"[0-9a-f]{64}")
 class Blobs(Protocol):
     """The interface of a node's local blob store (:mod:`gostore.storage.blobs`) that the file system uses."""
 
-    async def put(self, key: str, data: bytes) -> bool: ...
+    async def put(self, key: str, data: bytes, *, is_verified: bool = False) -> bool: ...
     def get(self, key: str) -> bytes: ...
     def has(self, key: str) -> bool: ...
     def size(self, key: str) -> int: ...
@@ -176,11 +176,12 @@ class LocalChunks:
         statistics = self._blobs.statistics()
         return statistics["blobs"], statistics["bytes"]
 
-    async def put(self, key: str, data: bytes, epoch: int | None = None) -> bool:
+    async def put(self, key: str, data: bytes, epoch: int | None = None, *, is_verified: bool = False) -> bool:
         """Store a chunk durably, replacing a corrupt copy. Return False if it was already here.
 
         ``epoch`` is the epoch of the sender's membership view, or None if this node is the sender. Raises ``Corrupt``
-        if ``key`` does not match ``data``, and ``Unavailable`` if the disk is full or fails.
+        if ``key`` does not match ``data``, and ``Unavailable`` if the disk is full or fails. ``is_verified`` says that
+        this node has hashed these bytes already.
         """
         epoch = self._epoch() if epoch is None else epoch
         try:
@@ -190,7 +191,7 @@ class LocalChunks:
                 while (leaving := self._leaving.get(key)) is not None:
                     await asyncio.shield(leaving)
                 self._touch(key)
-                is_new = await self._blobs.put(key, data)
+                is_new = await self._blobs.put(key, data, is_verified=is_verified)
         finally:
             # A collection wanted to remove the chunk during a put. After the last put, it must look again.
             if key in self._loose and key not in self._arriving:

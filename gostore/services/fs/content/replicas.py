@@ -80,12 +80,16 @@ class Replicas:
 
     # --- storing
 
-    async def store(self, pieces: Sequence[tuple[Chunk, bytes]], *, wanted: Callable[[], bool] = lambda: True) -> None:
+    async def store(
+        self, pieces: Sequence[tuple[Chunk, bytes]], *, wanted: Callable[[], bool] = lambda: True, window: int = 1
+    ) -> None:
         """Store each chunk durably on a majority of its owners. Repair later creates the remaining copies.
 
         A file's metadata or an intent (the db record of an unfinished write) must already reference the chunks.
         ``wanted`` is called before each retry, and aborts the write by returning False. Raises ``Unavailable``
-        (definite).
+        (definite). ``window`` is the number of concurrent messages to one owner; a retry sends one at a time.
+
+        This node must have computed or verified each chunk's key from these very bytes.
         """
         refusals: dict[str, GoStoreError] = {}  # the latest error of each node that has failed
         for attempt in range(STORE_ATTEMPTS_MAX):
@@ -93,7 +97,8 @@ class Replicas:
                 await asyncio.sleep(STORE_BACK_OFF_S * 2 ** (attempt - 1))
                 if not wanted():
                     raise Unavailable("the write was aborted")
-            pieces = await self._store_round(pieces, refusals)  # those that are still to be stored
+            # The result has the pieces that are still to be stored.
+            pieces = await self._store_round(pieces, refusals, 1 if attempt else window)
             if not pieces:
                 return
             only_full_disks = all(error.details.get("full") for error in refusals.values())
@@ -165,7 +170,7 @@ class Replicas:
         return held
 
     async def _store_round(
-        self, pieces: Sequence[tuple[Chunk, bytes]], refusals: dict[str, GoStoreError]
+        self, pieces: Sequence[tuple[Chunk, bytes]], refusals: dict[str, GoStoreError], window: int
     ) -> list[tuple[Chunk, bytes]]:
         """Send the chunks to their owners in the current membership view, and return those that reached no majority.
 
@@ -191,7 +196,7 @@ class Replicas:
             events.publish("chunks_sent", owners=owners, bytes=sum(len(data) for _, data in pieces))
         try:
             for node, wanted in chunks_by_owner.items():
-                store = self._store_on(node, wanted, acks, refusals)
+                store = self._store_on(node, wanted, acks, refusals, window)
                 task = self._env.tasks.start(store, name=f"store chunks on {node}")
                 tasks[task] = node
             # The tasks add to ``acks``. Wait until each chunk has a majority, or all tasks have ended.
@@ -260,7 +265,12 @@ class Replicas:
         return False
 
     async def _store_on(
-        self, node: str, wanted: Mapping[str, bytes], acks: dict[str, list[str]], refusals: dict[str, GoStoreError]
+        self,
+        node: str,
+        wanted: Mapping[str, bytes],
+        acks: dict[str, list[str]],
+        refusals: dict[str, GoStoreError],
+        window: int,
     ) -> None:
         """Store the chunks ``wanted`` (their bytes by key) on one node, and add the node to ``acks`` for each success.
 
@@ -270,7 +280,7 @@ class Replicas:
             if node == self._peers.name:
                 await self._store_locally(wanted, acks)
             else:
-                await self._store_remotely(node, wanted, acks)
+                await self._store_remotely(node, wanted, acks, window)
             refusals.pop(node, None)
         except GoStoreError as error:
             refusals[node] = error
@@ -280,12 +290,14 @@ class Replicas:
         """Store chunks on this node's disk concurrently, and add this node to ``acks`` for each success."""
 
         async def keep(key: str) -> None:
-            await self._holder.put(key, wanted[key])
+            await self._holder.put(key, wanted[key], is_verified=True)
             acks[key].append(self._peers.name)
 
         await gather_bounded([functools.partial(keep, key) for key in wanted])
 
-    async def _store_remotely(self, node: str, wanted: Mapping[str, bytes], acks: dict[str, list[str]]) -> None:
+    async def _store_remotely(
+        self, node: str, wanted: Mapping[str, bytes], acks: dict[str, list[str]], window: int
+    ) -> None:
         """Store chunks on another node, and add that node to ``acks`` for each success. Raises the first error."""
         # Asking which chunks the node already holds costs a round trip, so it pays only for much data.
         held: list[bool] = [False] * len(wanted)
@@ -299,10 +311,17 @@ class Replicas:
                 acks[key].append(node)
             else:
                 to_send[key] = data
-        for batch in _in_messages(to_send):
+
+        async def send(batch: Mapping[str, bytes]) -> None:
             await self._put_some_on(node, batch)
             for key in batch:
                 acks[key].append(node)
+
+        if window > 1:
+            await gather_bounded([functools.partial(send, batch) for batch in _in_messages(to_send)], window)
+            return
+        for batch in _in_messages(to_send):  # without a further task, which would change the runs of released seeds
+            await send(batch)
 
     async def intact_on(self, node: str, keys: Sequence[str]) -> list[str]:
         """Have ``node`` read and verify these chunks, and return the intact ones (none if it does not reply)."""

@@ -38,6 +38,7 @@ from gostore.services.fs.maintenance.lost_files import damaged_file_error
 from gostore.services.fs.mime import ASCII, CharsetDetector, guess_type, is_text, names_charset
 from gostore.services.fs.namespace.transactions import ClientRequest, Transactions
 from gostore.services.fs.namespace.tree import MakeContent, Tree
+from gostore.services.fs.ops.chunk_buffer import ChunkBuffer
 from gostore.services.fs.ops.partial_write import check_size, splice
 from gostore.services.fs.path import join
 
@@ -45,6 +46,17 @@ BATCH_CHUNKS: Final = 4
 """Number of full chunks that a streaming write buffers before storing them.
 
 A higher value needs fewer commits of the intent, but more memory.
+"""
+BULK_FROM_BYTES: Final = 16 * 1024 * 1024
+BULK_CHUNK_S_MAX: Final = 0.2
+"""A write continues *in bulk* once it has stored this much, while a chunk takes at most this long on average.
+
+On a slower network or disk, concurrent chunks would only push each other past their timeouts.
+"""
+BULK_BATCH_CHUNKS: Final = 11
+BULK_WINDOW: Final = 4
+"""The chunks in a bulk batch, and how many of them are on their way to one owner, which syncs one while it receives
+the next. With the default chunk size, two such batches fit into the transfer budget.
 """
 SESSIONS_MAX: Final = 64
 """Maximum number of open upload sessions per node. They share the budget of
@@ -127,7 +139,8 @@ class Writer:
         """The charset detector for the written bytes, unless the file is known not to be a text."""
         self._whole_detector: CharsetDetector | None = None
         """For a partial write, the charset detector for the file's entire new content, if that was available."""
-        self._buffer = bytearray()  # content that has not been cut into chunks yet
+        self._buffer = ChunkBuffer(self.chunk_size_bytes)
+        self._is_bulk = False
         self._chunks: list[Chunk] = []  # the chunks that are stored, in the order of the file
         self._intent: Intent | None = None  # None before the first chunk, and after the write has ended
         # The background task that stores the previous batch, until its result is collected.
@@ -146,7 +159,7 @@ class Writer:
         self._hash.update(data)
         if self._detector is not None:
             self._detector.feed(bytes(data))
-        self._buffer += data
+        self._buffer.add(data)
         self.size += len(data)
 
     async def append(self, data: bytes | memoryview) -> None:
@@ -157,7 +170,7 @@ class Writer:
         try:
             await self._make_room(len(data))
             self.take(data)
-            if len(self._buffer) >= BATCH_CHUNKS * self.chunk_size_bytes:
+            if len(self._buffer) >= (BULK_BATCH_CHUNKS if self._is_bulk else BATCH_CHUNKS) * self.chunk_size_bytes:
                 # Only one batch is stored at a time, which bounds the memory and keeps the chunks in order.
                 await self._wait_until_stored()
                 self._store_full_chunks()
@@ -239,7 +252,7 @@ class Writer:
         is_small = not self.size or self.size <= self._context.config.inline_size_bytes_max
         if self._intent is None and is_small:  # without an intent, the whole content is still in the buffer
             return Content(self.size, self._hash.hexdigest(), bytes(self._buffer))
-        self._chunks += await self.keep(self._cut(len(self._buffer)))
+        self._chunks += await self.keep(self._buffer.take_all())
         return Content(self.size, self._hash.hexdigest(), None, tuple(self._chunks))
 
     async def _put(self, content: Content | MakeContent) -> tuple[Header, Header | None]:
@@ -333,7 +346,7 @@ class Writer:
         if inline:
             self._content = Content(self.size, self._hash.hexdigest(), bytes(self._buffer), ())
             return []
-        pieces = self._pieces(self._cut(len(self._buffer)))
+        pieces = self._pieces(self._buffer.take_all())
         chunks = tuple(chunk for chunk, _ in pieces)
         self._content = Content(self.size, self._hash.hexdigest(), None, chunks)
         return pieces
@@ -391,8 +404,17 @@ class Writer:
             self._intent = await self._context.intents.open(directory_id, chunks)
         else:
             await self._context.intents.extend(self._intent, chunks)
-        await self._context.replicas.store(pieces, wanted=lambda: self.wanted)
+        await self._store(pieces)
         return chunks
+
+    async def _store(self, pieces: Sequence[tuple[Chunk, bytes]]) -> None:
+        """Store a batch on its owners, and decide from the time that this takes whether the next goes in bulk."""
+        loop = asyncio.get_running_loop()
+        started_s = loop.time()
+        window = BULK_WINDOW if self._is_bulk else 1
+        await self._context.replicas.store(pieces, wanted=lambda: self.wanted, window=window)
+        is_fast = loop.time() - started_s <= BULK_CHUNK_S_MAX * len(pieces)
+        self._is_bulk = is_fast and (len(self._chunks) + len(pieces)) * self.chunk_size_bytes >= BULK_FROM_BYTES
 
     def _pieces(self, blocks: Sequence[bytes]) -> list[tuple[Chunk, bytes]]:
         """Split each block into parts of at most the chunk size, and return each part's chunk with its bytes."""
@@ -407,22 +429,12 @@ class Writer:
 
     def _store_full_chunks(self) -> None:
         """Take the full chunks out of the buffer, and start to store them in the background."""
-        full_chunks = len(self._buffer) // self.chunk_size_bytes
-        blocks = self._cut(full_chunks * self.chunk_size_bytes)
+        blocks = self._buffer.take_full_blocks()
         # The blocks stay in memory until they are stored, so their slots of the budget go with them.
         self._storing_slots = min(self._buffer_slots, len(blocks))
         self._buffer_slots -= self._storing_slots
         self._context.room.storing += self._storing_slots
         self._storing = self._context.env.tasks.start(self._keep_blocks(blocks), name="store a part of an upload")
-
-    def _cut(self, end: int) -> list[bytes]:
-        """Remove the first ``end`` bytes from the buffer and return them as chunk-sized blocks."""
-        size = self.chunk_size_bytes
-        # The view avoids a second copy. It must be released before the buffer can shrink.
-        with memoryview(self._buffer) as view:
-            blocks = [bytes(view[offset : min(offset + size, end)]) for offset in range(0, end, size)]
-        del self._buffer[:end]
-        return blocks
 
     async def _keep_blocks(self, blocks: list[bytes]) -> list[Chunk] | GoStoreError:
         """Store the ``blocks`` of file content as chunks in a background task, and return the chunks or the error.
@@ -465,7 +477,7 @@ class Writer:
         """Cancel the write. The chunks that it has already stored are garbage-collected."""
         storing = self._storing
         self._storing = None
-        self._buffer.clear()
+        self._buffer = ChunkBuffer(self.chunk_size_bytes)
         self._release_slots()
         if storing is None and self._intent is None:
             return  # nothing was stored, or it is already being cleaned up

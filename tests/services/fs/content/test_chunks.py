@@ -23,7 +23,7 @@ class SlowBlobs:
         self.gate = asyncio.Event()
         self.gate.set()
 
-    async def put(self, key: str, data: bytes) -> bool:
+    async def put(self, key: str, data: bytes, *, is_verified: bool = False) -> bool:
         await self.gate.wait()
         new = key not in self.data
         self.data[key] = data

@@ -1,0 +1,63 @@
+"""A long write sends several chunks to an owner at once, unless that owner is slow, and still stores every byte."""
+
+import asyncio
+import random
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from gostore.core.errors import Unavailable
+from gostore.services.fs.ops import write_path
+from gostore.services.fs.ops.chunk_buffer import ChunkBuffer
+
+CHUNK = 256 * 1024
+
+
+@given(st.lists(st.tuples(st.binary(max_size=12), st.booleans())))
+def test_a_buffer_cuts_its_content_at_multiples_of_the_chunk_size(parts):
+    buffer = ChunkBuffer(4)
+    blocks = []
+    content = b""
+    for data, takes_blocks in parts:
+        buffer.add(data)
+        content += data
+        blocks += buffer.take_full_blocks() if takes_blocks else []
+        assert bytes(buffer) == content[4 * len(blocks) :]
+        assert len(buffer) == len(bytes(buffer))
+    assert blocks + buffer.take_all() == [content[start : start + 4] for start in range(0, len(content), 4)]
+
+
+@pytest.mark.parametrize(("delay_s", "fails", "window"), [(0.01, False, 4), (0.01, True, 4), (0.5, False, 1)])
+def test_the_window_opens_only_for_fast_owners(kit, monkeypatch, delay_s, fails, window):
+    monkeypatch.setattr(write_path, "BULK_FROM_BYTES", 4 * CHUNK)
+    content = random.Random(1).randbytes(30 * CHUNK + 5)
+    on_way = []
+    widths = []
+
+    async def travel(to):
+        on_way.append(to)
+        widths.append(on_way.count(to))
+        is_refused = fails and widths[-1] == window  # by both other owners, so the batch must be sent again
+        try:
+            await asyncio.sleep(delay_s)
+        finally:
+            on_way.remove(to)
+        if is_refused:
+            raise Unavailable("busy")
+
+    async def main():
+        async with kit.Cluster(nodes=3, chunk_size_bytes=CHUNK) as cluster:
+            cluster.before_call = lambda _, to, __, function, ___: travel(to) if function == "put_all" else None
+            fs = cluster.nodes["n1"].fs
+            writer = fs.writer("/large")
+            for start in range(0, len(content), CHUNK + 1):
+                await writer.append(content[start : start + CHUNK + 1])
+            await fs.committed(writer)
+            header = await fs.find("/large")
+            for disk in cluster.disks.values():
+                assert b"".join(disk.data[chunk.key] for chunk in header.chunks) == content
+            assert fs.writer_context.room.held == 0
+
+    kit.run(main)
+    assert max(widths) == window
