@@ -1,5 +1,9 @@
 """``gs.demo``, ``gs.run`` and ``gs.find_bugs`` have one shape, and all entry points answer the usual mistakes alike."""
 
+import asyncio
+import subprocess
+import sys
+
 import networkx as nx
 import pytest
 
@@ -104,3 +108,90 @@ def test_a_search_states_its_time_limit(cls):
     assert "Time limit: 600 s (limit_s)." in str(find_bugs(cls, 600, nodes=2))
     with pytest.raises(ConfigError, match="nodes="):
         find_bugs(cls, nx.path_graph(3))
+
+
+MUTE = gs.problems.specify(Mute, 2)
+ENTRY_POINTS = {
+    # a call that takes further keywords; its limit of nodes; another call's keyword, and what the refusal says
+    "demo": (lambda **more: gs.demo(Echo, **{"nodes": 2, **more}), "100", "seed", "use gs.run"),
+    "run": (lambda **more: gs.run(Mute, **{"nodes": 2, **more}), "100,000", "crashes", "gs.find_bugs"),
+    "find_bugs": (lambda **more: find_bugs(Mute, **{"nodes": 2, **more}), "16", "crashes", "gs.problems.specify"),
+    "explore": (lambda **more: gs.explore(MUTE, **more), "100,000", "latency", "gs.simulate"),
+    "simulate": (lambda **more: gs.simulate(Echo, **more), "100,?000", "crashes", "faults"),
+}
+
+
+@pytest.mark.parametrize("name", ENTRY_POINTS)
+def test_a_limit_and_the_keyword_of_another_call_get_their_remedies(name):
+    call, limit, keyword, remedy = ENTRY_POINTS[name]
+    with pytest.raises(ConfigError, match=rf"(most|to|and) {limit}\b"):
+        call(nodes=100_001)
+    with pytest.raises((TypeError, ConfigError), match=remedy):
+        call(**{keyword: 1})
+
+
+@pytest.mark.parametrize("name", ENTRY_POINTS)
+def test_await_does_no_harm_and_a_failed_assert_shows_the_verdict(name, capsys):
+    async def awaited():
+        result = ENTRY_POINTS[name][0]()
+        assert await result is result
+        if name == "simulate":
+            await result.stop()
+        return result
+
+    result = asyncio.run(awaited())
+    if name not in ("demo", "simulate"):  # These two check nothing.
+        with pytest.raises(AssertionError, match="Violated"):
+            assert result
+        assert result.summary in capsys.readouterr().err
+
+
+def test_without_the_extra_each_call_says_what_to_install():
+    program = """
+import sys
+sys.modules.update(dict.fromkeys(["traitlets", "ipywidgets", "anywidget", "networkx", "matplotlib"]))
+import gostore as gs
+ring = gs.algorithms.ChangRoberts
+for call in sys.argv[1:]:
+    try:
+        print(eval(call))
+    except (ImportError, gs.GoStoreError) as error:
+        print(call, "pip install '.[notebook]'" in str(error))
+"""
+    calls = [
+        "gs.demo(ring)",
+        "gs.run(gs.algorithms.GHS)",
+        "gs.run(ring).film()",
+        "gs.run(ring).verdict.film()",
+        "gs.find_bugs(ring)",
+        "gs.find_bugs(ring, nodes=['a', 'b', 'c'])",
+        "gs.explore(ring, always=lambda nodes: False).film()",
+        "gs.simulate(ring).view()",
+    ]
+    output = subprocess.check_output([sys.executable, "-c", program, *calls], text=True)
+    assert output.splitlines() == [f"{call} True" for call in calls]
+
+
+@pytest.mark.parametrize(
+    ("mistake", "remedy"),
+    [
+        ("gs.findbugs", "did you mean find_bugs?"),
+        ("gs.demo('paxos')", "gs.algorithms.Paxos"),
+        ("gs.demo(Echo, '5')", "nodes=5"),
+        ("gs.demo()", "pass a class such as"),
+        ("gs.run(5, Echo)", "the class comes first"),
+        ("gs.run(object.__new__(Echo))", "without parentheses"),
+        ("gs.run(Echo, nx.petersen_graph)", "call it"),
+        ("gs.run(Echo, {1: [2]})", "dictionary of neighbours"),
+        ("gs.run(Echo, 3, [])", "ask=..."),
+        ("gs.run(Echo, 3_001)", "pass a sparse graph"),
+        ("gs.run(Echo, 2).save", "each has save()"),
+        ("gs.run(Echo, 2).film(colour='parent')", "did you mean 'color'?"),
+        ("with gs.run(Echo, 2): pass", "write run = gs.run(...)"),
+        ("gs.find_bugs(gs.run(Echo, 2))", "pass the class again"),
+    ],
+)
+def test_a_beginners_mistake_gets_its_remedy(mistake, remedy):
+    with pytest.raises((TypeError, AttributeError, gs.GoStoreError)) as raised:
+        exec(mistake)
+    assert remedy in str(raised.value)

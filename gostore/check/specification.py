@@ -272,6 +272,7 @@ class Specification:
             raise ConfigError(
                 f"nodes = {nodes!r:.100}: expected a number of nodes from 1 to {NODES_MAX:,}, a list of so many "
                 "distinct names, or a networkx graph, which nx.Graph(edges) makes from a list of edges"
+                + ("; to get the graph of this function, call it" if inspect.isfunction(nodes) else "")
             )
         if roles_in(self.protocol) and is_count and nodes not in (DEFAULT_NODES, len(self.names)):
             raise ConfigError(f"nodes = {nodes}: the roles already give the number of nodes; change their counts")

@@ -10,7 +10,8 @@ from gostore.core.errors import BadRequest
 
 @click.command()
 @click.argument(
-    "what", type=click.Choice(["launch", "sim", "db", "raft", "rpc", "fs", "explore", "bugs", "debugger", "journal"])
+    "what",
+    type=click.Choice(["launch", "sim", "db", "raft", "rpc", "fs", "explore", "bugs", "debugger", "journal", "calls"]),
 )
 @click.option(
     "--vs",
@@ -48,7 +49,7 @@ def bench(what: str, vs: str, rounds: int, full: bool, bugs: tuple[str, ...]) ->
     peers = [peer for peer in vs.split(",") if peer]
     if full and what not in ("sim", "explore", "bugs", "journal"):
         raise BadRequest(f"--full: `bench {what}` has no extended version; leave it out")
-    if peers and what in ("bugs", "debugger", "journal"):
+    if peers and what in ("bugs", "debugger", "journal", "calls"):
         raise BadRequest(f"--vs {vs}: `bench {what}` has no other system to compare with; leave it out")
     if bugs and (what != "bugs" or full):
         raise BadRequest("--bugs: only `bench bugs` without --full takes this option; leave it out")
@@ -72,6 +73,10 @@ def bench(what: str, vs: str, rounds: int, full: bool, bugs: tuple[str, ...]) ->
         from gostore.bench.journal import bench_journal
 
         cases = bench_journal(rounds=rounds, full=full, progress=say)
+    elif what == "calls":
+        from gostore.bench.first_calls import bench_calls
+
+        cases = bench_calls(rounds=rounds, progress=say)
     else:
         from gostore.bench.db import bench_db
         from gostore.bench.fs import bench_fs

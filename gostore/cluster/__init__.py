@@ -29,6 +29,7 @@ from gostore.cluster.ring import (
     check_placement,
     diff,
 )
+from gostore.cluster.spread_ring import SpreadRing
 from gostore.cluster.view import (
     DEFAULT_POLICY,
     Founders,
@@ -64,6 +65,7 @@ __all__ = [
     "Resolution",
     "RingCache",
     "RingSpec",
+    "SpreadRing",
     "View",
     "Watcher",
     "Watchers",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import types
 from collections.abc import Callable, Collection, Generator, Mapping
 from difflib import get_close_matches
 from typing import Any, Final, NoReturn, ParamSpec, Self, TypeVar
@@ -43,7 +44,23 @@ def class_hint(value: object) -> str:
     """Return a clause to append to an error if ``value`` is a class's name instead of the class, and else ``""``."""
     if not isinstance(value, str) or not value.isidentifier():
         return ""
-    return f"; write the class without quotes, or gs.algorithms.{value:.60} if it is from the library"
+    name = value[0].upper() + value[1:]
+    return f"; write the class without quotes, or gs.algorithms.{name:.60} if it is from the library"
+
+
+def first_argument_hint(value: object) -> str:
+    """Return a clause to append to an error if ``value`` is a usual mistake for the class that a call takes first."""
+    if isinstance(value, int) or hasattr(value, "is_multigraph"):
+        return "; the class comes first, and the nodes follow as nodes=..."
+    if isinstance(value, types.ModuleType):
+        return "; that is a module, so pass one of its classes, whose names begin with a capital letter"
+    if isinstance(value, types.FunctionType):
+        return "; a protocol is a class with methods such as on_start and on_message"
+    if isinstance(value, FinishedResult):
+        return "; that is the result of another call, so pass the class again, or use the result's film()"
+    if any(hasattr(value, name) for name in ("on_start", "on_message", "on_request")):
+        return f"; write {type(value).__name__} without parentheses, because each node creates its own object"
+    return class_hint(value)
 
 
 def raise_missing_attribute(owner: object, name: str, hint: str) -> NoReturn:
@@ -79,19 +96,31 @@ def keyword_remedy(keyword: str, known: Collection[str], remedies: KeywordRemedi
     return f"did you mean {near[0]}?" if near else ""
 
 
-def explains_keywords(remedies: KeywordRemedies, *, otherwise: str) -> Callable[[Callable[P, T]], Callable[P, T]]:
-    """Let a function of ``gs`` answer an unknown keyword with its remedy, or else with the remedy ``otherwise``."""
+def explains_keywords(remedies: KeywordRemedies, *, otherwise: str = "") -> Callable[[Callable[P, T]], Callable[P, T]]:
+    """Let a function of ``gs`` answer an unknown keyword with its remedy, or else with the remedy ``otherwise``.
+
+    Too many or too few arguments get the form of the call. A function with ``**keywords`` checks those itself.
+    """
 
     def decorate(function: Callable[P, T]) -> Callable[P, T]:
-        known = inspect.signature(function).parameters
+        signature = inspect.signature(function)
+        known = [name for name, one in signature.parameters.items() if one.kind is not one.VAR_KEYWORD]
+        takes_any = len(known) < len(signature.parameters)
+        usage = f"gs.{function.__name__}(TheClass, {', '.join(f'{name}=...' for name in known[1:])})"
 
         @functools.wraps(function)
         def call(*args: Any, **keywords: Any) -> T:
             for keyword in keywords:
-                if keyword not in known:
+                if keyword not in known and not takes_any:
                     remedy = keyword_remedy(keyword, known, remedies)
                     remedy = remedy or f"its arguments are {', '.join(known)}; {otherwise.format(keyword=keyword)}"
                     raise TypeError(f"gs.{function.__name__} has no argument {keyword!r}; {remedy}")
+            try:
+                signature.bind(*args, **({} if takes_any else keywords))
+            except TypeError as error:
+                raise TypeError(
+                    f"{error}; pass a class such as gs.algorithms.Raft, and name the rest: {usage}"
+                ) from None
             return function(*args, **keywords)
 
         return call

@@ -17,7 +17,15 @@ from gostore.core.tab_completion import hidden_members
 from gostore.core.usage_hints import FinishedResult
 
 if TYPE_CHECKING:
-    from gostore.public_types import Diagram, DiagramOptions, MessageDiagram, MessageDiagramOptions, Report
+    from gostore.public_types import (
+        Diagram,
+        DiagramOptions,
+        FilmPlayer,
+        MessageDiagram,
+        MessageDiagramOptions,
+        Report,
+        ViewOptions,
+    )
 
 CheckOutcome = Literal["holds", "violated", "inconclusive"]
 
@@ -150,6 +158,21 @@ class Verdict(FinishedResult):
             raise BadRequest("this result has only a history of requests, and no messages; use space_time() instead")
         drawn: MessageDiagram = diagram.message_diagram(**options)
         return drawn
+
+    def film(self, **encodings: Unpack[ViewOptions]) -> FilmPlayer:
+        """Return the run of ``space_time()`` as a film. It plays in a notebook, and ``save`` writes it to a file.
+
+        Args:
+            **encodings: What the film shows of each node, as for ``cluster.view``, such as ``color`` and ``label``.
+
+        Raises:
+            BadRequest: An option is invalid, or the result has no run.
+        """
+        diagram = self.space_time()
+        if not hasattr(diagram, "film"):
+            raise BadRequest("this result has only a history of requests, and no messages; use space_time() instead")
+        player: FilmPlayer = diagram.film(**encodings)
+        return player
 
     def verdict_fields(self) -> dict[str, Any]:
         """Return the keys that every checking command adds to its ``--json`` output."""

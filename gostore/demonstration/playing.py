@@ -20,8 +20,8 @@ from gostore.core.usage_hints import (
     NETWORK_KEYWORDS,
     SCENARIO_KEYWORDS,
     SEARCH_KEYWORDS,
-    class_hint,
     explains_keywords,
+    first_argument_hint,
 )
 from gostore.demonstration.mistake_films import film_mistake
 from gostore.demonstration.rules import ClassicMistake, Rules, inherited_rules
@@ -241,7 +241,10 @@ def demo(
     if not isinstance(cls, type):
         raise BadRequest(
             f"gs.demo takes a protocol class, such as gs.algorithms.Raft, got {cls!r:.60}"
-            + (class_hint(cls) or "; to choose its parameters, use gs.run(...).film(), or declare them with gs.shows")
+            + (
+                first_argument_hint(cls)
+                or "; to choose its parameters, use gs.run(...).film(), or declare them with gs.shows"
+            )
         )
     if nodes is None and not isinstance(mistake, str | type | list | tuple):
         nodes, mistake = mistake, None
@@ -267,7 +270,9 @@ def _chosen_mistake(cls: type, rules: Rules | None, name: object) -> ClassicMist
     mistakes = {} if rules is None else rules.mistakes
     if name is None:
         return next((mistake for mistake in mistakes.values() if mistake.cls is cls), None)
-    of_nodes = "; a list of names goes into nodes=" if isinstance(name, list | tuple) else ""
+    of_nodes = (
+        "" if str(name).isidentifier() else "; to choose the nodes, write nodes=5, or pass names or a graph there"
+    )
     if rules is None:
         raise BadRequest(
             f"mistake={name!r:.60}: only the entries of gs.algorithms have classic mistakes; to see a bug of your own "

@@ -46,6 +46,7 @@ from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.predicates import Invariant, Predicate
 from gostore.check.specification import DEFAULT_TIMERS, accepts_specification
 from gostore.compat.renames import renamed_keywords
+from gostore.core.usage_hints import NETWORK_KEYWORDS, explains_keywords
 from gostore.explore.interrupts import Interrupts
 from gostore.protocol.assumptions import ASSUMED
 from gostore.system.gc_tuning import collection_paused
@@ -74,6 +75,14 @@ SIMULATIONS: Final = 6
 
 
 @renamed_keywords(worlds_max="max_states")
+@explains_keywords(
+    {
+        NETWORK_KEYWORDS: "it tries all delays; for one run on such a network, use gs.run or gs.simulate",
+        ("jobs",): "that is an argument of gs.find_bugs",
+        ("within_s",): "its time limit is limit_s",
+    },
+    otherwise="a parameter of the class goes into gs.explore(gs.role(TheClass, {keyword}=...))",
+)
 @accepts_specification
 def explore(
     protocol: ProtocolOrSpecification,

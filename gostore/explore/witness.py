@@ -11,7 +11,15 @@ from gostore.explore.replay.counterexample import CounterexampleReplay
 from gostore.explore.trace import Trace
 
 if TYPE_CHECKING:
-    from gostore.public_types import DiagramOptions, Player, SpaceTime
+    from gostore.public_types import (
+        DiagramOptions,
+        FilmPlayer,
+        MessageDiagram,
+        MessageDiagramOptions,
+        Player,
+        SpaceTime,
+        ViewOptions,
+    )
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -64,6 +72,22 @@ class Witness:
         """
         options.setdefault("title", self.sentence)
         return cast("SpaceTime", self.trace.space_time(**options))
+
+    def film(self, **encodings: Unpack[ViewOptions]) -> FilmPlayer:
+        """Return the steps as a film. Raises :class:`BadRequest` for a search with ``start``.
+
+        Args:
+            **encodings: What the film shows of each node, as for ``cluster.view``, such as ``color`` and ``label``.
+        """
+        return self.replay().film(**encodings)
+
+    def message_diagram(self, **options: Unpack[MessageDiagramOptions]) -> MessageDiagram:
+        """Draw the steps as textbooks do, with a column for each phase.
+
+        Args:
+            **options: The part to draw, as for ``cluster.message_diagram``.
+        """
+        return self.space_time().message_diagram(**options)
 
     def __str__(self) -> str:
         return "\n".join([self.sentence, *self.trace.lines()])

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gostore import problems
 from gostore.core.errors import ConfigError
-from gostore.core.usage_hints import class_hint
+from gostore.core.usage_hints import first_argument_hint
 from gostore.protocol.groups import is_from_library
 from gostore.protocol.object_attributes import PROBLEM_ATTRIBUTE
 from gostore.protocol.roles import Role
@@ -160,7 +160,7 @@ def declared_problem(protocol: Any) -> Problem:
     cls = solver.protocol if isinstance(solver, Role) else solver
     if not isinstance(cls, type):
         raise ConfigError(
-            f"expected a protocol class, or gs.role(TheClass, ...), got {protocol!r:.60}{class_hint(protocol)}"
+            f"expected a protocol class, or gs.role(TheClass, ...), got {protocol!r:.60}{first_argument_hint(protocol)}"
         )
     raise ConfigError(
         f"{cls.__name__} does not say which problem it solves; put a line such as @gs.solves('election') above the "

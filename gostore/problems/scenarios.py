@@ -285,7 +285,10 @@ def _random_network(problem: Problem, protocol: Any, size: int, rng: Random) -> 
 
 def _with_missing_inputs(problem: Problem, names: Sequence[str], rng: Random) -> Sequence[str] | nx.Graph:
     """Return a user's network with random values for the inputs, such as weights, that it has nowhere."""
-    import networkx as nx
+    try:
+        import networkx as nx
+    except ModuleNotFoundError:
+        raise NotSupported(f"random inputs need networkx; {how_to_install('notebook')}") from None
 
     graph = state_graph(names, {}) if isinstance(names, Topology) else nx.complete_graph(names)
     drawn = graph.copy()

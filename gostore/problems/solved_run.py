@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from random import Random
-from typing import TYPE_CHECKING, Any, Final, Unpack
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Unpack
 
 from gostore.check.run_view import RunView
 from gostore.core.assertion_report import with_assertion_report
@@ -21,18 +21,22 @@ from gostore.core.usage_hints import (
     SEARCH_KEYWORDS,
     FinishedResult,
     KeywordRemedies,
+    explains_keywords,
     keyword_remedy,
+    raise_missing_attribute,
 )
 from gostore.core.user_arguments import is_number
 from gostore.core.view_arguments import Layout
 from gostore.problems.cost import Cost, evaluate_formula
 from gostore.problems.declaration import declared_problem, formulas_of
 from gostore.problems.given_nodes import refuse_unassumed_network
+from gostore.problems.graphs import OnGraph
 from gostore.problems.problem_run import ProblemRun, link_count
 from gostore.problems.scenarios import first_view, specify, with_workload
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.roles import Role, keywords_of
 from gostore.protocol.solving_layers import solver_of, with_solver_parameters
+from gostore.protocol.topology import topology_in
 from gostore.sim import DEFAULT_NODES, simulate
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.system.extras import how_to_install
@@ -53,6 +57,9 @@ WORKLOAD: Final = 6
 
 RESULT_CHARACTERS_MAX: Final = 300
 
+COMPLETE_NODES_MAX: Final = 3_000
+"""The most nodes of a problem on graphs without a given graph. Every pair of them then has a link, which it uses."""
+
 SCENARIO_OPTIONS: Final = ("channels", "byzantine", "others")
 SIMULATOR_OPTIONS: Final = ("latency", "regions", "bandwidth", "service_time", "net", "actions_per_s_max")
 
@@ -68,6 +75,7 @@ _REMEDIES: Final[KeywordRemedies] = {
 }
 
 
+@explains_keywords(_REMEDIES)
 def run(
     protocol: type | Role,
     nodes: int | Sequence[str] | NetworkxGraph | None = None,
@@ -141,6 +149,11 @@ def _solve(
         protocol, nodes, ask=ask, **{name: options.pop(name) for name in SCENARIO_OPTIONS if name in options}
     )
     refuse_unassumed_network(spec)
+    if isinstance(problem, OnGraph) and topology_in(spec.names) is None and len(spec.names) > COMPLETE_NODES_MAX:
+        raise ConfigError(
+            f"nodes = {len(spec.names):,}: without a graph all nodes are linked, which limits this problem to "
+            f"{COMPLETE_NODES_MAX:,} nodes; pass a sparse graph, such as nx.random_regular_graph(6, {len(spec.names)})"
+        )
     problem.refuse_input(first_view(spec))
     if ask is None:
         spec = with_workload(problem, spec, Random(str(seed)), WORKLOAD)
@@ -237,6 +250,20 @@ class Run(FinishedResult):
 
     def __bool__(self) -> bool:
         return bool(self.verdict)
+
+    if not TYPE_CHECKING:  # A type checker should still report these mistakes.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            hint = (
+                "a run has result, cost, verdict and its stopped cluster. film(), plot() and message_diagram() show "
+                "it, and each has save(). To send requests or inject faults yourself, use gs.simulate"
+            )
+            raise_missing_attribute(self, name, hint)
+
+        def __enter__(self, *_: object) -> NoReturn:
+            raise TypeError("gs.run returns a finished run, so write run = gs.run(...); `with` is for gs.simulate")
+
+        __exit__ = __aenter__ = __aexit__ = __enter__
 
     def _rows(self) -> list[tuple[str, str]]:
         rows = [("Result", _describe_result(self._result))] if self._is_solved else []

@@ -245,5 +245,7 @@ def refuse_store_options(**options: Any) -> None:
     for name, value in options.items():
         if value and name in ("graph", "topology"):
             raise ConfigError(f"{name}: pass the graph in place of the number of nodes, as in gs.simulate(Echo, graph)")
+        if value and name in ("crashes", "partition"):
+            raise ConfigError(f"{name}: inject faults into the running cluster, as with cluster.faults.kill('n1')")
         if value:
             raise ConfigError(f"{name}: a cluster with protocol=... runs only that class and does not have this option")

@@ -35,7 +35,9 @@ def lazy(
                 return old_attribute(package, name)
             except AttributeError as error:
                 public = sorted(known for known in homes if not known.startswith("_"))
-                raise AttributeError(f"{error}; it has {', '.join(public)}") from None
+                same = [known for known in public if known.lower().replace("_", "") == name.lower().replace("_", "")]
+                hint = f"did you mean {same[0]}?" if same else f"it has {', '.join(public)}"
+                raise AttributeError(f"{error}; {hint}") from None
         home = homes[name]
         try:
             module = importlib.import_module(home)

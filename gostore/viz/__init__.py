@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from gostore.viz.cluster.svg import svg_of
     from gostore.viz.debugger.widget import Debugger
     from gostore.viz.figures import plot
+    from gostore.viz.live.film_player import play_run as play_run
     from gostore.viz.live.widget import ClusterView, GraphView
     from gostore.viz.messages.diagram import message_diagram
     from gostore.viz.prediction import predict
@@ -40,6 +41,7 @@ _HOMES = {
     "GraphView": "gostore.viz.live.widget",
     "graph_of": "gostore.viz.cluster.networkx_graph",
     "message_diagram": "gostore.viz.messages.diagram",
+    "play_run": "gostore.viz.live.film_player",
     "plot": "gostore.viz.figures",
     "predict": "gostore.viz.prediction",
     "space_time": "gostore.viz.spacetime.model",

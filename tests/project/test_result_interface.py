@@ -137,6 +137,8 @@ def test_a_result_has_the_common_interface(engine, outcome):
         assert result.space_time().svg().startswith("<svg")
     except BadRequest:
         assert outcome != "violated" or engine in ("determinism", "lab"), "these two checks have no run to draw"
+    else:
+        assert result.film().headlines
 
 
 def test_every_kind_of_result_is_listed_above():

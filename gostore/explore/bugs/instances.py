@@ -8,7 +8,7 @@ from typing import Any, Final
 from gostore.check.deliveries import is_delivery_check
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
-from gostore.core.usage_hints import class_hint
+from gostore.core.usage_hints import first_argument_hint
 from gostore.explore.model.object_states import NODES_MAX
 from gostore.problems.declaration import declared_problem, problem_of
 from gostore.problems.given_nodes import Size, size_from
@@ -50,7 +50,7 @@ class Instances:
             return
         if not (isinstance(subject, type | Role) or roles_in(subject)):
             expected = "expected a protocol class, a role or a gs.Specification"
-            raise ConfigError(f"subject = {subject!r:.60}: {expected}{class_hint(subject)}")
+            raise ConfigError(f"subject = {subject!r:.60}: {expected}{first_argument_hint(subject)}")
         if problem_of(subject) is None:
             raise ConfigError(
                 "gs.find_bugs does not know what this protocol promises; declare the problem of its class, as in "

@@ -15,8 +15,10 @@ from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.core.usage_hints import FinishedResult
 from gostore.core.user_arguments import is_exact_int
+from gostore.protocol.class_loading import Program
 from gostore.protocol.layer_views import Hide
-from gostore.sim.rerun import discard
+from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.rerun import can_rerun, discard
 from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds, figure_names
 from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.focus import describe_missing_figure
@@ -26,6 +28,7 @@ from gostore.viz.film.playback import Shot, player_data, shots_of, stored_animat
 from gostore.viz.live.counterexample_films import StepNotes, film_counterexample
 from gostore.viz.live.journal_film import film_of_journal
 from gostore.viz.protocol_state.encodings import Encodings
+from gostore.viz.spacetime.run import Run
 from gostore.viz.static_image import can_be_replaced
 
 
@@ -179,3 +182,15 @@ class Recording(FilmPlayer):
 def play_counterexample(replay: Any, hide: Hide = None, *, notes: StepNotes, **encodings: Any) -> FilmPlayer:
     """Return the player of a replayed counterexample, drawn with the encodings of a live view."""
     return FilmPlayer(film_counterexample(replay, Encodings.for_replay(replay, hide=hide, **encodings), notes))
+
+
+def play_run(run: Run, **encodings: Any) -> FilmPlayer:
+    """Return the player of a run: from a repetition of its simulation if that is possible, or else from its events."""
+    cluster = run.owner
+    is_repeatable = isinstance(cluster, SimProtocolCluster) and can_rerun(cluster)
+    if is_repeatable and all(isinstance(program, Program) for program in cluster.programs().values()):
+        player: FilmPlayer = cluster.film(**encodings)
+        return player
+    if encodings:
+        raise BadRequest(f"{min(encodings)}=: this film has only messages and faults; space_time() shows the states")
+    return Recording(run.causality.events)

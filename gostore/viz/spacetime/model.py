@@ -42,7 +42,7 @@ from gostore.viz.spacetime.run import Run
 from gostore.viz.spacetime.value_origins import ValueTracer
 
 if TYPE_CHECKING:
-    from gostore.public_types import Debugger, MessageDiagram, MessageDiagramOptions
+    from gostore.public_types import Debugger, FilmPlayer, MessageDiagram, MessageDiagramOptions, ViewOptions
 
 EVENTS_MAX: Final = 120
 """Default maximum number of events (rows) in a diagram; about four screens."""
@@ -206,6 +206,17 @@ class SpaceTime:
         if self.whole_run().is_violation:
             options.setdefault("title", self.title)
         return viz.message_diagram(self.whole_run(), **options)
+
+    def film(self, **encodings: Unpack[ViewOptions]) -> FilmPlayer:
+        """Return the film of the whole run. Only that of a simulated protocol has the nodes' states and every step.
+
+        Args:
+            **encodings: What the film shows of each node, as for ``cluster.view``, such as ``color`` and ``label``.
+
+        Raises:
+            BadRequest: An option is invalid, or is given for a film without states.
+        """
+        return viz.play_run(self.whole_run(), **encodings)
 
     def close(self) -> None:
         """Close the debuggers in which this diagram is displayed, so that they no longer keep its run in memory."""
