@@ -162,10 +162,9 @@ class _ClassBatch:
                     searches[index] = self._new_search(index, run)
                 search = searches[index]
                 before = search.work
-                can_go_on = search.run_once()
+                can_go_on = search.run_once(on_run)
                 work[index] += (search.work - before) / (LARGER_WEIGHT if index and search.is_deep else 1)
                 if can_go_on:
-                    on_run()
                     continue
                 [report] = self._reports_of([search.conclude_latest()])
                 if report.parts[-1].violation or report.parts[-1].stopped:

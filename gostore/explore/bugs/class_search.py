@@ -172,8 +172,8 @@ class ClassSearch:
         """Whether the search would need more instances than it may keep."""
         return len(self._instances) >= INSTANCES_MAX and not self._fresh_runs_left and self._needs_instance()
 
-    def run_once(self) -> bool:
-        """Run one execution. Return False if it looks wrong, or a limit is reached."""
+    def run_once(self, on_run: Callable[[], None]) -> bool:
+        """Run one execution, and call ``on_run``. Return False if it looks wrong, or a limit is reached."""
         guidance = self._guidance
         before = self.work
         if not self._fresh_runs_left and self._needs_instance():
@@ -182,7 +182,7 @@ class ClassSearch:
             guidance.plan_continuation(self._rng)
         instance = self._instances[guidance.instance]
         instance.runs += 1
-        can_go_on = instance.config.settled(partial(self._advance, instance))
+        can_go_on = instance.config.settled(partial(self._advance, instance, on_run))
         if self._fresh_runs_left:
             self._fresh_runs_left -= 1
             self._breadth_work += self.work - before
@@ -202,11 +202,17 @@ class ClassSearch:
         self._fresh_runs_left = FIRST_RUNS
         self.work += SETUP_STEPS_PER_NODE * len(config.names)
 
-    def _advance(self, instance: _Instance) -> bool:
+    def _advance(self, instance: _Instance, on_run: Callable[[], None]) -> bool:
+        def is_done(session: RandomSession) -> bool:
+            on_run()
+            if _stall_of(session) is None:
+                session.sampler.limits.check_time()
+            return True
+
         session = instance.session or self._new_session(instance.config)
         instance.session = None  # If the model must track more state, the next attempt needs a new session.
         before = session.steps
-        can_go_on = session.advance(lambda session: True)
+        can_go_on = session.advance(is_done)
         instance.session = session
         self.work += session.steps - before
         return can_go_on and _stall_of(session) is None

@@ -61,7 +61,9 @@ def clean_verdict(
     record = Approximations([*stalls[:1], *record])
     record.add(Cause.SAMPLING, f"no violation in {size}, which cannot show that a property holds")
     tried = Tried.together(filter(None, [exhaustive._tried, *(findings.tried for findings in sampled)]))
-    untried = (*describe_untried(largest, tried), *describe_unseen(largest, tried, problem))
+    untried = describe_untried(largest, tried)
+    if sampled:  # An interrupt may have cut off all reports.
+        untried += tuple(describe_unseen(largest, tried, problem))
     idle = _idle_properties(specs, sampled, tried)
     witnesses = {
         part.witness.trace.token.properties.sometimes: part.witness

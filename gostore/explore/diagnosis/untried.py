@@ -59,8 +59,10 @@ class Tried(NamedTuple):
         forgery = any(how not in ("twins", "silent") for how in config.spec.byzantine_nodes.values())
         losses = config.channels in _LOSSY
         observed = config.observed
+        # Only a check of the history needs results. Any other property may expect a refusal.
+        completed = observed.answered if config.spec.check is None else observed.completed
         requests = _merged(
-            {request.kind: number in observed.completed}
+            {request.kind: number in completed}
             for client, planned in enumerate(config.asks)
             for number, request in enumerate(planned, client * REQUESTS_MAX)
         )

@@ -249,6 +249,23 @@ def test_a_stall_keeps_only_the_requests_that_it_needs(jobs, monkeypatch):
     assert gs.replay(found.token, found.spec).outcome == "violated"
 
 
+class CountsForEver(OneCopy):
+    ticks = 0
+
+    async def on_request(self, request):
+        while request.args == (2,):
+            await self.me.sleep(1 + self.me.random.random())
+            self.ticks += 1
+        await super().on_request(request)
+
+
+def test_a_long_stall_without_a_cycle_follows_the_first_sentence():
+    summary = find(CountsForEver, 1).summary
+    assert summary.startswith("No violation in 1 random run")
+    assert "which is no proof. A run stalled, and" in summary
+    assert "write(2)" in summary
+
+
 def test_shrinking_ends_with_the_time_limit_and_keeps_the_violation(monkeypatch):
     shrunk = find(IgnoresKeys, 1_000)
     monkeypatch.setattr(shrinking, "time", type("Late", (), {"monotonic": lambda: float("inf")}))
